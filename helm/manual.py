@@ -50,6 +50,8 @@ DECLARED = (
     "presets",
     "guardrails",
     "classes",
+    "experiments",
+    "pools",
     "issuers",
     "defaults",
     "routing",

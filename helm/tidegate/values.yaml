@@ -55,7 +55,7 @@ edge:
   # -- Settings of an edge, merged over what the chart writes: any key of `tidegate schema`, such as `limits`, `telemetry` or `ledger`.
   # @type settings of an edge
   config: {}
-  # -- Time that in-flight requests get to finish when a pod stops, in seconds. Longer streams are aborted.
+  # -- Time that in-flight requests get to finish when a pod stops, in seconds. Longer streams are aborted, and longer voice sessions closed.
   # @type integer
   drainSeconds: 300
   # -- Time between turning unready and closing the listeners, in seconds: what Kubernetes needs to take the pod out of its Services.
@@ -123,7 +123,7 @@ edge:
     # -- Address of Prometheus, for `keda`.
     prometheus: http://prometheus-operated.monitoring:9090
 
-  # Requires an ingress controller. For streams, set long idle timeouts and turn off response buffering there.
+  # Requires an ingress controller. Turn off response buffering there. Streams and WebSockets are never silent for more than 15 s.
   ingress:
     # -- Create an Ingress.
     enabled: false

@@ -1,16 +1,18 @@
-//! The read side of the admin API: health, models, usage, budgets, requests, failures and explanations.
+//! The read side of the admin API: health, models, experiments, usage, budgets, capacity, batches, requests, failures and explanations.
 //!
 //! Control nodes and edges mount the same routes, with the same types and authentication. Each implements [`ReadSource`]: an edge for itself,
 //! a control node for the mesh. For what only edges have, a control node sends them an [`EdgeQuery`].
 
 mod activity;
 mod budgets;
+mod capacity;
 mod connection;
 mod detours;
 mod edges;
 mod failures;
 mod health;
 mod models;
+mod quality;
 mod requests;
 mod usage;
 
@@ -19,12 +21,14 @@ use serde::{Deserialize, Serialize};
 
 pub use activity::{Activity, FindingKind, PolicyEvent, ToolName, ToolUse};
 pub use budgets::{Budget, BudgetList, Owner, RateLimit};
+pub use capacity::{BatchList, BatchSummary, CapacityReport, ClassUse, PoolUse, RegionUse, WorkspaceUse};
 pub use connection::{ConnectionTest, CredentialTest, TestResult};
 pub use detours::{Detour, ProviderState, Unusable};
 pub use edges::{DiscoveredEndpoint, EdgeSettings, StorageBackend};
 pub use failures::{Failure, FailureCause, FailureKind, FailureList, FailureQuery, Minute};
 pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow, UptimeSlot};
 pub use models::{Model, ModelEndpoint, ModelList};
+pub use quality::{ExperimentList, FindingRow, QualityTable, ValidRow};
 pub use requests::{Explanation, FailedQuery, Outcome, RequestError, RequestId, RequestKind, RequestList, RequestQuery, RequestSummary};
 pub use usage::{RegionProgress, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 
@@ -40,6 +44,9 @@ pub trait ReadSource: Clone + Send + Sync + 'static {
     fn health(&self) -> Result<Health>;
     /// The configured models and their endpoints.
     fn models(&self) -> Result<ModelList>;
+    /// The reports of splits and shadow traffic.
+    fn experiments(&self) -> Result<ExperimentList>;
+
     /// Usage totals.
     fn usage(&self, query: UsageQuery) -> impl Future<Output = Result<UsageReport>> + Send;
     /// Recent requests, newest first.
@@ -50,6 +57,10 @@ pub trait ReadSource: Clone + Send + Sync + 'static {
     fn failures(&self, query: FailureQuery) -> impl Future<Output = Result<FailureList>> + Send;
     /// The spend limits of these owners, with their use. An owner that does not exist has none.
     fn budgets(&self, owners: Vec<Owner>) -> impl Future<Output = Result<BudgetList>> + Send;
+    /// The use of capacity pools.
+    fn capacity(&self) -> impl Future<Output = CapacityReport> + Send;
+    /// The newest batches.
+    fn batches(&self) -> impl Future<Output = Result<BatchList>> + Send;
 }
 
 /// What a control node asks its edges, as JSON on the sync stream. The result is a `Result<T, String>` of what [`ReadSource`] returns.
@@ -76,6 +87,10 @@ pub enum EdgeQuery {
     Activity,
     /// The result is the [`ConnectionTest`] of the provider with this slug.
     TestConnection(String),
+    /// See [`ReadSource::capacity`].
+    Capacity,
+    /// See [`ReadSource::batches`].
+    Batches,
 }
 
 /// The routes, with their prefix. Any role may call them.
@@ -83,11 +98,14 @@ pub fn routes<S: ReadSource>() -> Routes<S> {
     Routes::new()
         .get("/health", health::<S>, Read.to("getHealth", "The health of endpoints, by region"))
         .get("/models", models::<S>, Read.to("listModels", "The configured models, with their endpoints and prices"))
+        .get("/experiments", experiments::<S>, Read.to("getExperimentReports", "What splits and shadow traffic have shown so far"))
         .get("/usage", usage::<S>, Read.to("getUsage", "Usage totals: of the mesh on a control node, of its region on an edge"))
         .get("/requests", requests::<S>, Read.to("listRequests", "Recent requests, rejected ones too, newest first"))
         .get("/requests/{id}/explain", explain::<S>, Read.to("explainRequest", "How a request was routed"))
         .get("/failures", failures::<S>, Read.to("listFailures", "Requests that failed in the last hour, by cause"))
         .get("/budgets", budgets::<S>, Read.to("getBudgets", "The spend limits of an owner, and what is used of them"))
+        .get("/capacity", capacity::<S>, Read.to("getCapacity", "The use of capacity pools, by region, workspace and priority class"))
+        .get("/batches", batches::<S>, Read.to("listBatches", "The newest batches of each region, with progress and cost"))
         .under(PREFIX)
 }
 
@@ -97,6 +115,10 @@ async fn health<S: ReadSource>(State(source): State<S>) -> Result<Json<Health>> 
 
 async fn models<S: ReadSource>(State(source): State<S>) -> Result<Json<ModelList>> {
     source.models().map(Json)
+}
+
+async fn experiments<S: ReadSource>(State(source): State<S>) -> Result<Json<ExperimentList>> {
+    source.experiments().map(Json)
 }
 
 async fn usage<S: ReadSource>(State(source): State<S>, Query(query): Query<UsageQuery>) -> Result<Json<UsageReport>> {
@@ -117,4 +139,12 @@ async fn failures<S: ReadSource>(State(source): State<S>, Query(query): Query<Fa
 
 async fn budgets<S: ReadSource>(State(source): State<S>, Query(query): Query<budgets::BudgetQuery>) -> Result<Json<BudgetList>> {
     source.budgets(query.owners()?).await.map(Json)
+}
+
+async fn capacity<S: ReadSource>(State(source): State<S>) -> Json<CapacityReport> {
+    Json(source.capacity().await)
+}
+
+async fn batches<S: ReadSource>(State(source): State<S>) -> Result<Json<BatchList>> {
+    source.batches().await.map(Json)
 }

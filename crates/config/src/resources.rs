@@ -108,7 +108,15 @@ pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environ
             }
             Kind::Endpoint => section.items().iter().for_each(|item| declared.endpoint(canonical(item))),
             Kind::Preset => section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, as_written(&entry.node))),
-            Kind::Model | Kind::Class | Kind::Guardrail | Kind::Issuer | Kind::Organisation | Kind::Workspace | Kind::RoleBinding => {
+            Kind::Model
+            | Kind::Class
+            | Kind::Experiment
+            | Kind::Pool
+            | Kind::Guardrail
+            | Kind::Issuer
+            | Kind::Organisation
+            | Kind::Workspace
+            | Kind::RoleBinding => {
                 section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, canonical(&entry.node)));
             }
             Kind::Defaults | Kind::Routing | Kind::Credential | Kind::Person | Kind::Key | Kind::Override => {}

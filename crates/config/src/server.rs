@@ -38,6 +38,9 @@ pub fn settings(path: Option<&Path>, layers: &Layers, environment: &Environment)
         if tree.get("storage").and_then(|storage| storage.get("redis")).is_some_and(|redis| !redis.is_null()) {
             defaults["storage"].as_object_mut().map(|storage| storage.remove("directory"));
         }
+        if tree.get("files").and_then(|files| files.get("objects")).is_some_and(|objects| !objects.is_null()) {
+            defaults.as_object_mut().map(|all| all.remove("files"));
+        }
         if let Some(mut all) = layer("the defaults of `tidegate serve`", &defaults, report) {
             all.span = tree.span;
             merge(&mut all, tree.clone());
@@ -128,7 +131,7 @@ fn merge(below: &mut Node, above: Node) {
 }
 
 /// The sections that configure the process. All others are resources.
-const SETTINGS: [&str; 16] = [
+const SETTINGS: [&str; 17] = [
     "region",
     "listeners",
     "operations",
@@ -144,6 +147,7 @@ const SETTINGS: [&str; 16] = [
     "quota",
     "ledger",
     "storage",
+    "files",
     "keys_pepper",
 ];
 

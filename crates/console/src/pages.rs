@@ -1,10 +1,13 @@
 //! One module per page. Each loads a serializable value, which is the page's JSON, and renders that value.
 
+pub(crate) mod batches;
 mod breakdown;
 pub(crate) mod budgets;
+pub(crate) mod capacity;
 pub(crate) mod changes;
 pub(crate) mod cluster;
 mod diff;
+pub(crate) mod experiments;
 mod failures;
 pub(crate) mod fields;
 pub(crate) mod health;
@@ -20,6 +23,7 @@ pub(crate) mod overview;
 pub(crate) mod people;
 pub(crate) mod playground;
 pub(crate) mod policies;
+mod quality;
 pub(crate) mod rankings;
 pub(crate) mod requests;
 pub(crate) mod settings;

@@ -14,8 +14,8 @@ use crate::access::Right;
 use crate::app::App;
 use crate::context::{Context, Format, Visit, forbidden};
 use crate::pages::{
-    budgets, changes, cluster, health, keys, models, overview, people, playground, policies, rankings, requests, settings, setup, sign_in,
-    statement, status, teams, usage,
+    batches, budgets, capacity, changes, cluster, experiments, health, keys, models, overview, people, playground, policies, rankings,
+    requests, settings, setup, sign_in, statement, status, teams, usage,
 };
 use crate::params::{Link, Params};
 use crate::ui::assets;
@@ -65,6 +65,9 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/media" Read => models::media::page;
     GET "/policies" Read => policies::page;
     GET "/rankings" Read => rankings::page;
+    GET "/capacity" ReadMesh => capacity::page;
+    GET "/batches" ReadMesh => batches::page;
+    GET "/experiments" ReadMesh => experiments::page;
     GET "/playground" Read => playground::page;
     GET "/usage" Read => usage::page;
     GET "/statement" Read => statement::page;

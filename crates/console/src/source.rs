@@ -10,8 +10,8 @@ use bytes::Bytes;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 use tidegate_admin::read::{
-    Activity, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Owner, RegionProgress, RequestList, RequestQuery,
-    UptimeSlot, UsageQuery,
+    Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Owner,
+    RegionProgress, RequestList, RequestQuery, UptimeSlot, UsageQuery,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_identity::PersonId;
@@ -32,6 +32,8 @@ pub trait Source: Send + Sync + 'static {
     fn price_history(&self) -> Option<Arc<PriceHistory>>;
     /// The present health of endpoints.
     fn health(&self) -> Result<Health>;
+    /// The reports of splits and shadow traffic.
+    fn experiments(&self) -> Result<ExperimentList>;
     /// Fills `slots` with the minutes or hours of an endpoint in a region, from the one numbered `first` on.
     fn uptime(&self, endpoint: &str, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]);
 
@@ -51,6 +53,10 @@ pub trait Source: Send + Sync + 'static {
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList>;
     /// Every limit that applies to the keys with these ids.
     async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList>;
+    /// The use of capacity pools.
+    async fn capacity(&self) -> CapacityReport;
+    /// The newest batches.
+    async fn batches(&self) -> Result<BatchList>;
     /// What guardrails, classes and MCP servers have done since the edges started.
     async fn activity(&self) -> Activity;
     /// The newest failed requests of the edges that respond, with only what may be stored.

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use prost::Message;
 use tidegate_consensus::Room;
-use tidegate_proto::v1::{HealthBatch, HealthCell, RegionCells, RegionDigest, UptimeShare};
+use tidegate_proto::v1::{HealthBatch, HealthCell, QualityRecord, RegionCells, RegionDigest, UptimeShare};
+use tidegate_quality::Record;
 use tidegate_routing::{EndpointId, Timestamp};
 
 use crate::fleet::{is_urgent, movement};
@@ -22,6 +23,8 @@ pub struct HealthBatcher {
     cells: BTreeMap<(String, u64), HealthCell>,
     /// By node and number.
     shares: BTreeMap<(u64, u64), UptimeShare>,
+    /// Records of quality and experiments, by key.
+    quality: BTreeMap<String, bytes::Bytes>,
     /// Newest digest per node: epoch and number.
     newest: BTreeMap<u64, (u64, u64)>,
     pace: Pace,
@@ -71,14 +74,21 @@ impl HealthBatcher {
         true
     }
 
+    /// Takes changes of the analysis of quality; a newer record replaces one that still waits.
+    pub fn take_quality(&mut self, records: Vec<Record>) {
+        self.quality.extend(records.into_iter().map(|record| (record.key, record.value.into())));
+    }
+
     /// How long the next entry has to wait; nothing when there is nothing to tell.
     pub fn wait(&mut self, agreed: &Health, now: Timestamp) -> Option<Duration> {
         self.drop_agreed(agreed);
-        if self.cells.is_empty() && self.shares.is_empty() {
+        if self.cells.is_empty() && self.shares.is_empty() && self.quality.is_empty() {
             return None;
         }
         let known = |key: &(String, u64)| agreed.cell(EndpointId(key.1), &key.0).map(|(known, _)| known);
-        let urgent = self.cells.len() > ENTRY_CELLS || self.cells.iter().any(|(key, cell)| is_urgent(cell, known(key)));
+        let urgent = self.cells.len() > ENTRY_CELLS
+            || self.quality.keys().any(|key| Record::is_directive(key))
+            || self.cells.iter().any(|(key, cell)| is_urgent(cell, known(key)));
         Some(self.pace.next(urgent).since(now))
     }
 
@@ -107,6 +117,9 @@ impl HealthBatcher {
         order.sort_by(|a, b| b.0.cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
         let mut chosen: BTreeMap<String, Vec<HealthCell>> = BTreeMap::new();
         let mut room = ENTRY_BYTES - SHARE_BYTES.min(self.share_bytes());
+        let mut for_directives = DIRECTIVE_BYTES;
+        let mut quality = self.next_quality(&mut for_directives, Record::is_directive);
+        room -= DIRECTIVE_BYTES - for_directives;
         for (_, key) in order.into_iter().take(ENTRY_CELLS) {
             let Some(cell) = self.cells.get(&key) else { continue };
             let region = if chosen.contains_key(&key.0) { 0 } else { key.0.len() + REGION_BYTES };
@@ -127,11 +140,21 @@ impl HealthBatcher {
             room -= bytes;
             shares.push(share.remove());
         }
-        if chosen.is_empty() && shares.is_empty() {
+        quality.extend(self.next_quality(&mut room, |_| true));
+        if chosen.is_empty() && shares.is_empty() && quality.is_empty() {
             return None;
         }
         let regions = chosen.into_iter().map(|(region, cells)| RegionCells { region, cells });
-        Some(HealthBatch { regions: regions.collect(), shares })
+        Some(HealthBatch { regions: regions.collect(), shares, quality })
+    }
+
+    /// Takes the wanted records that fit into `room`, and lowers that.
+    fn next_quality(&mut self, room: &mut usize, is_wanted: impl Fn(&str) -> bool) -> Vec<QualityRecord> {
+        let fits = |key: &String, value: &mut bytes::Bytes| {
+            let left = room.checked_sub(key.len() + value.len() + REGION_BYTES).filter(|_| is_wanted(key));
+            left.map(|left| *room = left).is_some()
+        };
+        self.quality.extract_if(.., fits).map(|(key, value)| QualityRecord { key, value }).collect()
     }
 
     /// An entry did not get into the log: what it held waits again, unless something newer does.
@@ -140,6 +163,9 @@ impl HealthBatcher {
             for cell in region.cells {
                 self.cells.entry((region.region.clone(), cell.endpoint)).or_insert(cell);
             }
+        }
+        for record in batch.quality {
+            self.quality.entry(record.key).or_insert(record.value);
         }
         for share in batch.shares {
             self.shares.entry((share.node_id, share.seq)).or_insert(share);
@@ -174,6 +200,8 @@ pub const ENTRY_CELLS: usize = 2_000;
 pub const ENTRY_BYTES: usize = 64 * 1024 - 512;
 /// Kept free for the history when there are shares: a quarter.
 const SHARE_BYTES: usize = ENTRY_BYTES / 4;
+/// The most that findings of quality take before the cells.
+const DIRECTIVE_BYTES: usize = ENTRY_BYTES / 4;
 /// Tag and length of a cell.
 const FIELD_BYTES: usize = 3;
 /// Tags and lengths around a region's cells or a share.

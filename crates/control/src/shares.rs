@@ -5,10 +5,13 @@
 //! its predecessor's leases have expired, and meanwhile renews the shares that edges prove to hold. Only budget grants go through the log,
 //! batched every 250 ms ([`ShareTable`]).
 //!
+//! The same messages carry the demand for capacity pools, and their leases.
+//!
 //! The leader allocates all limits, instead of one region per API key, because every node knows the leader, its term says who may act, and
 //! one election replaces it.
 
 mod metrics;
+mod pools;
 mod service;
 mod table;
 

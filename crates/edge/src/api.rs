@@ -5,6 +5,7 @@ pub(crate) mod gauges;
 pub(crate) mod handler;
 pub(crate) mod openapi;
 pub(crate) mod operations;
+pub(crate) mod pools;
 pub(crate) mod since;
 
 pub use handler::routes;

@@ -4,11 +4,13 @@ mod live;
 
 use std::sync::Arc;
 
+use tidegate_capacity::{Flow, Priority};
 use tidegate_routing::{ModelIndex, Preferences};
-use tidegate_wire::{Api, InPath, PaidOptions};
+use tidegate_wire::{Api, BedrockGuardrail, InPath, PaidOptions};
 
 use crate::active_config::auth::Caller;
-use crate::active_config::state::RoutingState;
+use crate::active_config::hash;
+use crate::active_config::state::{RoutingState, workspace_id};
 use crate::hints::Hints;
 pub(crate) use live::{Live, Placement, Seen};
 
@@ -36,9 +38,24 @@ pub(crate) struct RequestContext {
     pub(crate) preset: Option<Arc<str>>,
     /// Bytes of the request body.
     pub(crate) request_bytes: usize,
-    /// A probe of the edge itself: no caller waits for the response.
-    pub(crate) is_probe: bool,
+    /// A probe or shadow traffic of the edge itself: no caller waits for the response.
+    pub(crate) is_internal: bool,
+    /// The response is kept for a trace or a judge.
+    pub(crate) is_recorded: bool,
     pub(crate) retention: Retention,
+}
+
+impl RequestContext {
+    /// Whose share of a provider the request takes. The keys and tokens of a person have one together.
+    pub(crate) fn flow(&self) -> Flow {
+        let user = self.caller.person.as_ref().map_or(&**self.caller.counted_as(), |person| person.id.as_str());
+        let workspace = workspace_id(self.caller.membership.workspace.as_deref().unwrap_or_default());
+        Flow {
+            priority: if self.is_internal { Priority::Batch } else { self.hints.priority },
+            workspace,
+            user: hash::of(&[user.as_bytes()]),
+        }
+    }
 }
 
 /// Where a provider's error message about a request may be kept. It can quote the prompt.
@@ -73,4 +90,12 @@ pub(crate) struct Arrived {
     pub(crate) api: Api,
     /// What else the path says.
     pub(crate) path: InPath,
+    pub(crate) bedrock: Option<Box<BedrockOptions>>,
+}
+
+/// What a request of Bedrock's API demands of the provider that serves it.
+pub(crate) struct BedrockOptions {
+    /// Of the inference profile that its model's ID names.
+    pub(crate) data_region: Option<String>,
+    pub(crate) guardrail: Option<Arc<BedrockGuardrail>>,
 }

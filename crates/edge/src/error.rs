@@ -21,7 +21,7 @@ use crate::net::unreadable::Unreadable;
 use crate::spend::quota::Refused;
 use crate::spend::totals::TotalsUnavailable;
 
-pub(crate) use attempts::FailedAttempts;
+pub(crate) use attempts::{FailedAttempts, NoCapacity};
 pub(crate) use fault::Fault;
 
 /// Where the edge explains its errors; no network beyond the mesh is needed to read it.
@@ -218,7 +218,7 @@ impl EdgeError {
             Self::NoWebSockets { allowed } => Fault {
                 status: 426,
                 allow: Some(allowed),
-                ..Fault::of(ErrorType::InvalidRequest, format!("There are no WebSockets here. This path accepts only {allowed}."))
+                ..Fault::of(ErrorType::InvalidRequest, format!("This path has no WebSocket. It accepts only {allowed}."))
             },
             Self::NoModel => Fault {
                 param: Some("model".to_owned()),
@@ -245,7 +245,9 @@ impl EdgeError {
                     Task::Speak => ("speaks", "Ask it by POST /v1/audio/speech."),
                     Task::Transcribe => ("transcribes audio", "Ask it by POST /v1/audio/transcriptions."),
                     Task::Moderate => ("moderates content", "Ask it by POST /v1/moderations."),
-                    Task::Tools => ("is an MCP server", "Connect to /mcp."),
+                    Task::Tools if model.starts_with("mcp/") => ("is an MCP server", "Connect to /mcp."),
+                    Task::Tools => ("stands for a vendor's own paths", "Call those that the operator has granted."),
+                    Task::Realtime => ("holds voice sessions", "Open a WebSocket at /v1/realtime, or by Gemini Live."),
                 };
                 let message = format!("`{model}` {does}, which is not what this path asks for. {way_out}");
                 Fault { param: Some("model".to_owned()), ..Fault::of(ErrorType::InvalidRequest, message) }

@@ -1,8 +1,9 @@
-//! Provider health at the edge: failure classification, learned quirks, prompt cache affinity, and the region's verdicts.
+//! Provider health at the edge: failure classification, learned quirks, prompt cache affinity, the quality of responses, and the region's verdicts.
 
 pub(crate) mod affinity;
 pub(crate) mod failure;
 pub(crate) mod learned_quirks;
 pub(crate) mod observers;
+pub(crate) mod quality;
 pub(crate) mod region_health;
-pub(crate) mod tool_calls;
+pub(crate) mod sampler;

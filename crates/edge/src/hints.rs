@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use percent_encoding::percent_decode;
+use tidegate_capacity::Priority;
 use tidegate_http::{Fields, text};
 
 use crate::net::coding::Coding;
@@ -17,12 +18,12 @@ use crate::net::coding::Coding;
 pub(crate) struct Hints {
     /// Session, by the most trusted header that names one: OpenRouter and opencode, Codex, Claude Code.
     pub(crate) session: Option<String>,
-    session_rank: usize,
+    pub(crate) session_rank: usize,
     /// Field name of router metadata: ours by our header, OpenRouter's by theirs.
     pub(crate) metadata_field: Option<&'static str>,
     /// The caller wants headers about limits on success too.
     pub(crate) limit_headers: bool,
-    timeout: Option<f64>,
+    pub(crate) timeout: Option<f64>,
     /// How the body is compressed.
     pub(crate) coding: Option<Coding>,
     /// What it asks of the response cache.
@@ -36,6 +37,12 @@ pub(crate) struct Hints {
     pub(crate) sent_tags: Option<Box<str>>,
     /// All cost tags of the request, once its key is known.
     pub(crate) tags: Option<Arc<str>>,
+    /// `x-tidegate-priority`, as it was sent.
+    pub(crate) sent_priority: Option<Box<str>>,
+    /// The class of the request, once its key is known.
+    pub(crate) priority: Priority,
+    /// A vendor's own batch has served it. No header sets this.
+    pub(crate) is_native_batch: bool,
 }
 
 /// OpenRouter's headers for the response cache, as they were sent.
@@ -86,6 +93,7 @@ impl Hints {
             }
             b"x-tidegate-ratelimit" if enabled(value) => self.limit_headers = true,
             b"x-tidegate-tags" => self.add_tags(value),
+            b"x-tidegate-priority" => self.sent_priority = bounded(value).map(Into::into),
             b"x-openrouter-cache" => self.cache.get_or_insert_default().wanted = bounded(value),
             b"x-openrouter-cache-ttl" => self.cache.get_or_insert_default().ttl = bounded(value),
             b"x-openrouter-cache-clear" => self.cache.get_or_insert_default().clear = bounded(value),

@@ -14,25 +14,35 @@
 //! |---|---|
 //! | `api` | routes of callers and operators |
 //! | `mcp` | the MCP gateway |
+//! | `voice` | voice sessions over WebSocket |
+//! | `pass_through` | the paths of vendors that are relayed unread |
+//! | `batches` | runs the lines of batches, and continues those of lost edges |
 //! | `mesh` | what comes from control nodes and the region, and what goes there |
 //! | `providers` | tokens, discovery, probes and webhooks, outside of requests |
 //! | `pipeline` | one request, from its admission to the end of its response |
 //! | `records` | what is kept of requests that have ended |
+//! | `files` | files and the records of batches, on disk or in a bucket |
 //! | `storage` | cached and stored responses, in memory, on disk or in Redis |
 //! | `spend` | limits, bills, and the ledger |
 //! | `health` | what is known of providers |
 //! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
+//! | `capacity` | vendor limits, and the requests that wait for them |
 //! | `net` | connections with callers and providers |
 
+// A batch's future holds that of the whole pipeline, and the compiler walks both to prove that it is `Send`.
+#![recursion_limit = "256"]
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod active_config;
 mod api;
+mod batches;
+mod capacity;
 pub mod config;
 mod context;
 mod edge;
 mod error;
+mod files;
 mod health;
 mod hints;
 mod listener;
@@ -40,6 +50,7 @@ mod mcp;
 mod mesh;
 mod metrics;
 mod net;
+mod pass_through;
 mod pipeline;
 mod providers;
 mod records;
@@ -48,6 +59,7 @@ mod shared;
 pub mod simulation;
 mod spend;
 mod storage;
+mod voice;
 mod worker;
 
 pub use active_config::auth::{self, limits_of};

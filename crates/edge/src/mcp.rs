@@ -49,7 +49,7 @@ use crate::net::offload::offload_if_large;
 use crate::net::reply::{Content, Reply};
 use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::access_line;
-use crate::pipeline::receive::{Received, receive};
+use crate::pipeline::receive::{Received, Sender, receive};
 use crate::worker::Worker;
 use tidegate_wire::mcp::message::{INVALID_REQUEST, Message};
 
@@ -104,7 +104,7 @@ async fn serve(
         _ => return Err(EdgeError::MethodNotAllowed { allowed: METHODS }.into()),
     }
     let Received { state, caller, account, head, body: bytes, request_bytes, received, complete, timeout, place, .. } =
-        receive(worker, connection, Api::Mcp, request).await.map_err(|not_received| not_received.0)?;
+        receive(worker, Sender::Client(connection), Api::Mcp, request).await.map_err(|not_received| not_received.0)?;
     let client = known.insert(Arc::new(Client {
         worker: Arc::clone(worker),
         timeout,

@@ -3,6 +3,7 @@
 pub mod control_link;
 pub(crate) mod observing;
 pub(crate) mod probing;
+pub(crate) mod quality;
 mod region;
 pub(crate) mod restored;
 pub(crate) mod shares;

@@ -4,6 +4,7 @@
 //! is built ([`EndpointMetrics`], [`ModelMetrics`]), so that the hot path adds to atomics and looks nothing up.
 
 mod endpoints;
+pub(crate) mod pools;
 mod served;
 
 use std::collections::HashMap;
@@ -34,7 +35,9 @@ pub(crate) struct Metrics {
     cost_mismatches: IntCounterVec,
     policies: IntCounterVec,
     findings: IntCounterVec,
+    inspected: IntCounterVec,
     served: Served,
+    pub(crate) pools: pools::PoolMetrics,
     pub(crate) request_bytes: IntCounter,
     pub(crate) response_bytes: IntCounter,
     pub(crate) streams: IntGauge,
@@ -118,6 +121,13 @@ impl Metrics {
                 "Responses whose reported cost was far from the configured prices.",
                 &["provider", "model"],
             )?,
+            inspected: counters(
+                registry,
+                "tidegate_edge_inspected_responses_total",
+                "Sampled responses, one per conversation, by their defect if they have one.",
+                &["provider", "endpoint", "result"],
+            )?,
+            pools: pools::PoolMetrics::register(registry)?,
             policies: counters(
                 registry,
                 "tidegate_edge_policy_events_total",
@@ -308,6 +318,11 @@ impl Metrics {
     /// Counts what a policy did. `name` is from the configuration, or empty.
     pub(crate) fn policy(&self, feature: &'static str, name: &str, result: &str) {
         self.policies.with_label_values(&[feature, name, result]).inc();
+    }
+
+    /// Counts a response that was inspected.
+    pub(crate) fn inspected(&self, provider: &str, endpoint: &str, defect: Option<tidegate_quality::Defect>) {
+        self.inspected.with_label_values(&[provider, endpoint, defect.map_or("valid", tidegate_quality::Defect::as_str)]).inc();
     }
 
     /// Counts what a guardrail found.

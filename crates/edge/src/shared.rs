@@ -16,11 +16,12 @@ use crate::active_config::management::Management;
 use crate::active_config::problems::{FileDifference, StatusProblems};
 use crate::active_config::state::RoutingState;
 use crate::config::EdgeConfig;
+use crate::files::Files;
 use crate::health::affinity::AffinityTable;
 use crate::health::learned_quirks::LearnedQuirks;
 use crate::health::observers::Observers;
+use crate::health::quality::Quality;
 use crate::health::region_health::RegionHealth;
-use crate::health::tool_calls::Judge;
 use crate::metrics::Metrics;
 use crate::net::memory::MemoryWatch;
 use crate::net::open_connections::Connections;
@@ -79,13 +80,15 @@ pub(crate) struct Shared {
     pub(crate) notes: Notes,
     /// Cached and stored responses.
     pub(crate) storage: Storage,
+    /// `None` if files and batches are off.
+    pub(crate) files: Option<Arc<Files>>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) quotas: Arc<Quotas>,
     pub(crate) totals: TotalsSource,
     /// The totals on control nodes; `None` on a standalone edge.
     pub(crate) mesh_totals: Option<MeshTotals>,
-    /// Judges the tool calls of responses.
-    pub(crate) tool_judge: Judge,
+    /// The quality of responses, and the tallies of experiments.
+    pub(crate) quality: Quality,
     /// Prompts and responses of keys that opted in.
     pub(crate) content: ContentSink,
     pub(crate) affinity: AffinityTable,
@@ -113,6 +116,7 @@ impl Shared {
     /// New requests are routed by this configuration; running ones end with the one they began with.
     pub(crate) fn route_by(&self, state: Arc<RoutingState>) {
         let revision = i64::try_from(state.snapshot.revision()).unwrap_or(i64::MAX);
+        state.activate_pools(self.config.control.is_none());
         self.state.store(state);
         self.limits_changed.notify_one();
         self.metrics.state_revision.with_label_values(&["snapshot"]).set(revision);

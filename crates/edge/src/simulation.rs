@@ -28,8 +28,8 @@ use crate::error::EdgeError;
 use crate::health::affinity::AffinityTable;
 use crate::health::learned_quirks::LearnedQuirks;
 use crate::health::observers::Observers;
+use crate::health::quality::Quality;
 use crate::health::region_health::RegionHealth;
-use crate::health::tool_calls::Judge;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload, Replica, nothing};
 use crate::metrics::Metrics;
 use crate::net::memory::MemoryWatch;
@@ -184,6 +184,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
         learned_quirks: LearnedQuirks::default(),
         notes: Notes::default(),
         storage: Storage::open(&config.storage).expect("storage in memory"),
+        files: None,
         totals: TotalsSource::Local(Arc::clone(&ledger)),
         ledger,
         quotas: Arc::new(Quotas::new(gate, remote, quota_metrics)),
@@ -192,7 +193,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
         content: ContentSink::open(None, 1, metrics.content_dropped.clone()).expect("nothing is stored"),
         access_log: AccessLog::open(&config.access_log, metrics.access_log_dropped.clone()).expect("no access log"),
         generations,
-        tool_judge: Judge::new().0,
+        quality: Quality::new(true).0,
         affinity: AffinityTable::new(),
         auth_failures: FailureLimiter::new(0),
         connections: Connections::new(0, 0),

@@ -2,7 +2,7 @@
 //!
 //! Names are keyed hashes. Values in Redis and on disk are encrypted, except for counters in Redis, which are plain integers.
 
-mod cipher;
+pub(crate) mod cipher;
 mod disk;
 mod memory;
 mod shares;
@@ -100,6 +100,11 @@ impl Storage {
             (None, None) => Place::Memory(Box::new(Mutex::new(Memory::new(config.memory_bytes)))),
         };
         Ok(Self { secret, place, filling: Mutex::default() })
+    }
+
+    /// For what is kept elsewhere.
+    pub(crate) fn cipher(&self) -> Cipher {
+        Cipher::new(&self.secret)
     }
 
     /// Whether the values end with this process.

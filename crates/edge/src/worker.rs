@@ -38,6 +38,24 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
+    /// Runs work of the gateway's own on the current runtime, which must be this worker's. It is dropped when the edge begins to drain.
+    pub(crate) fn spawn_beside(self: &Arc<Self>, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
+        let (worker, work) = (Arc::clone(self), Box::pin(work));
+        self.connections.spawn(name, async move {
+            worker.draining.or(work).await;
+        });
+    }
+
+    /// The same for work that a drain waits for, as for a connection.
+    pub(crate) fn spawn_detached(self: &Arc<Self>, runtime: &Handle, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
+        let (worker, work) = (Arc::clone(self), Box::pin(work));
+        self.open.fetch_add(1, Ordering::Relaxed);
+        self.connections.spawn_on(runtime, name, async move {
+            let _count = OpenCount(&worker.open);
+            work.await;
+        });
+    }
+
     /// Runs a connection that is counted already, on the worker's own runtime.
     fn run(self: &Arc<Self>, runtime: &Handle, arrival: Arrival) {
         let worker = Arc::clone(self);
@@ -122,6 +140,11 @@ impl Workers {
     /// A worker and its runtime, for a request that no connection brought; `None` on an edge that takes none.
     pub(crate) fn any(&self) -> Option<(&Arc<Worker>, &Handle)> {
         self.lanes.first().map(|lane| (&lane.worker, &lane.runtime))
+    }
+
+    /// The same, with the fewest connections.
+    pub(crate) fn least_busy(&self) -> Option<(&Arc<Worker>, &Handle)> {
+        self.lanes.iter().min_by_key(|lane| lane.worker.open.load(Ordering::Relaxed)).map(|lane| (&lane.worker, &lane.runtime))
     }
 
     /// Gives a socket that worker `here` has accepted to the worker that should run it. A worker that is far behind gets none.

@@ -44,7 +44,8 @@ pub fn start(
     let spool = journal.join(SPOOL);
     // One message is enough to say that there are finished files, however many there are.
     let (finished, news) = channel(1);
-    let store = open(config, clock)?;
+    // The sender has its own pauses, and keeps trying. A response is empty, or a few hundred bytes of XML.
+    let store = client(config, "ledger.objects", clock, RetryConfig { max_retries: 0, ..RetryConfig::default() }, 1 << 20)?;
     let prefix = config.prefix.clone();
     let export = ExportConfig { directory: spool.clone(), rotate_bytes: config.rotate_bytes, rotate_every: config.rotate_every };
     let purpose = Purpose::objects(config.waiting_bytes, finished);
@@ -56,9 +57,9 @@ pub fn start(
     Ok(())
 }
 
-/// The client of a bucket. Connects with the first object.
-fn open(config: &ObjectsConfig, clock: Clock) -> io::Result<AmazonS3> {
-    let bad = |error: String| io::Error::new(io::ErrorKind::InvalidInput, format!("object store of the ledger: {error}"));
+/// The client of the bucket that `setting` names. Connects with the first object.
+pub fn client(config: &ObjectsConfig, setting: &str, clock: Clock, retry: RetryConfig, max_response_bytes: usize) -> io::Result<AmazonS3> {
+    let bad = |error: String| io::Error::new(io::ErrorKind::InvalidInput, format!("`{setting}`: {error}"));
     let plain = config.endpoint.as_deref().is_some_and(|endpoint| endpoint.starts_with("http://"));
     let transport = match plain {
         true => Transport::Plain,
@@ -67,10 +68,9 @@ fn open(config: &ObjectsConfig, clock: Clock) -> io::Result<AmazonS3> {
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(&config.bucket)
         .with_region(&config.region)
-        .with_credentials(credentials::provider(&config.credentials, clock))
-        // The sender has its own pauses, and keeps trying.
-        .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-        .with_http_connector(Connector::new(transport));
+        .with_credentials(credentials::provider(&config.credentials, setting, clock))
+        .with_retry(retry)
+        .with_http_connector(Connector::new(transport, max_response_bytes));
     if let Some(endpoint) = &config.endpoint {
         builder = builder.with_endpoint(endpoint).with_allow_http(plain);
     }

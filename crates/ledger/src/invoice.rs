@@ -116,6 +116,14 @@ impl Invoice {
         self.itemization.cost_mismatch = high - low > high.share_ppm(MISMATCH_PPM).max(MIN_MISMATCH);
     }
 
+    /// Lowers the total to `percent` of it, for a response of a vendor's own batch.
+    pub fn discount_batch(&mut self, percent: u32) {
+        let amount = self.charge.total.share_ppm(percent * 10_000) - self.charge.total;
+        self.itemization.items.push(LineItem { unit: "batch_discount".into(), quantity: 1, rate: None, amount, source: None });
+        self.charge.request += amount;
+        self.charge.total += amount;
+    }
+
     /// Makes the cost that the provider reported the total. It covers the units without a price too.
     pub fn adjust_to(&mut self, reported: Money) {
         let amount = reported - self.charge.total;

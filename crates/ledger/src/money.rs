@@ -38,6 +38,11 @@ impl Money {
         self.0
     }
 
+    /// Rounded to a float, for statistics.
+    pub fn approximate_usd(self) -> f64 {
+        self.0 as f64 / 1e12
+    }
+
     /// `ppm` parts per million of the amount, rounded to the nearest pico-dollar, halves away from zero.
     pub fn share_ppm(self, ppm: u32) -> Money {
         if ppm == 0 {

@@ -441,6 +441,16 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 const MOST_ROWS: usize = 100_000;
 /// The key under which the gateway's own paid probes are counted.
 pub const PROBES_KEY: &str = "(probes)";
+/// Whether the gateway's own requests are counted under this key: its probes, or the shadow traffic of an experiment.
+pub fn is_own_key(key: &str) -> bool {
+    key == PROBES_KEY || key.starts_with("(shadow:")
+}
+
+/// The key under which the shadow traffic of an experiment is counted.
+pub fn shadow_key(experiment: &str) -> String {
+    format!("(shadow:{experiment})")
+}
+
 /// The provider of a response from the response cache.
 pub const RESPONSE_CACHE: &str = "Response cache";
 /// The name for all applications or end users beyond their bound.

@@ -82,6 +82,7 @@ pub const SECTIONS: &[Section] = &[
     edge::REQUESTS,
     edge::RESPONSES,
     edge::ROUTING,
+    edge::CAPACITY,
     edge::CONNECTIONS,
     edge::FOLLOWING,
     limits::LIMITS,

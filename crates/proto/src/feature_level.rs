@@ -66,7 +66,7 @@ impl Command {
             Some(Body::HealthBatch(batch)) => {
                 let has_reasons = batch.regions.iter().flat_map(|region| &region.cells).any(|cell| cell.reason != 0 || cell.outage != 0)
                     || batch.shares.iter().flat_map(|share| &share.counts).any(|count| count.down_reason != 0);
-                if has_reasons {
+                if has_reasons || !batch.quality.is_empty() {
                     return FeatureLevel::V4;
                 }
                 let has_states = batch.regions.iter().flat_map(|region| &region.cells).any(|cell| cell.state != 0);
@@ -82,6 +82,7 @@ impl Command {
     pub fn clear_fields_above(&mut self, level: FeatureLevel) {
         match self.body.as_mut().filter(|_| level < FeatureLevel::V4) {
             Some(Body::HealthBatch(batch)) => {
+                batch.quality.clear();
                 batch.regions.iter_mut().flat_map(|region| &mut region.cells).for_each(|cell| (cell.reason, cell.outage) = (0, 0));
                 batch.shares.iter_mut().flat_map(|share| &mut share.counts).for_each(|count| count.down_reason = 0);
             }

@@ -10,6 +10,7 @@ mod health;
 mod ledger;
 mod outage;
 mod overrides;
+mod pools;
 mod problem;
 mod resource;
 mod shares;

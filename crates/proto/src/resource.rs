@@ -35,6 +35,10 @@ pub enum Kind {
     Organisation,
     /// Part of an organisation.
     Workspace,
+    /// A split or shadow traffic, which compares two models.
+    Experiment,
+    /// A vendor's rate limit, which regions and workspaces share.
+    Pool,
     /// A role in the console, for groups or people.
     RoleBinding,
     /// Somebody who signs in with an identity provider; body is `Person`.
@@ -52,7 +56,7 @@ pub struct UnknownKind(pub String);
 
 impl Kind {
     /// Every kind, in order.
-    pub const ALL: [Kind; 16] = [
+    pub const ALL: [Kind; 18] = [
         Kind::Defaults,
         Kind::Routing,
         Kind::Provider,
@@ -65,6 +69,8 @@ impl Kind {
         Kind::Issuer,
         Kind::Organisation,
         Kind::Workspace,
+        Kind::Experiment,
+        Kind::Pool,
         Kind::RoleBinding,
         Kind::Person,
         Kind::Key,
@@ -86,6 +92,8 @@ impl Kind {
             Kind::Issuer => "issuer",
             Kind::Organisation => "organisation",
             Kind::Workspace => "workspace",
+            Kind::Experiment => "experiment",
+            Kind::Pool => "pool",
             Kind::RoleBinding => "role_binding",
             Kind::Person => "person",
             Kind::Key => "key",

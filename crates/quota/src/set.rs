@@ -281,6 +281,11 @@ impl LimitSet {
         self.selection(|limit| model.is_counted_by(limit) && provider.map_or(limit.provider.is_none(), |slug| limit.counts_provider(slug)))
     }
 
+    /// Only the spend limits of [`LimitSet::select`].
+    pub fn select_spend(&self, model: ForModel<'_>, provider: &str) -> Selection {
+        self.selection(|limit| limit.dimension.is_spend() && model.is_counted_by(limit) && limit.counts_provider(provider))
+    }
+
     /// The further limits that apply to an attempt, after the request was reserved for the model `asked` and without a provider: limits that name
     /// this provider, and limits of another model that the request falls back to. A request that may be served by free models and by others was not
     /// reserved as a free one, so an attempt at a free model is counted as free here.

@@ -43,7 +43,7 @@ pub enum Gate {
     RemoteEjected,
     /// The endpoint or its provider has an outage, and no probe is due.
     Outage,
-    /// The configured concurrency is used up.
+    /// The configured concurrency is used up, or the vendor's limit has no room.
     Full,
     /// The learned concurrency is used up.
     Crowded,

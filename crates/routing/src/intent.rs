@@ -23,6 +23,8 @@ pub struct Intent {
     pub only_nearly: SmallVec<[EndpointIndex; 4]>,
     /// Endpoints that get no such request, each with the field that they refuse.
     pub refusing: SmallVec<[(EndpointIndex, &'static str); 1]>,
+    /// Endpoints whose responses to such requests are known to be poor.
+    pub poor: Vec<PoorQuality>,
     /// The conversation it belongs to, if any.
     pub affinity: Option<Affinity>,
     /// The one endpoint that this request probes, whatever other endpoints could serve it; `None` for every request of a caller.
@@ -53,6 +55,7 @@ impl Intent {
             needs: Needs::default(),
             only_nearly: SmallVec::new(),
             refusing: SmallVec::new(),
+            poor: Vec::new(),
             affinity: None,
             probed: None,
             mode: Mode::default(),
@@ -64,6 +67,17 @@ impl Intent {
             eligible_tiers: TierChoice::default(),
         }
     }
+}
+
+/// What a finding about the quality of an endpoint means for one request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PoorQuality {
+    /// Which one.
+    pub endpoint: EndpointIndex,
+    /// Percent of the requests that it gives up to other endpoints of its model.
+    pub gives_up: u8,
+    /// Its prompt cache misses, so long prompts cost more than its prices suggest.
+    pub misses_cache: bool,
 }
 
 /// What a request needs of an endpoint.

@@ -4,6 +4,7 @@
 //! plan decides about retries: how many, where, whether the budget allows one, and when to stop. It sends nothing.
 
 mod candidate;
+mod capacity;
 pub(crate) mod decide;
 mod exhausted;
 mod failover;
@@ -22,7 +23,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use smallvec::SmallVec;
 
-use self::candidate::{Candidate, CandidateState, hashed_conversation, is_comparable, sticky_endpoint, strategy_of};
+use self::candidate::{Candidate, CandidateState, Rank, hashed_conversation, is_comparable, sticky_endpoint, strategy_of};
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
 use self::failover::can_absorb_failover;
@@ -53,6 +54,8 @@ pub struct Plan {
     attempts: u8,
     max_attempts: u8,
     tried_credentials: SmallVec<[(EndpointIndex, CredentialIndex); 4]>,
+    /// See [`Plan::hold_back`].
+    held_back: Vec<(EndpointIndex, CredentialIndex)>,
     used_providers: SmallVec<[ProviderIndex; 4]>,
     same_endpoint: Option<EndpointIndex>,
     fallbacks: Fallbacks,
@@ -170,6 +173,7 @@ impl Plan {
             attempts: 0,
             max_attempts,
             tried_credentials: SmallVec::new(),
+            held_back: Vec::new(),
             used_providers: SmallVec::new(),
             same_endpoint: None,
             fallbacks,
@@ -311,6 +315,13 @@ impl Plan {
     /// chosen. If a caller insists on one endpoint, bad tool definitions would count against that endpoint alone.
     pub fn is_comparable(&self) -> bool {
         self.is_comparable
+    }
+
+    /// Whether the request had no other endpoint like this one to go to. Its response then says nothing about which of them is better.
+    pub fn is_pinned_to(&self, endpoint: EndpointIndex) -> bool {
+        let Some(own) = self.candidates.iter().find(|one| one.endpoint == endpoint) else { return true };
+        let is_peer = |other: &&Candidate| other.model == own.model && Rank::is_alike(other.rank.value(false), own.rank.value(false));
+        self.is_ordered() || self.candidates.iter().filter(is_peer).count() < 2
     }
 
     /// Attempts made so far.

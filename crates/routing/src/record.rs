@@ -154,6 +154,9 @@ pub struct Considered {
     /// Percent of its traffic that it gives up because it is slow.
     #[serde(default)]
     pub slow: u8,
+    /// Percent of such requests that it gives up because its responses are poor.
+    #[serde(default)]
+    pub poor: u8,
     /// Whether this request may renew the endpoint's old latency and speed, by which it is sorted.
     #[serde(default)]
     pub stale: bool,

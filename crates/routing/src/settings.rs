@@ -180,13 +180,17 @@ pub struct Settings {
 
     /// Minimum requests for a success rate to be reported.
     pub uptime_min_requests: u32,
+    /// Inspect a sample of responses for defects, and route by the results. See `docs/quality.md`.
+    pub quality_checks: bool,
+    /// Share of the affected requests that an endpoint with poor responses stays eligible for, to see it recover. With 1, findings only alert.
+    pub quality_trickle: f64,
     /// Requests in 30 minutes below which an endpoint's quality is unknown (mode `exacto`).
     pub exacto_requests: u32,
-    /// Minimum evaluated responses with tool calls for an endpoint's tool-call quality to be known.
+    /// Minimum evaluated responses with tool calls for `valid_tool_calls` to be reported.
     pub exacto_tool_requests: u32,
-    /// Time window over which tool-call quality is measured.
+    /// Time window of `valid_tool_calls`.
     pub exacto_tool_window: Duration,
-    /// Minimum endpoints of a model with known quality before quality is compared. Requests with tools are then routed by quality. A number that no
+    /// Minimum endpoints of a model with a known speed before speeds are compared. Requests with tools then avoid slow ones. A number that no
     /// model reaches disables this.
     pub exacto_endpoints: usize,
 }
@@ -282,6 +286,8 @@ impl Default for Settings {
             idle_timeout: Duration::from_secs(60),
 
             uptime_min_requests: 100,
+            quality_checks: true,
+            quality_trickle: 0.05,
             exacto_requests: 100,
             exacto_tool_requests: 200,
             exacto_tool_window: Duration::from_secs(2 * 60 * 60),
@@ -347,6 +353,7 @@ impl Settings {
                 "must be at least first_token_timeout_least",
             ),
             ("idle_timeout", !self.idle_timeout.is_zero(), "must be above 0"),
+            ("quality_trickle", (0.01..=1.0).contains(&self.quality_trickle), "must be 0.01 to 1"),
             ("exacto_tool_window", !self.exacto_tool_window.is_zero(), "must be above 0"),
         ];
         checks.into_iter().filter(|(_, holds, _)| !holds).map(|(name, _, reason)| (name, reason)).collect()

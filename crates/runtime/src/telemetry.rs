@@ -6,6 +6,7 @@
 
 mod context;
 mod export;
+mod over_http;
 mod span;
 
 use std::path::PathBuf;
@@ -31,8 +32,12 @@ use export::Queue;
 /// What to export, and where to.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TelemetryConfig {
-    /// OTLP/gRPC address of the collector, such as `http://127.0.0.1:4317`. `https` is possible.
+    /// Address of the collector, such as `http://127.0.0.1:4317`. `https` is possible.
     pub endpoint: String,
+    /// How spans get there.
+    pub protocol: OtlpProtocol,
+    /// Sent with every export. Their values are marked as sensitive.
+    pub headers: http::HeaderMap,
     /// Authorities to trust for `https` beside the system's; a PEM file.
     pub ca: Option<PathBuf>,
     /// Share of new traces that are exported, 0 to 1. A caller's own decision comes first.
@@ -51,11 +56,25 @@ pub struct TelemetryConfig {
     pub region: String,
 }
 
+/// The transport of OTLP.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum OtlpProtocol {
+    /// gRPC, usually on port 4317.
+    #[default]
+    Grpc,
+    /// HTTP with protobuf bodies, usually on port 4318. `/v1/traces` is added to the address if it is missing.
+    Http,
+}
+
 impl TelemetryConfig {
     /// Everything but the address at its default.
     pub fn new(endpoint: impl Into<String>) -> Self {
         Self {
             endpoint: endpoint.into(),
+            protocol: OtlpProtocol::default(),
+            headers: http::HeaderMap::new(),
             ca: None,
             sample_ratio: DEFAULT_SAMPLE_RATIO,
             always_on_error: true,
@@ -115,15 +134,20 @@ impl Telemetry {
             return Err(TelemetryError::Ratio(config.sample_ratio));
         }
         let resource = resource(config);
-        let mut exporter = exporter(config)?;
-        exporter.set_resource(&resource);
         let (queue, pump) = Queue::new(config.queue, registry)?;
+        let failed = |problem| TelemetryError::Exporter { endpoint: config.endpoint.clone(), problem };
+        let stop = tasks.shutdown().clone();
+        match config.protocol {
+            OtlpProtocol::Grpc => tasks.spawn("trace-export", pump.run(grpc_exporter(config, &resource).map_err(failed)?, stop)),
+            OtlpProtocol::Http => {
+                tasks.spawn("trace-export", pump.run(over_http::HttpExporter::new(config, &resource).map_err(failed)?, stop))
+            }
+        }
         let provider = SdkTracerProvider::builder()
             .with_sampler(Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(config.sample_ratio))))
             .with_span_processor(queue.clone())
             .with_resource(resource)
             .build();
-        tasks.spawn("trace-export", pump.run(exporter, tasks.shutdown().clone()));
         Ok(Self {
             exporting: Some(Arc::new(Exporting {
                 queue,
@@ -190,19 +214,23 @@ fn resource(config: &TelemetryConfig) -> Resource {
         .build()
 }
 
-fn exporter(config: &TelemetryConfig) -> Result<opentelemetry_otlp::SpanExporter, TelemetryError> {
-    let failed = |problem: String| TelemetryError::Exporter { endpoint: config.endpoint.clone(), problem };
-    let mut builder =
-        opentelemetry_otlp::SpanExporter::builder().with_tonic().with_endpoint(config.endpoint.clone()).with_timeout(config.timeout);
+fn grpc_exporter(config: &TelemetryConfig, resource: &Resource) -> Result<opentelemetry_otlp::SpanExporter, String> {
+    let mut builder = opentelemetry_otlp::SpanExporter::builder()
+        .with_tonic()
+        .with_endpoint(config.endpoint.clone())
+        .with_timeout(config.timeout)
+        .with_metadata(tonic::metadata::MetadataMap::from_headers(config.headers.clone()));
     if config.endpoint.starts_with("https:") {
         let mut tls = ClientTlsConfig::new().with_enabled_roots();
         if let Some(path) = &config.ca {
-            let pem = crate::text_file::read_pem(path).map_err(|error| failed(format!("read {}: {error}", path.display())))?;
+            let pem = crate::text_file::read_pem(path).map_err(|error| format!("read {}: {error}", path.display()))?;
             tls = tls.ca_certificate(Certificate::from_pem(pem));
         }
         builder = builder.with_tls_config(tls);
     }
-    builder.build().map_err(|error| failed(error.to_string()))
+    let mut exporter = builder.build().map_err(|error| error.to_string())?;
+    exporter.set_resource(resource);
+    Ok(exporter)
 }
 
 /// Enough to see how requests flow without paying for each; raised where traffic is thin.

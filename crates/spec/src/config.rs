@@ -146,6 +146,7 @@ impl Validator<'_> {
             control,
             ledger: self.ledger(&file.ledger, root.get("ledger")),
             quota: self.quota(&file.quota, root.get("quota")),
+            files: self.file_store(&file.files, &storage, root.get("files")),
             storage,
         };
         (process, edge)

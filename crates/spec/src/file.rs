@@ -9,12 +9,12 @@ use tidegate_routing::Settings;
 
 use crate::process::console::{Binding, ConsoleConfig};
 use crate::process::{
-    AccessLogConfig, ControlLinkConfig, EdgeAdmin, Generations, LedgerConfig, Limits, ListenerConfig, Log, Operations, QuotaConfig,
-    StorageConfig, Telemetry, WorkerConfig, default_region,
+    AccessLogConfig, ControlLinkConfig, EdgeAdmin, FilesConfig, Generations, LedgerConfig, Limits, ListenerConfig, Log, Operations,
+    QuotaConfig, StorageConfig, Telemetry, WorkerConfig, default_region,
 };
 use crate::resource::{
-    Class, Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, JsonObject, KeyConfig, ModelConfig, OrganisationConfig, ProviderConfig,
-    WorkspaceConfig,
+    Class, Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, JsonObject, KeyConfig, ModelConfig,
+    OrganisationConfig, PoolConfig, ProviderConfig, WorkspaceConfig,
 };
 use crate::value::{Checked, Named, SecretRef};
 
@@ -54,6 +54,8 @@ pub struct File {
     pub ledger: LedgerConfig,
     /// Where cached and stored responses are kept. Changes require a restart.
     pub storage: StorageConfig,
+    /// Where files and batches are kept, and how batches run. Changes require a restart.
+    pub files: FilesConfig,
     /// Adds the catalog that ships with this version: models, endpoints and list prices of the providers in this file, and of the well-known ones
     /// whose key variable is set. Entries of this file win over built-in ones of the same name.
     pub catalog: Option<CatalogChoice>,
@@ -83,6 +85,10 @@ pub struct File {
     pub presets: Named<JsonObject>,
     /// Classes of interchangeable models, by name, for `auto/NAME`.
     pub classes: Named<Class>,
+    /// Splits and shadow traffic that compare two models, by name.
+    pub experiments: Named<ExperimentConfig>,
+    /// The rate limits of vendor accounts, by name. Regions, priority classes and workspaces share each of them.
+    pub pools: Named<PoolConfig>,
     /// Checks for secrets, personal data and other content, by name. `rules.guardrails` applies them.
     pub guardrails: Named<GuardrailConfig>,
     /// Identity providers whose JWTs are accepted in place of API keys, by name.

@@ -11,8 +11,8 @@ use crate::document::{Node, Place};
 use crate::file::{CatalogChoice, File};
 use crate::process::console::Binding;
 use crate::resource::{
-    Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, OrganisationConfig, PresetConfig, ProviderConfig,
-    ServiceConfig, ServiceKind, WorkspaceConfig,
+    Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, OrganisationConfig, PoolConfig, PresetConfig,
+    ProviderConfig, ServiceConfig, ServiceKind, WorkspaceConfig,
 };
 use crate::validator::{Names, Validator};
 
@@ -39,7 +39,7 @@ pub struct MeshConfig {
     pub keys_pepper: Option<SecretString>,
     /// Named request fragments (`@preset/slug`).
     pub presets: Vec<PresetConfig>,
-    /// Guardrails, classes and services.
+    /// Guardrails, classes, experiments, pools and services.
     pub policies: Policies,
     /// Whose tokens are accepted in place of keys.
     pub issuers: Vec<IssuerConfig>,
@@ -58,6 +58,10 @@ pub struct Policies {
     pub guardrails: Vec<GuardrailConfig>,
     /// The models of each class, by its name without `auto/`.
     pub classes: Vec<(String, Vec<String>)>,
+    /// Splits and shadow traffic.
+    pub experiments: Vec<tidegate_quality::Experiment>,
+    /// Capacity pools, by name.
+    pub pools: Vec<(String, PoolConfig)>,
     /// The models to try after a model, by its slug.
     pub fallbacks: Vec<(String, Vec<String>)>,
     /// The servers that guardrails and alerts call.
@@ -91,7 +95,7 @@ impl Validator<'_> {
         let services = take_services(&mut providers);
         let mut models = self.models(&file.models, root.get("models"));
         let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &mut providers, &mut models, root));
-        self.mcp_models(&providers, &mut models, root);
+        self.models_of_services(&providers, &mut models, root);
         let webhooks = services.iter().filter(|service| service.kind == ServiceKind::Webhook);
         let names = Names {
             guardrails: file.guardrails.0.iter().map(|(name, _)| name.clone()).collect(),
@@ -106,7 +110,9 @@ impl Validator<'_> {
             shipped.retain(|endpoint| !own.contains(endpoint.name.as_str()));
             endpoints.extend(shipped);
         }
-        self.mcp_endpoints(&providers, &mut endpoints, root);
+        self.endpoints_of_services(&providers, &mut endpoints, root);
+        let workspaces: Vec<&str> = file.workspaces.0.iter().map(|(name, _)| name.as_str()).collect();
+        self.pass_through_owners(&providers, &workspaces, root);
         self.models_are_consistent(&file.models, &names, root.get("models"));
         if endpoints.is_empty() && file.control.is_none() && !self.is_part && !says_endpoints && names.servers.is_empty() {
             let help = match file.catalog {
@@ -134,7 +140,16 @@ impl Validator<'_> {
             role_bindings: self.role_bindings(&file.role_bindings, root.get("role_bindings")),
             keys: self.keys(&file.keys, &names, root.get("keys")),
             presets: self.presets(&file.presets, root.get("presets")),
-            policies: self.policies(file, services, &names, root),
+            policies: Policies {
+                experiments: self.experiments(
+                    (&file.experiments, &file.workspaces),
+                    (&models, &endpoints),
+                    &names,
+                    root.get("experiments"),
+                ),
+                pools: self.pools((&file.pools, &file.workspaces), (&providers, &endpoints), &names, root.get("pools")),
+                ..self.policies(file, services, &names, root)
+            },
             issuers: self.issuers(&file.issuers, &file.workspaces, &names, root.get("issuers")),
             defaults: file.defaults.clone(),
             settings: file.routing.clone(),
@@ -180,9 +195,9 @@ impl Validator<'_> {
     }
 }
 
-/// Takes the providers that are services out of the list. MCP servers stay, because they are routed to.
+/// Takes the providers that are services out of the list. Those that are routed to stay.
 fn take_services(providers: &mut Vec<ProviderConfig>) -> Vec<ServiceConfig> {
-    let services = providers.extract_if(.., |provider| provider.service.is_some_and(|kind| kind != ServiceKind::Mcp));
+    let services = providers.extract_if(.., |provider| provider.service.is_some_and(|kind| kind.author().is_none()));
     services.filter_map(|provider| Some(ServiceConfig { kind: provider.service?, provider })).collect()
 }
 

@@ -144,9 +144,16 @@ fn restricts(kind: Kind) -> bool {
         | Kind::Workspace
         | Kind::RoleBinding
         | Kind::Key => true,
-        Kind::Routing | Kind::Provider | Kind::Credential | Kind::Model | Kind::Endpoint | Kind::Class | Kind::Person | Kind::Override => {
-            false
-        }
+        Kind::Routing
+        | Kind::Provider
+        | Kind::Credential
+        | Kind::Model
+        | Kind::Endpoint
+        | Kind::Class
+        | Kind::Experiment
+        | Kind::Pool
+        | Kind::Person
+        | Kind::Override => false,
     }
 }
 

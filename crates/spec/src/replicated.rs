@@ -16,7 +16,8 @@ use crate::file::File;
 use crate::mesh::{Check, MeshConfig};
 use crate::resource::provider::exposure;
 use crate::resource::{
-    CredentialConfig, Defaults, EndpointConfig, KeyPolicy, OrganisationConfig, ProviderConfig, WorkspaceConfig, section_of,
+    CredentialConfig, Defaults, EndpointConfig, ExperimentConfig, KeyPolicy, OrganisationConfig, ProviderConfig, WorkspaceConfig,
+    section_of,
 };
 use crate::validator::{Disabled, Files, OpenSealed, Sealed, Secrets, Validator, placeholder, validate_body};
 
@@ -231,12 +232,20 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
         | Kind::Endpoint
         | Kind::Preset
         | Kind::Class
+        | Kind::Experiment
+        | Kind::Pool
         | Kind::Guardrail
         | Kind::Issuer
         | Kind::RoleBinding
         | Kind::Person
         | Kind::Override => SharedLimits::default(),
     }
+}
+
+/// Reads the body of an experiment. `None` if it cannot be read; edges refuse it as well.
+#[must_use]
+pub fn experiment(name: &str, body: &[u8]) -> Option<tidegate_quality::Experiment> {
+    validate_body(body, |_, raw: &ExperimentConfig, _| raw.named(name))
 }
 
 /// Takes a credential from its provider. Without any that has a weight, its endpoints are drained: to remove them could reject the revision.

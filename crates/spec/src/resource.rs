@@ -2,12 +2,14 @@
 
 mod defaults;
 mod endpoint;
+mod experiment;
 mod guardrail;
 mod issuer;
 mod key;
 mod limit;
 mod model;
 mod owner;
+mod pool;
 mod preferences;
 mod preset;
 mod price;
@@ -18,13 +20,18 @@ use tidegate_proto::Kind;
 
 pub use defaults::Defaults;
 pub use endpoint::{EndpointConfig, Prior};
+pub use experiment::ExperimentConfig;
 pub use guardrail::{ExternalCheck, GuardrailConfig, OnError, Scan};
 pub use issuer::{ClaimMapping, IssuerConfig, KeySource, LoginClient};
 pub use key::{KeyConfig, KeyPolicy};
 pub use model::{Class, DefaultParameters, ModelConfig};
 pub use owner::{OrganisationConfig, WorkspaceConfig};
+pub use pool::{Overflow, PoolConfig};
 pub use preset::{JsonObject, PresetConfig};
-pub use provider::{CredentialConfig, ProviderConfig, ProviderTls, ProxyChoice, ServerConfig, ServiceConfig, ServiceKind, UpstreamHttp};
+pub use provider::{
+    CredentialConfig, HttpMethod, PassThrough, PassThroughRoute, ProviderConfig, ProviderTls, ProxyChoice, ServerConfig, ServiceConfig,
+    ServiceKind, TokenExchange, UpstreamHttp,
+};
 pub use rules::{CacheMode, Rules};
 
 /// Section of the file that holds a kind.
@@ -41,6 +48,8 @@ pub fn section_of(kind: Kind) -> &'static str {
         Kind::Issuer => "issuers",
         Kind::Organisation => "organisations",
         Kind::Workspace => "workspaces",
+        Kind::Experiment => "experiments",
+        Kind::Pool => "pools",
         Kind::RoleBinding => "role_bindings",
         Kind::Key => "keys",
         // These are never in files.

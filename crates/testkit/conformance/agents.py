@@ -88,6 +88,8 @@ class Agent:
     calls: Callable[[Path], list[dict[str, Any]]]
     # A call that broke off is told to the model as a failed one, and the model has to make it again.
     reports_broken_calls: bool = False
+    # Requests for what the gateway does not have, such as Bedrock's list of inference profiles. The agent goes on without it.
+    optional_requests: int = 0
 
 
 def call(tool: str, **arguments: Any) -> dict[str, Any]:
@@ -117,9 +119,19 @@ def gemini_calls(project: Path) -> list[dict[str, Any]]:
 
 
 def claude(program: Path, _home: Path, key: str) -> tuple[list[str], dict[str, str]]:
+    return claude_with(program, {"ANTHROPIC_BASE_URL": f"http://127.0.0.1:{EDGE}", "ANTHROPIC_AUTH_TOKEN": key})
+
+
+def claude_bedrock(program: Path, _home: Path, key: str) -> tuple[list[str], dict[str, str]]:
+    # Without them, it probes Bedrock's IDs of all Claude models.
+    models = {"ANTHROPIC_DEFAULT_SONNET_MODEL": MODEL, "ANTHROPIC_DEFAULT_OPUS_MODEL": MODEL}
+    bedrock = {"CLAUDE_CODE_USE_BEDROCK": "1", "AWS_REGION": "us-east-1", **models}
+    return claude_with(program, {**bedrock, "ANTHROPIC_BEDROCK_BASE_URL": f"http://127.0.0.1:{EDGE}", "AWS_BEARER_TOKEN_BEDROCK": key})
+
+
+def claude_with(program: Path, connection: dict[str, str]) -> tuple[list[str], dict[str, str]]:
     settings = {
-        "ANTHROPIC_BASE_URL": f"http://127.0.0.1:{EDGE}",
-        "ANTHROPIC_AUTH_TOKEN": key,
+        **connection,
         "ANTHROPIC_MODEL": MODEL,
         "ANTHROPIC_DEFAULT_HAIKU_MODEL": MODEL,
         "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1",
@@ -138,14 +150,14 @@ def claude_calls(project: Path) -> list[dict[str, Any]]:
     ]
 
 
-def codex(model: str) -> Command:
+def codex(model: str, *, websocket: bool = False) -> Command:
     def command(program: Path, home: Path, key: str) -> tuple[list[str], dict[str, str]]:
-        return codex_asking(model, program, home, key)
+        return codex_asking(model, websocket, program, home, key)
 
     return command
 
 
-def codex_asking(model: str, program: Path, home: Path, key: str) -> tuple[list[str], dict[str, str]]:
+def codex_asking(model: str, websocket: bool, program: Path, home: Path, key: str) -> tuple[list[str], dict[str, str]]:
     settings = f"""
         model = "{model}"
         model_provider = "tidegate"
@@ -157,6 +169,7 @@ def codex_asking(model: str, program: Path, home: Path, key: str) -> tuple[list[
         base_url = "http://127.0.0.1:{EDGE}/v1"
         env_key = "TIDEGATE_KEY"
         wire_api = "responses"
+        supports_websockets = {json.dumps(websocket)}
     """
     folder = home / ".codex"
     folder.mkdir()
@@ -244,7 +257,9 @@ def qwen_calls(project: Path) -> list[dict[str, Any]]:
 AGENTS = [
     Agent("gemini-cli", ".bin/gemini", gemini, gemini_calls),
     Agent("claude", f"@anthropic-ai/claude-code-{SYSTEM}/claude", claude, claude_calls),
+    Agent("claude-bedrock", f"@anthropic-ai/claude-code-{SYSTEM}/claude", claude_bedrock, claude_calls, optional_requests=1),
     Agent("codex", ".bin/codex", codex(MODEL), codex_calls),
+    Agent("codex-websocket", ".bin/codex", codex(MODEL, websocket=True), codex_calls),
     Agent("codex-patches", ".bin/codex", codex(WITH_PATCHES), codex_patches),
     Agent("codex-programs", ".bin/codex", codex(WITH_PROGRAMS), codex_programs),
     Agent("opencode", f"opencode-{SYSTEM}/bin/opencode", opencode, opencode_calls, reports_broken_calls=True),
@@ -373,7 +388,7 @@ def passes(agent: Agent, program: Path, dialect: str, state: str, key: str, fold
     began = time.monotonic()
     problem = attempt(agent, program, key, folder, repeated)
     answered, failed = requests()
-    if problem is None and failed and state != "breaks":
+    if problem is None and failed > agent.optional_requests and state != "breaks":
         problem = "the agent was given an error"
     seconds = time.monotonic() - began
     print(f"{folder.name}: {problem or 'done'}; {seconds:.0f} s, {answered} requests, {failed} of them failed", flush=True)

@@ -285,10 +285,21 @@ def configured(config: dict[str, Any], environment: dict[str, str] | None = None
         # Not this process's environment: a vendor's key in it would turn that provider on.
         with started([find_binary(), "edge", "--log-format", "json", "--config", file.name], environment or {}) as process:
 
-            def url(message: str) -> str:
-                return "http://" + process.wait_for(lambda log: re.search(rf'(?m)^(?=.*{message}).*?(127\.0\.0\.1:\d+)"', log))[1]
+            def port(message: str) -> str:
+                return process.wait_for(lambda log: re.search(rf'(?m)^(?=.*{message}).*?127\.0\.0\.1:(\d+)"', log))[1]
 
-            yield ConfiguredEdge(url('"listening"'), url("operations port"), key, process)
+            host = "https://localhost" if "tls" in config["listeners"][0] else "http://127.0.0.1"
+            listener, operations = port('"listening"'), port("operations port")
+            yield ConfiguredEdge(f"{host}:{listener}", f"http://127.0.0.1:{operations}", key, process)
+
+
+def tls_listener() -> dict[str, Any]:
+    """A listener for `configured`, with a certificate of the CA that `prepare` returns."""
+    folder = prepare().parent
+    return {
+        "address": "127.0.0.1:0",
+        "tls": {"certificates": [{"cert": str(folder / "localhost.pem"), "key": str(folder / "localhost.key")}]},
+    }
 
 
 def parse_ready(ready: dict[str, Any]) -> Edge:

@@ -175,6 +175,7 @@ pub fn edge(network: &Network, clock: Clock, setup: &EdgeSetup<'_>) -> Simulated
     // Shorter than in production, so that even a short simulation keeps a configuration that has proven good.
     link.bake = Duration::from_secs(2);
     let config = EdgeConfig {
+        files: Default::default(),
         listeners: Vec::new(),
         operations: None,
         admin_tokens: Vec::new(),

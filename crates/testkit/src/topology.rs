@@ -243,6 +243,7 @@ impl Topology {
             listeners.push(ListenerConfig { name: "https".to_owned(), address: FREE, tls: self.tls });
         }
         let edge = EdgeConfig {
+            files: Default::default(),
             listeners,
             operations: Some(tidegate_spec::process::OpsAddress::Set(FREE)),
             admin_tokens: self.admin_tokens,

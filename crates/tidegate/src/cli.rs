@@ -11,10 +11,13 @@ use tidegate_runtime::logging::LogFormat;
 use crate::admin_client::ControlPlane;
 use crate::commands::apply::{ApplyArgs, DiffArgs, EdgesArgs, HistoryArgs, RollbackArgs};
 use crate::commands::ask::AskArgs;
+use crate::commands::batches::BatchesArgs;
+use crate::commands::capacity::CapacityArgs;
 use crate::commands::certs::CertsCommand;
 use crate::commands::console::ConsoleCommand;
 use crate::commands::control::ControlArgs;
 use crate::commands::dev::DevArgs;
+use crate::commands::experiments::ExperimentsArgs;
 use crate::commands::export::ExportArgs;
 use crate::commands::health::HealthArgs;
 use crate::commands::import::ImportCommand;
@@ -151,6 +154,12 @@ Example:
     Usage(UsageArgs),
     /// Rank models, authors, countries or apps by tokens, spend or requests.
     Rankings(RankingsArgs),
+    /// Compare the models of splits and shadow traffic.
+    Experiments(ExperimentsArgs),
+    /// Show who uses each capacity pool, and who waits for it.
+    Capacity(CapacityArgs),
+    /// Show the progress and cost of batches.
+    Batches(BatchesArgs),
     /// Watch provider health and traffic live.
     Top(TopArgs),
     /// Sign in to the web console.

@@ -2,6 +2,8 @@
 
 pub(crate) mod apply;
 pub(crate) mod ask;
+pub(crate) mod batches;
+pub(crate) mod capacity;
 mod catalog;
 pub(crate) mod certs;
 mod check;
@@ -11,6 +13,7 @@ pub(crate) mod control;
 pub(crate) mod dev;
 mod edge;
 mod edges_wait;
+pub(crate) mod experiments;
 mod explain;
 pub(crate) mod export;
 pub(crate) mod health;
@@ -82,6 +85,9 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Status(args) => status::run(&args, output),
         Command::Usage(args) => usage::run(&args, output),
         Command::Rankings(args) => rankings::run(&args, output),
+        Command::Capacity(args) => capacity::run(&args, output),
+        Command::Batches(args) => batches::run(&args, output),
+        Command::Experiments(args) => experiments::run(&args, output),
         Command::Top(args) => top::run(&args),
         Command::Console(command) => console::run(&command, output),
         Command::Quota(QuotaCommand::Explain(args)) => quota::explain(&args, output),

@@ -17,13 +17,14 @@ mod translate;
 
 pub use model::{
     api::{Api, Framing, InPath, Task},
+    bedrock_guardrail::BedrockGuardrail,
     call::{ChatCall, Inputs, ReadLimits, RequestFacts, ResponseFormat},
     change::Change,
     cloud::{Cloud, CloudApi},
     completion::Completion,
     dialect::Dialect,
     error::{Availability, ErrorBody, ErrorType, PreviousError, RequestError},
-    event::KEEP_ALIVE,
+    event::{KEEP_ALIVE, data_of_each},
     facts::{Closing, Cost, Extras, Facts, FinishReason, Stamp, Step},
     failure::{Failure, FailureKind, classify, retry_after},
     learned_quirks::{RefusedField, RefusedFields, refused_field},
@@ -38,7 +39,7 @@ pub use model::{
     reasoning::Effort,
     replay::without_usage,
     target::{ResponseForm, Target, UpstreamRequest},
-    tools::{ToolCalls, ToolVerdict},
+    tools::{ToolCalls, ToolVerdict, violates_schema},
     visit::{ReplaceError, Signing, TextForm, TextInfo, TextRef, TextRole, Texts},
 };
 pub use prefetch::prefetch;
@@ -47,6 +48,8 @@ pub use protocols::{
     mcp,
     media::{MediaCall, MediaOptions},
     openai_chat::client::write_echo,
+    openai_responses::client::{Compaction, NoSummary},
     retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},
+    voice,
 };
-pub use translate::{Call, NativeCall, OfferedTools, Progress, StreamReader, adapt_to_cloud, encode, read_completion};
+pub use translate::{Call, NativeCall, OfferedTools, Progress, StreamReader, adapt_to_cloud, adapter, encode, read_completion};

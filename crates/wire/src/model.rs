@@ -6,6 +6,7 @@
 mod aggregator;
 pub(crate) mod api;
 pub(crate) mod at;
+pub(crate) mod bedrock_guardrail;
 pub(crate) mod call;
 pub(crate) mod call_ids;
 pub(crate) mod canonical;

@@ -14,3 +14,4 @@ pub(crate) mod media;
 pub(crate) mod openai_chat;
 pub(crate) mod openai_responses;
 pub(crate) mod retrieval;
+pub mod voice;

@@ -3,6 +3,7 @@
 //! Every `match` here lists all variants, so the compiler reports each place where a new [`crate::Api`] or [`crate::Dialect`] is missing. The
 //! methods of model types that need such a match are defined here too.
 
+pub mod adapter;
 mod api;
 mod call;
 mod dialect;

@@ -154,6 +154,31 @@ groups:
         annotations:
           summary: "{{ $labels.provider }} rejects the credential {{ $labels.credential }}: {{ $labels.reason }}."
           runbook_url: docs/alerts.md#tidegatecredentialrefused
+      - alert: TidegateProviderQuality
+        expr: |-
+          max by (provider, endpoint, check, scope) (tidegate_provider_quality_findings{action!="compare"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.endpoint }} responds, but fails the quality check {{ $labels.check }}."
+          runbook_url: docs/alerts.md#tidegateproviderquality
+      - alert: TidegatePoolExhausted
+        expr: |-
+          sum by (pool, priority) (rate(tidegate_pool_requests_total{result="rejected", priority!="batch"}[5m]))
+            / sum by (pool, priority) (rate(tidegate_pool_requests_total[5m])) > 0.01
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The pool {{ $labels.pool }} rejects more than 1% of its {{ $labels.priority }} requests."
+          runbook_url: docs/alerts.md#tidegatepoolexhausted
+      - alert: TidegateSplitStopped
+        expr: |-
+          max by (experiment) (tidegate_split_stopped) == 1
+        for: 1m
+        labels: { severity: info }
+        annotations:
+          summary: "The split {{ $labels.experiment }} has stopped, because its candidate has exceeded a limit."
+          runbook_url: docs/alerts.md#tidegatesplitstopped
       - alert: TidegatePricesOld
         expr: |-
           max by (region) (tidegate_edge_prices_age_seconds) > 90 * 86400

@@ -48,7 +48,7 @@ spec:
         {{- include "tidegate.pods" (dict "root" $ "components" .) | nindent 8 }}
       ports: [{ port: 6379 }]
     {{- end }}
-    {{- with dig "telemetry" "otlp_endpoint" "" .Values.edge.config | regexFind "[0-9]+$" }}
+    {{- with dig "telemetry" "otlp_endpoint" "" .Values.edge.config | regexFind ":[0-9]+(/|$)" | trimAll ":/" }}
     - ports: [{ port: {{ . }} }]
     {{- end }}
     {{- if .Values.demo.enabled }}

@@ -48,6 +48,8 @@ pub struct HealthTable {
     pub credentials_out: Vec<CredentialRow>,
     /// Request fields that endpoints reject in this region, although they are configured as supported.
     pub refusals: Vec<RefusalRow>,
+    /// Whether responses are usable.
+    pub quality: super::QualityTable,
 }
 
 /// A field of requests that an endpoint refuses.

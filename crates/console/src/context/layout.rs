@@ -23,6 +23,7 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
         &[
             ("Models", &["/models", "/compare", "/media"], Right::Read),
             ("Rankings", &["/rankings"], Right::Read),
+            ("Experiments", &["/experiments"], Right::ReadMesh),
             ("Playground", &["/playground"], Right::Read),
         ],
     ),
@@ -39,6 +40,8 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
     (
         "Operate",
         &[
+            ("Capacity", &["/capacity"], Right::ReadMesh),
+            ("Batches", &["/batches"], Right::ReadMesh),
             ("Policies and tools", &["/policies"], Right::Read),
             ("Settings", &["/settings"], Right::ReadMesh),
             ("Cluster", &["/cluster"], Right::ReadMesh),

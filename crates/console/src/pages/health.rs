@@ -7,9 +7,10 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_admin::read::ProviderState;
+use tidegate_admin::read::{FindingRow, ProviderState};
 
 use super::matrix::{self, IncidentRow, Present, ProviderRow, SPANS};
+use super::quality;
 use super::traffic::{self, Traffic};
 use super::troubles::{self, Trouble};
 use crate::context::{Context, Page};
@@ -29,6 +30,7 @@ struct Providers {
     impaired: Vec<Trouble>,
     providers: Vec<Row>,
     incidents: Vec<IncidentRow>,
+    quality_incidents: Vec<FindingRow>,
 }
 
 #[derive(Serialize)]
@@ -68,6 +70,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         impaired,
         providers: providers.into_iter().map(row).collect(),
         incidents: incidents::with_impact(incidents.collect(), &cx.detours(history.start_ms, &recent), cx.now_ms),
+        quality_incidents: quality::findings(cx, &health.table.quality, history.start_ms),
     };
     cx.respond(&data, Some(as_csv), || Page {
         title: "Provider health".into(),
@@ -76,9 +79,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             div.stack #live data-live {
                 (troubles::banners(cx, &data.outages, &recent))
                 (troubles::banners(cx, &data.impaired, &recent))
+                (quality::banners(cx, &catalog, &data.quality_incidents))
                 @if let Some(tiles) = &tiles { (tiles) }
                 (ui::card("Uptime by provider and region", &matrix::legend(span.value), table(cx, &data, &regions, &history)))
                 (incidents::card(cx, &catalog, &data.incidents, span.value))
+                (quality::incidents(cx, &catalog, &data.quality_incidents))
             }
         },
         command: "tidegate health".into(),

@@ -1,5 +1,6 @@
 //! The Models page: search, filter, sort and compare all models.
 
+mod cheaper;
 pub(crate) mod compare;
 pub(crate) mod detail;
 pub(crate) mod media;
@@ -10,6 +11,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::{AdminError, Result};
 
+use super::quality;
 use super::shelf::{self, CAPABILITIES, Item};
 use crate::catalog::{Catalog, ModelInfo, Offer};
 use crate::context::{Context, Format, Page};
@@ -27,7 +29,7 @@ struct Shelf<'a> {
 /// Lower comes first; models without a value come last.
 type SortKey = fn(&Item) -> Option<f64>;
 
-const SORTS: [Choice<SortKey>; 11] = [
+const SORTS: [Choice<SortKey>; 13] = [
     choice("name", "Model", |_| None),
     choice("released", "Released", |item| item.released_at.map(|at| -(at as f64))),
     choice("context", "Context", |item| Some(-f64::from(item.context_length))),
@@ -36,6 +38,8 @@ const SORTS: [Choice<SortKey>; 11] = [
     choice("ttft", "TTFT p50", |item| item.first_token_p50_ms),
     choice("speed", "Tokens/s", |item| item.tokens_per_second_p50.map(|speed| -speed)),
     choice("uptime", "Uptime, 24 h", |item| item.uptime.map(|uptime| -uptime)),
+    choice("valid", "Valid", |item| item.valid_responses.map(|valid| -valid.share.low)),
+    choice("valid-cost", "$ per valid", |item| item.valid_responses?.cost_per_valid_usd),
     choice("providers", "Providers", |item| Some(-(item.providers.len() as f64))),
     choice("tokens", "Last 7 days", |item| (item.tokens > 0).then_some(-(item.tokens as f64))),
     choice("growth", "Change", |item| item.growth.map(|growth| if let Growth::Change(ratio) = growth { -ratio } else { f64::MIN })),
@@ -65,7 +69,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         return Err(AdminError::bad_request(format!("There is no such region. Use one of: {}.", regions.join(", "))));
     }
     let mut items = shelf::load(cx, &catalog, region, filter(cx)?).await?;
-    let sort = cx.query.choice("sort", &SORTS)?.unwrap_or(SORTS[if items.iter().any(|item| item.tokens > 0) { 9 } else { 1 }]);
+    let sort = cx.query.choice("sort", &SORTS)?.unwrap_or(SORTS[if items.iter().any(|item| item.tokens > 0) { 11 } else { 1 }]);
     // The sorts are stable, so ties have the newest first, and then the order of their slugs.
     items.sort_by_key(|item| std::cmp::Reverse(item.released_at.filter(|_| sort.name != "name")));
     items.sort_by(|a, b| (sort.value)(a).unwrap_or(f64::MAX).total_cmp(&(sort.value)(b).unwrap_or(f64::MAX)));
@@ -136,16 +140,19 @@ fn filters(cx: &Context<'_>, catalog: &Catalog, regions: &[String]) -> Markup {
 
 fn table(cx: &Context<'_>, items: &[Item], sorted_by: &str) -> Markup {
     // A column without any value, as most are before there is traffic, is left out.
+    // The two of valid responses take the place of the least important.
+    let is_crowded = items.iter().any(|item| item.valid_responses.is_some());
     let columns: Vec<_> = SORTS
         .iter()
+        .filter(|sort| !is_crowded || sort.name == sorted_by || !["released", "providers"].contains(&sort.name))
         .filter(|sort| ["name", sorted_by].contains(&sort.name) || items.iter().any(|item| (sort.value)(item).is_some()))
         .collect();
-    let has_trend = items.iter().any(|item| !item.weekly_tokens.is_empty());
+    let has_trend = !is_crowded && items.iter().any(|item| !item.weekly_tokens.is_empty());
     let rows = html! {
         thead { tr {
             th.narrow { span.hidden { "Select" } }
             @for sort in &columns {
-                @let ascending = ["name", "input", "output", "ttft"].contains(&sort.name);
+                @let ascending = ["name", "input", "output", "ttft", "valid-cost"].contains(&sort.name);
                 @let order = (sort.name == sorted_by).then_some(if ascending { "ascending" } else { "descending" });
                 th.num[!["name", "released", "uptime"].contains(&sort.name)].optional[["released", "context"].contains(&sort.name)] aria-sort=[order] {
                     a href=(cx.here().with("sort", sort.name)) { (sort.label) @if order.is_some() { (if ascending { " ↑" } else { " ↓" }) } }
@@ -177,6 +184,8 @@ fn cell(cx: &Context<'_>, item: &Item, column: &str) -> Markup {
             "ttft" => td.num { (format::or_dash(item.first_token_p50_ms, format::latency)) },
             "speed" => td.num { (format::or_dash(item.tokens_per_second_p50, format::compact)) },
             "uptime" => td.small { (item.strip(cx.now_ms)) },
+            "valid" => td.num { (quality::share(item.valid_responses)) },
+            "valid-cost" => td.num { (quality::cost(item.valid_responses)) },
             "providers" => td.num title=(format::list(&item.providers, 8)) { (item.providers.len()) },
             "tokens" => td.num { (format::compact(item.tokens as f64)) },
             _ => td.num { (ui::growth(item.growth)) },
@@ -196,10 +205,15 @@ fn as_csv(data: &Shelf<'_>) -> String {
         "providers",
         "tokens_7d",
         "released",
+        "valid_share",
+        "valid_share_low",
+        "valid_share_high",
+        "valid_samples",
+        "usd_per_valid_response",
     ];
     let row = |item: &Item| {
         let [first_token, speed, uptime] = [item.first_token_p50_ms, item.tokens_per_second_p50, item.uptime].map(csv::optional);
-        let (prompt, completion) = (item.prompt.usd_per_million(), item.completion.usd_per_million());
+        let (prompt, completion, valid) = (item.prompt.usd_per_million(), item.completion.usd_per_million(), item.valid_responses);
         [
             item.slug.clone(),
             item.context_length.to_string(),
@@ -211,6 +225,11 @@ fn as_csv(data: &Shelf<'_>) -> String {
             item.providers.join(", "),
             item.tokens.to_string(),
             csv::optional(item.released_at.map(|at| format::date(at.saturating_mul(1_000)))),
+            csv::optional(valid.map(|valid| valid.share.value)),
+            csv::optional(valid.map(|valid| valid.share.low)),
+            csv::optional(valid.map(|valid| valid.share.high)),
+            csv::optional(valid.map(|valid| valid.samples)),
+            csv::optional(valid.and_then(|valid| valid.cost_per_valid_usd)),
         ]
     };
     csv::table(head, data.models.iter().map(row))

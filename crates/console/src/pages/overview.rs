@@ -4,14 +4,14 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_admin::read::{CredentialRow, FailureList, Minute, ProviderState};
+use tidegate_admin::read::{CredentialRow, FailureList, FindingRow, Minute, ProviderState};
 use tidegate_ledger::UsageTotals;
 
 use super::failures::{self, Problem};
 use super::matrix::{self, Present, ProviderRow};
 use super::traffic::{Summary, Traffic};
 use super::troubles::{self, Drain, Trouble};
-use super::{breakdown, cluster, marks, setup};
+use super::{breakdown, cluster, marks, quality, setup};
 use crate::access::Right;
 use crate::catalog::Catalog;
 use crate::context::{Context, Page};
@@ -32,6 +32,8 @@ struct Overview {
     outages: Vec<Trouble>,
     /// Providers that are blocked, throttled or degraded.
     impaired: Vec<Trouble>,
+    /// Endpoints whose responses are unusable or overpriced.
+    quality_incidents: Vec<FindingRow>,
     drains: Vec<Drain>,
     minutes: Vec<Minute>,
     /// Drains and changes of the configuration, newest first. Only for roles of the admin API.
@@ -71,6 +73,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         gateway_problems,
         failing: failures::problems(&recent, &catalog, cx.now_ms),
         reporting_edges: recent.edges,
+        quality_incidents: quality::findings(cx, &health.table.quality, u64::MAX),
         drains: troubles::drains(&catalog, &regions, &present),
         minutes: recent.minutes.clone(),
         marks: marks::since(cx, history.start_ms).await,
@@ -87,7 +90,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         body: html! {
             div.stack #live data-live {
                 (setup::notice(cx, traffic.as_ref().is_some_and(|traffic| traffic.total.requests == 0)))
-                (verdict(cx, &data, &recent))
+                (verdict(cx, &catalog, &data, &recent))
                 @if let Some(traffic) = &traffic { (traffic.tiles()) }
                 @if data.reporting_edges > 0 { (failures::cards(&recent, &data.marks, cx.now_ms)) }
                 (ui::card("Requests per hour", "By the provider that served them. The last hour is not over.", hourly(&data)))
@@ -136,9 +139,9 @@ fn busiest(traffic: &Traffic, catalog: &Catalog) -> (Vec<Series>, Vec<Ranked>) {
 }
 
 /// Green only if all edges say that their clients are served, and nothing else is wrong.
-fn verdict(cx: &Context<'_>, data: &Overview, recent: &FailureList) -> Markup {
+fn verdict(cx: &Context<'_>, catalog: &Catalog, data: &Overview, recent: &FailureList) -> Markup {
     let is_unserved = data.drains.iter().any(|drain| !drain.unserved_models.is_empty());
-    let has_trouble = !data.outages.is_empty() || !data.impaired.is_empty();
+    let has_trouble = !data.outages.is_empty() || !data.impaired.is_empty() || !data.quality_incidents.is_empty();
     let is_well = data.gateway_problems.is_empty() && data.failing.is_empty() && !has_trouble && !is_unserved;
     let failed: u64 = recent.failures.iter().map(|failure| failure.requests).sum();
     html! {
@@ -148,6 +151,7 @@ fn verdict(cx: &Context<'_>, data: &Overview, recent: &FailureList) -> Markup {
         }
         (troubles::banners(cx, &data.outages, recent))
         (troubles::banners(cx, &data.impaired, recent))
+        (quality::banners(cx, catalog, &data.quality_incidents))
         @if recent.edges == 0 {
             div.notice.bad { (ui::state("bad", "")) p.text { strong { "No edge responds." } " Whether requests are served is unknown." } }
         } @else if is_well && !recent.missing.is_empty() {

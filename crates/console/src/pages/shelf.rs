@@ -11,6 +11,7 @@ use tidegate_routing::{Endpoint, ModalitySet, ParameterSet};
 
 use super::breakdown;
 use super::matrix::{self, Present};
+use super::quality::Valid;
 use crate::catalog::{Catalog, ModelInfo, Offer};
 use crate::context::Context;
 use crate::data::{Slice, Uptime};
@@ -41,6 +42,8 @@ pub(super) struct Item {
     pub(super) uptime: Option<f64>,
     #[serde(skip)]
     bars: Vec<Bar>,
+    /// Of the sampled responses of about a day, in all regions.
+    pub(super) valid_responses: Option<Valid>,
     pub(super) providers: Vec<String>,
     /// In the last 7 whole days.
     pub(super) tokens: u64,
@@ -102,6 +105,7 @@ pub(super) async fn load(
             tokens_per_second_p50: matrix::median(rows().filter_map(|row| row.tokens_per_second_p50)),
             uptime: uptime::overall(&bars),
             bars,
+            valid_responses: Valid::of(&health.table.quality, &offers),
             providers: offers.iter().map(|offer| offer.provider_name.to_owned()).collect::<BTreeSet<_>>().into_iter().collect(),
             tokens,
             growth,

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::Permission::{Needs, Read};
 use tidegate_admin::read::{
-    Activity, Budget, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, HealthTable, Owner, RegionProgress,
-    RequestError, RequestList, RequestQuery, RequestSummary, UptimeSlot, UsagePeriod, UsageQuery,
+    Activity, BatchList, Budget, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, Health,
+    HealthTable, Owner, RegionProgress, RequestError, RequestList, RequestQuery, RequestSummary, UptimeSlot, UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, Caller, InProcess, Json, PREFIX, Result, Role, Routes, State};
 use tidegate_identity::PersonId;
@@ -73,6 +73,7 @@ pub(crate) const KEYS: [[&str; 4]; 4] = [
 pub(crate) const MARKUP: &str = "=<img src=x onerror=alert(1)>";
 
 pub(crate) struct Fixture {
+    pub(crate) quality: Mutex<tidegate_admin::read::QualityTable>,
     catalog: Arc<Catalog>,
     admin: InProcess,
     /// The path and body of each change.
@@ -111,6 +112,7 @@ impl Fixture {
             records: Mutex::default(),
             factor: AtomicU64::new(1),
             reads: AtomicU64::new(0),
+            quality: Mutex::default(),
             failures: Mutex::new(FailureList { edges: 1, ..FailureList::default() }),
             clock,
         }
@@ -197,8 +199,13 @@ impl Source for Fixture {
             rows,
             credentials_out,
             refusals,
+            quality: self.quality.lock().clone(),
         };
         Ok(Health { table, overrides: Vec::new() })
+    }
+
+    fn experiments(&self) -> Result<ExperimentList> {
+        Ok(ExperimentList { scope: "mesh", experiments: Vec::new() })
     }
 
     fn uptime(&self, _: &str, _: &str, _: Resolution, _: u64, slots: &mut [UptimeSlot]) {
@@ -264,6 +271,14 @@ impl Source for Fixture {
 
     async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
         self.budgets(keys.into_iter().map(Owner::Key).collect()).await
+    }
+
+    async fn capacity(&self) -> CapacityReport {
+        CapacityReport::default()
+    }
+
+    async fn batches(&self) -> Result<BatchList> {
+        Ok(BatchList::default())
     }
 
     async fn activity(&self) -> Activity {

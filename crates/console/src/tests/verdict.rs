@@ -1,6 +1,7 @@
 //! What the Overview and the status page say about failing requests.
 
-use tidegate_admin::read::{Failure, FailureCause, FailureKind, FailureList, Minute, ProviderState, Unusable};
+use tidegate_admin::read::{Failure, FailureCause, FailureKind, FailureList, FindingRow, Minute, ProviderState, Unusable};
+use tidegate_quality::{Action, Check};
 
 use super::Harness;
 
@@ -59,6 +60,32 @@ async fn a_throttled_or_blocked_provider_has_that_state_on_every_page() {
         }
         let status = console.get("", "/status?format=json").await.json();
         assert_eq!((&status["verdict"], &status["providers"][0]["state"]), (&"provider_impaired".into(), &state.label().into()));
+    }
+}
+
+#[tokio::test]
+async fn a_quality_finding_is_shown_to_those_whom_it_affects() {
+    for (tenant, member_sees) in [(None, true), (Some("search"), true), (Some("globex-claims"), false)] {
+        let console = after(FailureCause::Other, false, 61_000);
+        console.source.quality.lock().findings = vec![FindingRow {
+            endpoint: "a/m".into(),
+            provider: "a".into(),
+            check: Check::Tools,
+            defect: None,
+            tenant: tenant.map(str::to_owned),
+            action: Action::Demote,
+            description: "invalid tool calls".into(),
+            expected: 0.01,
+            since_ms: 1,
+            ended_ms: None,
+        }];
+        for (role, sees) in [("viewer", true), ("member", member_sees)] {
+            for path in ["/", "/health", "/health/a"] {
+                let page = console.get(&console.cookie_of(role), path).await.text;
+                assert_eq!(page.contains("invalid tool calls"), sees, "{tenant:?} {role} {path}");
+                assert_eq!(page.contains("notice ok"), path == "/" && !sees);
+            }
+        }
     }
 }
 

@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::read::{
-    Activity, Budget, BudgetList, ConnectionTest, EdgeQuery, EdgeSettings, Explanation, FailedQuery, FailureList, FailureQuery, Owner,
-    RequestList, RequestQuery,
+    Activity, BatchList, Budget, BudgetList, CapacityReport, ConnectionTest, EdgeQuery, EdgeSettings, Explanation, FailedQuery,
+    FailureList, FailureQuery, Owner, RequestList, RequestQuery,
 };
 use tidegate_admin::{AdminError, Json, Path, Result};
 use tidegate_proto::Kind;
@@ -36,6 +36,16 @@ pub(super) async fn explain(admin: &Admin, id: &str) -> Result<Explanation> {
 pub(super) async fn failures(admin: &Admin, query: FailureQuery) -> FailureList {
     let Results { values, missing, .. } = send(admin, &EdgeQuery::Failures(query), Reach::AllEdges).await;
     FailureList { missing, ..FailureList::merge(values) }
+}
+
+pub(super) async fn capacity(admin: &Admin) -> CapacityReport {
+    let Results { values, missing, .. } = send(admin, &EdgeQuery::Capacity, Reach::AllEdges).await;
+    CapacityReport { missing, ..CapacityReport::merge(values) }
+}
+
+pub(super) async fn batches(admin: &Admin) -> BatchList {
+    let Results { values, missing, failed } = send(admin, &EdgeQuery::Batches, Reach::OnePerRegion).await;
+    BatchList { missing: missing.into_iter().chain(failed).collect(), ..BatchList::merge(values) }
 }
 
 pub(super) async fn budgets(admin: &Admin, owners: Vec<Owner>) -> BudgetList {
@@ -142,7 +152,7 @@ struct Results<T> {
 
 async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reach) -> Results<T> {
     let json = serde_json::to_vec(query).unwrap_or_default().into();
-    let extra_seconds = if matches!(query, EdgeQuery::TestConnection(_)) { TEST_SECONDS } else { 0 };
+    let extra_seconds = if matches!(query, EdgeQuery::TestConnection(_) | EdgeQuery::Batches) { TEST_SECONDS } else { 0 };
     let (results, nodes) =
         admin.parts.edges.query(QueryEdgesRequest { json, one_per_region: reach == Reach::OnePerRegion, extra_seconds }).await;
     let missing = nodes.iter().map(|node| format!("the edges of {node}")).collect();
@@ -158,5 +168,5 @@ async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reac
     all
 }
 
-/// An edge waits this long for a provider.
+/// An edge waits this long for a provider or an object store.
 const TEST_SECONDS: u32 = 10;

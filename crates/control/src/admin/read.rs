@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 use tidegate_admin::read::{
-    BudgetList, Explanation, FailureList, FailureQuery, Health, Model, ModelEndpoint, ModelList, OverrideEntry, Owner, ReadSource,
-    RequestList, RequestQuery, UsageQuery, UsageReport,
+    BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailureList, FailureQuery, Health, Model, ModelEndpoint, ModelList,
+    OverrideEntry, Owner, ReadSource, RequestList, RequestQuery, UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::Rate;
@@ -18,13 +18,18 @@ impl Admin {
     pub fn discovered(&self) -> &Discovered {
         self.parts.edges.discovered()
     }
+
+    fn fleet(&self) -> Result<&crate::fleet::FleetService> {
+        self.parts
+            .fleet
+            .get()
+            .ok_or_else(|| AdminError::unavailable("no_health", "this node gathers no health yet: it has no place in a cluster"))
+    }
 }
 
 impl ReadSource for Admin {
     fn health(&self) -> Result<Health> {
-        let Some(fleet) = self.parts.fleet.get() else {
-            return Err(AdminError::unavailable("no_health", "this node gathers no health yet: it has no place in a cluster"));
-        };
+        let fleet = self.fleet()?;
         let state = self.parts.published.load();
         let overrides = overrides(&state).map(|(id, resource, value)| OverrideEntry {
             kind: Kind::Override.as_str(),
@@ -33,6 +38,18 @@ impl ReadSource for Admin {
             spec: (&value).into(),
         });
         Ok(Health { table: fleet.table(), overrides: overrides.collect() })
+    }
+
+    fn experiments(&self) -> Result<ExperimentList> {
+        Ok(self.fleet()?.experiments())
+    }
+
+    async fn capacity(&self) -> CapacityReport {
+        edge_queries::capacity(self).await
+    }
+
+    async fn batches(&self) -> Result<BatchList> {
+        Ok(edge_queries::batches(self).await)
     }
 
     fn models(&self) -> Result<ModelList> {

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::read::{RegionProgress, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 use tidegate_admin::{AdminError, Json, Query, Result};
-use tidegate_ledger::{Facet, Filter, PROBES_KEY, Period, Row};
+use tidegate_ledger::{Facet, Filter, Period, Row, is_own_key};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Key, Resource};
 use tidegate_routing::UptimeWindow;
@@ -41,7 +41,7 @@ impl Admin {
         let question = Question { series, filter: query.filter.clone(), by: query.by.clone(), by_period: query.period != UsagePeriod::All };
         let rows = store(self)?.report(move |store| {
             let keys: BTreeSet<Option<String>> = match &question.filter.key {
-                Some(key) if key != PROBES_KEY && state.get(Kind::Key, key).is_none() => {
+                Some(key) if !is_own_key(key) && state.get(Kind::Key, key).is_none() => {
                     named(&state, key).chain(store.revoked_named(key)?).chain([key.clone()]).map(Some).collect()
                 }
                 key => [key.clone()].into(),

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use tidegate_proto::v1::sync_server::Sync;
 use tidegate_proto::v1::{
-    ControlMessage, EdgeMessage, EdgesReply, EdgesRequest, GoAway, HealthReport, Hello, KeyInfo, ManageReply, ManageRequest,
-    QueryEdgesReply, QueryEdgesRequest, ShareReports, Welcome, control_message, edge_message,
+    ControlMessage, EdgeMessage, EdgesReply, EdgesRequest, FindOwnerReply, FindOwnerRequest, GoAway, HealthReport, Hello, KeyInfo,
+    ManageReply, ManageRequest, QueryEdgesReply, QueryEdgesRequest, ShareReports, Welcome, control_message, edge_message,
 };
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::mesh::{Peer, Role};
@@ -84,6 +84,8 @@ pub struct SyncService {
     parts: Arc<SyncParts>,
     admission: Admission,
     snapshots: Arc<Semaphore>,
+    /// Each search asks all edges, and any client can cause one.
+    searches: Semaphore,
     clock: Clock,
 }
 
@@ -94,6 +96,7 @@ impl SyncService {
         Self {
             admission: Admission::new(parts.limits, clock),
             snapshots: Arc::new(Semaphore::new(parts.limits.snapshots)),
+            searches: Semaphore::new(2),
             clock,
             parts: Arc::new(parts),
         }
@@ -168,6 +171,12 @@ impl Sync for SyncService {
     async fn query_edges(&self, request: Request<QueryEdgesRequest>) -> Result<Response<QueryEdgesReply>, Status> {
         deny_edges(&request)?;
         Ok(Response::new(QueryEdgesReply { results: self.parts.followers.query(request.get_ref()).await }))
+    }
+
+    async fn find_owner(&self, request: Request<FindOwnerRequest>) -> Result<Response<FindOwnerReply>, Status> {
+        let _turn = timeout(SEARCH_WAIT, self.searches.acquire()).await.map_err(|_| Status::resource_exhausted("too many searches"))?;
+        let found = tidegate_admin::read::ReadSource::explain(&self.parts.admin, &request.get_ref().generation_id).await;
+        Ok(Response::new(FindOwnerReply { key: found.map(|found| found.request.key).unwrap_or_default() }))
     }
 
     async fn manage(&self, request: Request<ManageRequest>) -> Result<Response<ManageReply>, Status> {
@@ -407,6 +416,7 @@ const STALL: Duration = Duration::from_secs(60);
 const SNAPSHOT_POLL: Duration = Duration::from_millis(100);
 /// Longest wait of one `Edges` call.
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
+const SEARCH_WAIT: Duration = Duration::from_secs(2);
 /// Longest name, bytes.
 const NAME_BYTES: usize = 256;
 

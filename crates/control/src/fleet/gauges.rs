@@ -18,6 +18,7 @@ pub(super) struct HealthGauges {
     uptime: GaugeVec,
     success: GaugeVec,
     state_seconds: CounterVec,
+    findings: prometheus::IntGaugeVec,
 }
 
 impl HealthGauges {
@@ -39,11 +40,12 @@ impl HealthGauges {
             uptime: GaugeVec::new(uptime, &["provider", "endpoint", "region", "window"])?,
             success: GaugeVec::new(success, &["provider", "endpoint", "region", "window"])?,
             state_seconds: CounterVec::new(state_seconds, &["provider", "endpoint", "region", "state"])?,
+            findings: tidegate_admin::read::QualityTable::gauge()?,
         }))
     }
 
-    fn parts(&self) -> [&dyn Collector; 5] {
-        [&self.up, &self.state, &self.uptime, &self.success, &self.state_seconds]
+    fn parts(&self) -> [&dyn Collector; 6] {
+        [&self.up, &self.state, &self.uptime, &self.success, &self.state_seconds, &self.findings]
     }
 }
 
@@ -59,7 +61,9 @@ impl Collector for HealthGauges {
         self.uptime.reset();
         self.success.reset();
         self.state_seconds.reset();
-        for row in inner.table().rows {
+        let table = inner.table();
+        table.quality.fill(&self.findings);
+        for row in table.rows {
             // An endpoint that is no longer declared must not raise an alarm.
             let Some(provider) = row.provider.as_deref() else { continue };
             let (endpoint, region) = (row.endpoint.as_str(), row.region.as_str());

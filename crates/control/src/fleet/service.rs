@@ -8,6 +8,7 @@ mod grpc;
 mod judging;
 mod metrics;
 mod peers;
+mod quality;
 mod sending;
 
 use std::sync::Arc;
@@ -42,6 +43,8 @@ pub(super) struct Inner {
     fleet: Mutex<Fleet>,
     guests: Mutex<Guests>,
     batcher: Mutex<HealthBatcher>,
+    /// Locked before `batcher`.
+    quality: Mutex<quality::Quality>,
     peers: FleetPeers,
     configured: Known,
     clock: Clock,
@@ -79,6 +82,7 @@ impl FleetService {
             guests: Mutex::default(),
             fleet: Mutex::new(fleet),
             batcher: Mutex::new(HealthBatcher::default()),
+            quality: Mutex::default(),
             configured: Known::new(peers.discovered.clone()),
             peers,
             clock,
@@ -118,6 +122,13 @@ impl FleetService {
             }
         });
         let (inner, stop) = (Arc::clone(&self.inner), tasks.shutdown().clone());
+        tasks.spawn("fleet-quality", async move {
+            let (mut clients, never) = (Clients::default(), Notify::new());
+            while wait(&stop, FLEET_TICK, &never).await {
+                inner.share_quality(&mut clients).await;
+            }
+        });
+        let (inner, stop) = (Arc::clone(&self.inner), tasks.shutdown().clone());
         tasks.spawn("health-batch", async move {
             let mut pause = DIGEST_EVERY;
             while wait(&stop, pause, &inner.signals.digested).await {
@@ -134,7 +145,8 @@ impl FleetService {
 
     /// Takes a report of an edge that is connected to this node. `edge` and `region` are what the connection proved, or what the edge says itself
     /// where there are no certificates.
-    pub fn report(&self, region: &str, edge: &str, report: HealthReport) -> Taken {
+    pub fn report(&self, region: &str, edge: &str, mut report: HealthReport) -> Taken {
+        let quality = std::mem::take(&mut report.quality);
         let (inner, now) = (&self.inner, self.inner.now());
         let (taken, has_unjudged) = if !self.judges(region) {
             let taken = inner.guests.lock().take(region, edge, report, now);
@@ -144,6 +156,9 @@ impl FleetService {
             let mut fleet = inner.fleet.lock();
             (fleet.take_report(edge, report, inner.clock.unix_millis(), now), fleet.has_unjudged())
         };
+        if taken == Taken::New && !quality.is_empty() {
+            inner.take_quality(&quality);
+        }
         if has_unjudged {
             inner.signals.unjudged.notify_one();
             inner.signals.tell.notify_one();
@@ -194,6 +209,7 @@ impl Inner {
         let agreed = self.peers.published.load();
         let configured = self.configured.get(&agreed, &self.region);
         let mut table = self.fleet.lock().table(agreed.health(), &configured, self.now());
+        table.quality = quality::table(agreed.health(), &configured);
         // Level 1 stores no seconds of uptime. Its release reported the success ratio as uptime, and so does a cluster that stays at that level.
         if agreed.feature_level() < FeatureLevel::V2 {
             for row in &mut table.rows {

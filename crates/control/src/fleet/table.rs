@@ -77,6 +77,7 @@ impl Fleet {
             rows,
             credentials_out: self.credentials_out(),
             refusals: self.refusals(configured),
+            quality: Default::default(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Sends each connected edge the changes in its region's health.
+//! Sends each connected edge the changes in its region's health, and the mesh's findings about quality.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -25,7 +25,9 @@ pub async fn run(fleet: FleetService, followers: Followers, shutdown: Shutdown) 
         let all = followers.all();
         let mut kept = HashMap::with_capacity(all.len());
         let mut judged: HashMap<String, bool> = HashMap::new();
+        let directives = fleet.directives();
         for follower in all {
+            directives.iter().for_each(|json| follower.offer_quality(json));
             let introduction = &follower.introduction;
             let judges_it = match judged.get(&introduction.region) {
                 Some(judges_it) => *judges_it,

@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidegate_proto::FeatureLevel;
-use tidegate_proto::v1::{Ack, Assign, ControlMessage, EdgeStatus, GoAway, GoneEdge, HealthView, Nack, RequestCounts, control_message};
+use tidegate_proto::v1::{
+    Ack, Assign, ControlMessage, EdgeStatus, GoAway, GoneEdge, HealthView, Nack, QualityView, RequestCounts, control_message,
+};
 use tokio::sync::{Notify, watch};
 
 use gone::Gone;
@@ -93,6 +95,9 @@ struct Outbox {
     go_away: Option<GoAway>,
     health: Option<HealthView>,
     assign: Option<Assign>,
+    quality: Option<QualityView>,
+    /// What was last put into `quality`, and when.
+    offered_quality: Option<(bytes::Bytes, tokio::time::Instant)>,
     responses: VecDeque<ControlMessage>,
 }
 
@@ -182,6 +187,9 @@ impl Followers {
                 Some(waiting) if waiting.shares.len() + waiting.unknown.len() < SHARES_WAITING => {
                     waiting.shares.extend_from_slice(&assign.shares);
                     waiting.unknown.extend_from_slice(&assign.unknown);
+                    if !assign.pools.is_empty() {
+                        waiting.pools.clone_from(&assign.pools);
+                    }
                 }
                 Some(_) => {}
                 None => outbox.assign = Some(assign.clone()),
@@ -321,6 +329,18 @@ impl Follower {
         self.mail.notify_one();
     }
 
+    /// Gives the edge the findings about quality, if they have changed or it has not had them for a while.
+    pub(crate) fn offer_quality(&self, json: &bytes::Bytes) {
+        let mut outbox = self.outbox.lock();
+        if outbox.offered_quality.as_ref().is_some_and(|(offered, at)| offered == json && at.elapsed() < QUALITY_EVERY) {
+            return;
+        }
+        outbox.offered_quality = Some((json.clone(), tokio::time::Instant::now()));
+        outbox.quality = Some(QualityView { json: json.clone() });
+        drop(outbox);
+        self.mail.notify_one();
+    }
+
     /// Queues a response to the edge, or a query. When too many wait already, it is dropped, and whoever asked has to ask again.
     pub(crate) fn respond(&self, body: control_message::Body) {
         let mut outbox = self.outbox.lock();
@@ -343,6 +363,9 @@ impl Follower {
         if let Some(assign) = outbox.assign.take() {
             return Some((ControlMessage { body: Some(control_message::Body::Assign(assign)) }, Ends::Nothing));
         }
+        if let Some(view) = outbox.quality.take() {
+            return Some((ControlMessage { body: Some(control_message::Body::QualityView(view)) }, Ends::Nothing));
+        }
         let response = outbox.responses.pop_front()?;
         Some((response, Ends::Nothing))
     }
@@ -357,6 +380,8 @@ pub(crate) enum Ends {
     Stream,
 }
 
+/// An edge that hears nothing for 15 seconds judges by itself.
+const QUALITY_EVERY: Duration = Duration::from_secs(5);
 /// Assignments that wait for an edge that does not read.
 const SHARES_WAITING: usize = 2_000;
 /// Responses that wait for an edge that does not read.

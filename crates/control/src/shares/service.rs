@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
 use super::metrics::{Passed, ShareMetrics};
+use super::pools::Pools;
 use super::table::{ReadLimits, Reporter, ShareTable};
 use crate::leader::leads;
 use crate::proposer::{Proposer, SubmitError};
@@ -52,6 +53,7 @@ struct Inner {
     parts: ShareParts,
     /// The ledger of the term that this node leads in.
     table: Mutex<Option<(u64, ShareTable)>>,
+    pools: Mutex<Pools>,
     on_their_way: Arc<Semaphore>,
     metrics: ShareMetrics,
 }
@@ -64,7 +66,7 @@ impl ShareService {
     pub fn new(parts: ShareParts, registry: &Registry) -> prometheus::Result<Self> {
         let metrics = ShareMetrics::register(registry)?;
         let on_their_way = Arc::new(Semaphore::new(ON_THEIR_WAY));
-        Ok(Self { inner: Arc::new(Inner { parts, table: Mutex::new(None), on_their_way, metrics }) })
+        Ok(Self { inner: Arc::new(Inner { parts, table: Mutex::new(None), pools: Mutex::default(), on_their_way, metrics }) })
     }
 
     /// Starts the task that keeps the ledger while this node leads, and gets grants agreed on. It ends with the stop of the tasks.
@@ -149,7 +151,10 @@ impl Inner {
             return None;
         }
         let (now, unix_us) = (self.parts.clock.micros(), self.parts.clock.unix_micros());
-        Some(table.report(&self.parts.published.load(), &Reporter::of(reports), &reports.reports, now, unix_us))
+        let state = self.parts.published.load();
+        let assign = table.report(&state, &Reporter::of(reports), &reports.reports, now, unix_us);
+        drop(current);
+        Some(Assign { pools: self.pools.lock().report(&state, reports, Duration::from_micros(now)), ..assign })
     }
 
     /// Opens the ledger of a new term, closes it when this node does not lead, and gets grants agreed on.
@@ -189,6 +194,7 @@ impl Inner {
         let overlap = u64::try_from(self.parts.lease.as_micros()).unwrap_or(u64::MAX);
         // The barrier also proves that no other node has led meanwhile, because a term has one leader.
         let table = ShareTable::new(Arc::clone(&self.parts.read), status.term, overlap, now);
+        *self.pools.lock() = Pools::default();
         *self.table.lock() = Some((status.term, table));
     }
 

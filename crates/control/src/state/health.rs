@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use tidegate_admin::read::UptimeSlot;
-use tidegate_proto::v1::{AgreedCell, HealthBatch, HealthCell, HealthSection, UptimeApplied};
+use tidegate_proto::v1::{AgreedCell, HealthBatch, HealthCell, HealthSection, QualityRecord, UptimeApplied};
 use tidegate_routing::{EndpointId, UptimeWindow};
 
 pub use history::UptimeCounts;
@@ -24,6 +24,8 @@ pub struct Health {
     history: OrdMap<Key, Arc<History>>,
     /// Newest share applied per node, so that one sent twice counts once.
     applied: OrdMap<u64, u64>,
+    /// The stored form of the leader's `tidegate_quality::Analysis`.
+    quality: OrdMap<Arc<str>, bytes::Bytes>,
     /// The newest stamp.
     leader_time_ms: u64,
 }
@@ -82,6 +84,16 @@ impl Health {
         self.history.keys().map(|(endpoint, region)| (EndpointId(*endpoint), region.as_ref()))
     }
 
+    /// The records of quality and experiments, by key.
+    pub fn quality(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.quality.iter().map(|(key, value)| (&**key, &**value))
+    }
+
+    /// True only if both have the same records of quality. It does not look at them.
+    pub fn has_quality_of(&self, other: &Health) -> bool {
+        self.quality.ptr_eq(&other.quality)
+    }
+
     /// The newest share of a node that is in the history.
     pub fn share_applied(&self, node_id: u64) -> u64 {
         self.applied.get(&node_id).copied().unwrap_or(0)
@@ -108,6 +120,14 @@ impl Health {
                 if self.cells.len() < MOST_CELLS || self.cells.contains_key(&key) {
                     self.cells.insert(key, Agreed { cell, leader_time_ms });
                 }
+            }
+        }
+        for QualityRecord { key, value } in batch.quality {
+            if value.is_empty() {
+                self.quality.remove(&*key);
+            } else if self.quality.len() < MOST_CELLS || self.quality.contains_key(&*key) {
+                // A copy, because the value shares the buffer of its whole entry.
+                self.quality.insert(key.into(), bytes::Bytes::copy_from_slice(&value));
             }
         }
         for share in batch.shares {
@@ -164,6 +184,7 @@ impl Health {
             history: self.history.iter().map(|((endpoint, region), history)| history.to_proto(*endpoint, region)).collect(),
             applied: self.applied.iter().map(|(node_id, seq)| UptimeApplied { node_id: *node_id, seq: *seq }).collect(),
             leader_time_ms: self.leader_time_ms,
+            quality: self.quality.iter().map(|(key, value)| QualityRecord { key: key.to_string(), value: value.clone() }).collect(),
         }
     }
 
@@ -182,6 +203,7 @@ impl Health {
             health.history.insert(key, Arc::new(History::from_proto(&history)?));
         }
         health.applied = section.applied.into_iter().map(|applied| (applied.node_id, applied.seq)).collect();
+        health.quality = section.quality.into_iter().map(|record| (record.key, bytes::Bytes::copy_from_slice(&record.value))).collect();
         Some(health)
     }
 }

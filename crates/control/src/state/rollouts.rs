@@ -148,7 +148,7 @@ fn enter(draft: &mut Draft<'_>, rollout: &Rollout, stage: RolloutStage, note: St
 }
 
 /// What can take traffic down when it is wrong. Organisations, workspaces and guardrails are not staged, because keys that every edge has
-/// refer to them; issuers take the place of keys.
+/// refer to them; issuers take the place of keys. An experiment has its own share and limits. All edges must count a pool alike.
 pub(crate) fn is_risky(id: &Id) -> bool {
     match id.kind() {
         Some(Kind::Defaults | Kind::Routing | Kind::Provider | Kind::Model | Kind::Endpoint | Kind::Preset | Kind::Class) | None => true,
@@ -157,6 +157,8 @@ pub(crate) fn is_risky(id: &Id) -> bool {
             | Kind::Issuer
             | Kind::Organisation
             | Kind::Workspace
+            | Kind::Experiment
+            | Kind::Pool
             | Kind::RoleBinding
             | Kind::Credential
             | Kind::Person

@@ -8,6 +8,7 @@ mod faults;
 #[cfg(feature = "known-bugs")]
 mod known_bugs;
 mod neighbours;
+mod quality;
 mod seeds;
 mod uptime;
 mod world;

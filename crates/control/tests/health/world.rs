@@ -49,11 +49,24 @@ pub(crate) struct Shape {
     pub(crate) only_first: bool,
     /// Whether edges hear views at all.
     pub(crate) shared: bool,
+    /// Of the first endpoint. The others cost 1,000,000.
+    pub(crate) first_price: u64,
 }
 
 impl Default for Shape {
     fn default() -> Shape {
-        Shape { regions: 1, nodes: 1, edges: 40, endpoints: 2, rate: 2.0, near_ms: 2, far_ms: 40, only_first: false, shared: true }
+        Shape {
+            regions: 1,
+            nodes: 1,
+            edges: 40,
+            endpoints: 2,
+            rate: 2.0,
+            near_ms: 2,
+            far_ms: 40,
+            only_first: false,
+            shared: true,
+            first_price: 1_000_000,
+        }
     }
 }
 
@@ -143,7 +156,7 @@ pub(crate) struct World {
     pub(crate) panics: u32,
     events: BTreeMap<(u64, u64), Event>,
     event_number: u64,
-    batcher: HealthBatcher,
+    pub(crate) batcher: HealthBatcher,
     pub(crate) log: Agreed,
     proposing: bool,
     proposed_ms: u64,
@@ -154,13 +167,14 @@ pub(crate) fn at(now_ms: u64) -> Timestamp {
     Timestamp((1_000_000 + now_ms) * 1_000)
 }
 
-fn snapshot(endpoints: usize) -> Snapshot {
+fn snapshot(&Shape { endpoints, first_price, .. }: &Shape) -> Snapshot {
     let slug = |number: usize| format!("provider-{number}");
     let account = || CredentialSpec { name: "main".into(), weight: 1 };
     let endpoint = |number: usize| {
         let mut spec = EndpointSpec::new(format!("endpoint-{number}"), slug(number), MODEL);
         spec.tag = slug(number).into();
-        spec.price = Price { prompt: 1_000_000, completion: 1_000_000, ..Price::default() };
+        let price = if number == 0 { first_price } else { 1_000_000 };
+        spec.price = Price { prompt: price, completion: price, ..Price::default() };
         spec
     };
     Snapshot::build(SnapshotSpec {
@@ -178,7 +192,7 @@ fn snapshot(endpoints: usize) -> Snapshot {
 impl World {
     pub(crate) fn new(shape: Shape, seed: u64) -> World {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let snapshot = Arc::new(snapshot(shape.endpoints));
+        let snapshot = Arc::new(snapshot(&shape));
         let regions = (0..shape.regions)
             .map(|region| Region {
                 edges: (0..shape.edges).map(|edge| Edge::new(edge, &shape, &snapshot, &mut rng)).collect(),

@@ -204,16 +204,22 @@ impl Caller {
         }
     }
 
-    /// The edge itself, as the caller of its probes: nobody's key, with a limit of its own.
-    pub(crate) fn probing(limit: Limit) -> Self {
+    /// The edge itself, as the caller of probes or shadow traffic: nobody's key, with a limit of its own.
+    pub(crate) fn of_gateway(name: &str, limit: Limit) -> Self {
         let own = KeyPolicy { limits: vec![limit], on_store_down: StoreDown::Closed, ..KeyPolicy::default() };
         Self {
-            name: tidegate_ledger::PROBES_KEY.into(),
-            public_id: tidegate_ledger::PROBES_KEY.into(),
-            salt: hash::of(&[tidegate_ledger::PROBES_KEY.as_bytes()]),
+            name: name.into(),
+            public_id: name.into(),
+            salt: hash::of(&[name.as_bytes()]),
             policy: Policy::new(own, Bytes::new()),
             ..Self::anonymous()
         }
+    }
+
+    /// A key that no longer exists or has no access, for the records of what a vendor's batch has done for it.
+    pub(crate) fn former(id: &str, name: &str, workspace: Option<&str>) -> Self {
+        let membership = Arc::new(Membership { organisation: None, workspace: workspace.map(Into::into) });
+        Self { name: name.into(), public_id: id.into(), membership, ..Self::anonymous() }
     }
 
     /// The holder of a verified token, whose use is counted as `id`.
@@ -431,7 +437,7 @@ pub(crate) fn key_of(fields: &Fields) -> Option<&[u8]> {
             let (scheme, key) = value.split_first_chunk::<7>()?;
             scheme.eq_ignore_ascii_case(b"bearer ").then_some(key)?
         }
-        None => fields.get("x-api-key").or_else(|| fields.get(GOOGLES_KEY))?,
+        None => fields.get("x-api-key").or_else(|| fields.get(GOOGLES_KEY)).or_else(|| fields.get("api-key"))?,
     };
     Some(key.trim_ascii()).filter(|key| !key.is_empty())
 }

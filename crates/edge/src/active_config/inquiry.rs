@@ -1,4 +1,5 @@
-//! Requests to a provider other than inference: its model list, its metrics, a token count, or an MCP message.
+//! Requests to a provider other than inference: its model list, its metrics, a token count, an MCP message, a pass-through call or
+//! a WebSocket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +11,15 @@ use secrecy::ExposeSecret;
 use serde_json::Value;
 use tidegate_cloud::Unsigned;
 use tidegate_http::ResponseHead;
+use tokio_tungstenite::tungstenite::{self, client::IntoClientRequest};
 
 use super::services::Service;
 use super::state::{Credential, Provider};
 use crate::config::{CredentialConfig, ProviderConfig};
-use crate::net::upstream::{Origin, Outgoing, Pool, ResponseBody, SegmentBody, SendError};
+use crate::net::io::GuardedIo;
+use crate::net::upgrade::Io;
+use crate::net::upstream::{Origin, Outgoing, Pool, ResponseBody, SegmentBody, SendError, connect_for_upgrade};
+use crate::net::websocket::{self, WebSocket};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// OpenRouter's list of models, the longest, has about 1 MB.
@@ -41,6 +46,12 @@ pub(crate) enum NotSent {
     Failed(#[from] SendError),
 }
 
+/// Why there is no WebSocket.
+pub(crate) enum NotUpgraded {
+    NotSent(NotSent),
+    Handshake(tungstenite::Error),
+}
+
 impl<'a> Inquiry<'a> {
     pub(crate) fn new(pool: &'a Arc<Pool>, provider: &'a Provider, credential: &CredentialConfig, now: u64) -> Result<Self, String> {
         Ok(Self { pool, provider, credential: Credential::of(credential, &provider.info)?, now, headers: Vec::new(), timeout: TIMEOUT })
@@ -54,6 +65,30 @@ impl<'a> Inquiry<'a> {
     pub(crate) fn of(pool: &'a Arc<Pool>, provider: &'a Provider, providers: &[ProviderConfig], now: u64) -> Option<Self> {
         let config = providers.iter().find(|config| config.info.slug == provider.info.slug)?;
         Self::new(pool, provider, config.credentials.first()?, now).ok()
+    }
+
+    /// With the provider's credential of this name.
+    pub(crate) fn with_credential(
+        pool: &'a Arc<Pool>,
+        provider: &'a Provider,
+        providers: &[ProviderConfig],
+        name: &str,
+        now: u64,
+    ) -> Option<Self> {
+        let config = providers.iter().find(|config| config.info.slug == provider.info.slug)?;
+        Self::new(pool, provider, config.credentials.iter().find(|credential| credential.name == name)?, now).ok()
+    }
+
+    /// Opens a WebSocket at `path`, which is from the root of the host. A write fails when the provider takes nothing for `write_stall`.
+    pub(crate) async fn websocket(&self, path: &str, message_bytes: usize, write_stall: Duration) -> Result<WebSocket, NotUpgraded> {
+        let origin = &self.provider.origin;
+        let prepared = self.prepare(origin, Method::GET, path, None).await;
+        let Outgoing { uri, headers, .. } = prepared.map_err(|problem| NotUpgraded::NotSent(NotSent::Unprepared(problem)))?;
+        let mut request = format!("ws://{}{uri}", origin.uri_authority).into_client_request().map_err(NotUpgraded::Handshake)?;
+        request.headers_mut().extend(headers);
+        let io = connect_for_upgrade(origin).await.map_err(|error| NotUpgraded::NotSent(SendError::Connect(error).into()))?;
+        let (io, config): (Box<dyn Io>, _) = (Box::new(GuardedIo::new(io, write_stall)), websocket::config(message_bytes));
+        Ok(tokio_tungstenite::client_async_with_config(request, io, Some(config)).await.map_err(NotUpgraded::Handshake)?.0)
     }
 
     /// A POST if there is a `body`. `path` is from the root of the host. No error has a secret.
@@ -94,7 +129,10 @@ impl<'a> Inquiry<'a> {
         let uri = Uri::try_from(format!("{path}{query}")).map_err(|_| format!("`{path}` is not a path"))?;
         let body = SegmentBody::new(body.into_iter().collect());
         let mut headers = [&self.provider.headers[..], &self.headers].concat();
-        headers.extend(self.credential.header.clone().into_iter().chain([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]));
+        headers.extend(self.credential.header.clone());
+        if headers.iter().all(|(name, _)| name != CONTENT_TYPE) {
+            headers.push((CONTENT_TYPE, HeaderValue::from_static("application/json")));
+        }
         if let Some(identity) = &self.provider.identity {
             let token = identity.token(self.now).await.map_err(|problem| format!("identity: {problem}"))?;
             let unsigned = Unsigned {

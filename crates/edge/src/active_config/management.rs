@@ -64,6 +64,19 @@ impl Management {
         if self.follows { Ok(()) } else { Err(ManageError::NoControlPlane) }
     }
 
+    /// The id of the key that owns a generation of any edge; empty if none has it. `None` if that cannot be found out now.
+    pub(crate) async fn find_owner(&self, generation: &str) -> Option<String> {
+        if !self.follows {
+            return Some(String::new());
+        }
+        let mut client = SyncClient::new(Channel::clone(&*self.channel.load_full()?));
+        let request = tidegate_proto::v1::FindOwnerRequest { generation_id: generation.to_owned() };
+        match timeout(SEARCH_TIMEOUT, client.find_owner(request)).await.ok()? {
+            Ok(reply) => Some(reply.into_inner().key),
+            Err(status) => (status.code() == Code::Unimplemented).then(String::new),
+        }
+    }
+
     /// Asks the control node. When it has changed something, returns once this edge has taken that in, or after two seconds.
     ///
     /// # Errors
@@ -91,6 +104,8 @@ impl Management {
     }
 }
 
+/// A control node waits 2 seconds for its turn, and as long for its edges.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(6);
 /// Longer than a control node looks for a leader.
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// A change reaches a connected edge within milliseconds.

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tidegate_guardrails::{Detector, Rule, Scanner};
+use tidegate_capacity::Priority;
+use tidegate_guardrails::{Action, Builtin, Detector, Rule, Scanner};
 use tidegate_ledger::Money;
 use tidegate_quota::Scope;
 
@@ -27,7 +28,9 @@ pub(crate) struct ActiveRules {
     /// The most distinct users, if the request's `user` is trusted.
     pub(crate) trusted_users: Option<u32>,
     pub(crate) default_class: Option<String>,
+    pub(crate) priority: Priority,
     pub(crate) store_responses: bool,
+    pub(crate) trace_content: bool,
     /// A tool must match a pattern of each list.
     pub(crate) mcp_tools: Vec<Vec<String>>,
 }
@@ -47,6 +50,8 @@ pub(crate) struct Guardrails {
     pub(crate) responses: Scanner,
     /// Changes with their configuration.
     pub(crate) fingerprint: blake3::Hash,
+    /// See [`Guardrails::masking`].
+    masking: std::sync::OnceLock<Option<Scanner>>,
 }
 
 /// Compiles rules, each combination once: many keys have the same.
@@ -99,7 +104,9 @@ impl RuleCompiler {
             cache: caches().find(|mode| *mode == CacheMode::Off).or(caches().next_back()).unwrap_or_default(),
             trusted_users: is_on(|rules| rules.trust_user).then_some(max_users),
             default_class: levels.iter().rev().find_map(|rules| rules.default_class.clone()),
+            priority: own.iter().filter_map(|rules| rules.priority).max().or(self.mesh.priority).unwrap_or_default(),
             store_responses: is_on(|rules| rules.store_responses),
+            trace_content: is_on(|rules| rules.trace_content),
             mcp_tools: levels.iter().filter_map(|rules| rules.mcp_tools.clone()).collect(),
         });
         self.combined.lock().insert(own, Arc::clone(&rules));
@@ -133,7 +140,26 @@ impl Guardrails {
             responses: Scanner::restoring(&rules(|config| config.scan.responses())).map_err(|error| error.to_string())?,
             fingerprint: blake3::hash(configs.iter().map(encode).collect::<Value>().to_string().as_bytes()),
             configs,
+            masking: std::sync::OnceLock::new(),
         })
+    }
+
+    /// Masks what any built-in detector or any pattern of `guardrails` finds, for text that goes elsewhere than to its client. `None` if
+    /// the patterns are too large together.
+    pub(crate) fn masking(guardrails: Option<&Self>) -> Option<&Scanner> {
+        static BUILT_IN: std::sync::OnceLock<Option<Scanner>> = std::sync::OnceLock::new();
+        let compile = || {
+            let own = guardrails.iter().flat_map(|all| &all.configs).flat_map(|config| &config.detectors);
+            let patterns = own.filter(|detector| matches!(detector, Detector::Pattern { .. })).cloned();
+            let all = Builtin::ALL.map(Detector::Builtin).into_iter().chain(patterns);
+            Scanner::new(&all.map(|detector| Rule { guardrail: "".into(), detector, action: Action::Mask }).collect::<Vec<_>>()).ok()
+        };
+        guardrails.map_or(&BUILT_IN, |all| &all.masking).get_or_init(compile).as_ref()
+    }
+
+    /// Whether a service may withhold or change a response. What it would do to a copy is not known.
+    pub(crate) fn has_response_service(&self) -> bool {
+        self.configs.iter().any(|config| config.scan.responses() && config.external.is_some())
     }
 }
 

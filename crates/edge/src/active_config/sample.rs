@@ -1,30 +1,40 @@
-//! Samples the responses of an endpoint for closer inspection.
+//! Rate limits for the responses that are inspected.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tidegate_routing::Timestamp;
 
-/// A rate limit for the sampled responses of one endpoint: now and then one, after a pause several. Holds the time until which places are taken, in
-/// microseconds; a place takes one [`INTERVAL`], as in the generic cell rate algorithm.
+/// Now and then one, after a pause several. Holds the time until which places are taken, in microseconds, as in the generic cell rate algorithm.
 #[derive(Default)]
 pub(crate) struct Sample(AtomicU64);
 
-impl Sample {
-    /// Takes a response into the sample, if there is room.
-    pub(crate) fn takes(&self, now: Timestamp) -> bool {
-        let now = now.micros();
-        let next = |until: u64| {
-            let until = until.max(now) + INTERVAL;
-            (until <= now + INTERVAL * BURST).then_some(until)
-        };
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+#[derive(Clone, Copy)]
+pub(crate) struct Rate {
+    /// Microseconds.
+    pub(crate) interval: u64,
+    pub(crate) burst: u64,
+}
+
+impl Rate {
+    /// For the tool calls at one endpoint.
+    pub(crate) const TOOL_CALLS: Self = Self { interval: 500_000, burst: 20 };
+
+    fn next(self, until: u64, now: Timestamp) -> Option<u64> {
+        Some(until.max(now.micros()) + self.interval).filter(|until| *until <= now.micros() + self.interval * self.burst)
     }
 }
 
-/// Microseconds: two responses a second. The rate of bad calls needs a few hundred in two hours, and what is sampled holds a copy of its tools.
-const INTERVAL: u64 = 500_000;
-/// Burst size in responses, so that an endpoint with little traffic has all of them judged.
-const BURST: u64 = 20;
+impl Sample {
+    #[inline]
+    pub(crate) fn has_room(&self, rate: Rate, now: Timestamp) -> bool {
+        rate.next(self.0.load(Ordering::Relaxed), now).is_some()
+    }
+
+    /// Takes a response into the sample, if there is room.
+    pub(crate) fn takes(&self, rate: Rate, now: Timestamp) -> bool {
+        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |until| rate.next(until, now)).is_ok()
+    }
+}
 
 #[cfg(test)]
 mod tests {
@@ -33,7 +43,7 @@ mod tests {
     #[test]
     fn a_burst_is_taken_and_then_two_a_second() {
         let sample = Sample::default();
-        let taken = |second: u64| (0..50).filter(|_| sample.takes(Timestamp(second * 1_000_000))).count() as u64;
-        assert_eq!([taken(5), taken(5), taken(6), taken(9), taken(900)], [BURST, 0, 2, 6, BURST]);
+        let taken = |second: u64| (0..50).filter(|_| sample.takes(Rate::TOOL_CALLS, Timestamp(second * 1_000_000))).count() as u64;
+        assert_eq!([taken(5), taken(5), taken(6), taken(9), taken(900)], [Rate::TOOL_CALLS.burst, 0, 2, 6, Rate::TOOL_CALLS.burst]);
     }
 }

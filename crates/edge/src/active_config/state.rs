@@ -6,7 +6,9 @@
 
 mod compile;
 mod credential;
+mod experiment;
 mod model;
+mod pools;
 mod provider;
 mod snapshot;
 mod target;
@@ -27,13 +29,16 @@ use tidegate_wire::{Failure, nonstandard_tier};
 use crate::active_config::auth::Owners;
 use crate::active_config::issuers::Issuers;
 use crate::active_config::services::Services;
+use crate::capacity::ActivePool;
 use crate::config::{MeshConfig, PresetConfig};
 use crate::net::upstream::Origin;
 pub use compile::check;
 pub(super) use credential::Credential;
 use credential::CredentialOut;
+pub(crate) use experiment::ActiveExperiment;
 use model::BareNames;
 pub(crate) use model::ModelFacts;
+pub(crate) use pools::workspace_id;
 pub(crate) use provider::Provider;
 pub use snapshot::routing_snapshot;
 pub(crate) use target::Target;
@@ -55,6 +60,8 @@ pub(crate) struct RoutingState {
     /// The servers that guardrails and alerts call.
     pub(crate) services: Services,
     pub(crate) issuers: Option<Arc<Issuers>>,
+    pub(crate) experiments: Vec<ActiveExperiment>,
+    pub(crate) pools: Vec<Arc<ActivePool>>,
     targets: Vec<Arc<Target>>,
     credentials: Vec<Credential>,
     models: Vec<ModelFacts>,

@@ -16,6 +16,8 @@ pub(crate) struct AlarmGauges {
     shared: Weak<Shared>,
     models: IntGaugeVec,
     failing: IntGaugeVec,
+    findings: IntGaugeVec,
+    stopped: IntGaugeVec,
 }
 
 impl AlarmGauges {
@@ -33,13 +35,18 @@ impl AlarmGauges {
                 Opts::new("tidegate_ledger_failing", "1 while records do not reach this destination; they wait."),
                 &["destination"],
             )?,
+            findings: tidegate_admin::read::QualityTable::gauge()?,
+            stopped: IntGaugeVec::new(
+                Opts::new("tidegate_split_stopped", "1 while a split is stopped because its candidate has exceeded a limit."),
+                &["experiment"],
+            )?,
         })
     }
 }
 
 impl Collector for AlarmGauges {
     fn desc(&self) -> Vec<&Desc> {
-        [self.models.desc(), self.failing.desc()].concat()
+        [self.models.desc(), self.failing.desc(), self.findings.desc(), self.stopped.desc()].concat()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -57,7 +64,12 @@ impl Collector for AlarmGauges {
         for destination in Destination::ALL {
             self.failing.with_label_values(&[destination.as_str()]).set(failing.contains(&destination).into());
         }
-        let families = [self.models.collect(), self.failing.collect()].concat();
+        super::operations::quality_table(&shared, &state).fill(&self.findings);
+        self.stopped.reset();
+        for split in state.experiments.iter().filter(|experiment| experiment.payer.is_none()) {
+            self.stopped.with_label_values(&[&split.config.name]).set(shared.quality.steering().is_stopped(split.id, &split.config).into());
+        }
+        let families = [self.models.collect(), self.failing.collect(), self.findings.collect(), self.stopped.collect()].concat();
         families.into_iter().filter(|family| !family.get_metric().is_empty()).collect()
     }
 }

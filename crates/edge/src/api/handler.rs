@@ -3,15 +3,21 @@
 //! Unknown query parameters and headers are ignored, as real clients send many.
 
 mod account;
+mod adapted;
 mod catalog;
 mod detect_api;
 mod endpoints;
+mod feedback;
+mod find;
 mod keys;
 mod login;
 mod models;
+mod ollama;
 mod providers;
 mod responses;
+mod responses_socket;
 mod service;
+mod stored_work;
 mod table;
 mod unsupported;
 
@@ -28,17 +34,18 @@ use tidegate_http::{Fields, Head};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::paths::{self, decoded, matched};
 use tidegate_wire::Api;
+use tidegate_wire::adapter::Adapter;
 
+use find::{below, find, find_of_sdk, no_route};
 pub use table::routes;
-use table::{Action, COHERE, PREFIXES, ROOT_ROUTES, ROUTES};
-pub(crate) use table::{Served, served};
+use table::{Action, ROOT_ROUTES};
+pub(crate) use table::{Served, all_served};
 
 use crate::active_config::auth::{AuthFailure, Caller, Restrictions};
 use crate::active_config::state::RoutingState;
 use crate::config::Limits;
 use crate::context::Arrived;
 use crate::error::EdgeError;
-use crate::mcp;
 use crate::mcp::protected_resource::METADATA_PATH;
 use crate::net::draining::Draining;
 use crate::net::reply::{Content, Reply};
@@ -46,11 +53,15 @@ use crate::net::request::ConnectionInfo;
 use crate::net::request::Request;
 use crate::net::service::Service;
 use crate::net::unreadable::Unreadable;
+use crate::net::websocket;
 use crate::pipeline::authentication::authenticate;
 use crate::pipeline::model_name::ModelName;
-use crate::pipeline::{self, access_line, count_tokens};
+use crate::pipeline::receive::Sender;
+use crate::pipeline::refusal::{refusal, served};
+use crate::pipeline::{self, count_tokens};
 use crate::shared::Shared;
 use crate::worker::Worker;
+use crate::{mcp, pass_through, voice};
 
 /// What the handler of a reading request may look at.
 pub(crate) struct Reading<'a> {
@@ -72,10 +83,15 @@ impl Reading<'_> {
         Timestamp(self.shared.clock.micros())
     }
 
+    /// With the restrictions of the caller, if there is one and they have any.
+    fn for_caller(self) -> Result<Self, EdgeError> {
+        let restrictions = check_key(&self)?.map(|caller| Arc::clone(&caller.resolve(&self.state.owners).restrictions));
+        Ok(Self { restrictions: restrictions.filter(|restrictions| restrictions.is_any()), ..self })
+    }
+
     /// The model that the path names: `author/slug` in one encoded segment or in two, without routing variants.
     fn model_name(&self) -> String {
-        let name = self.segments.iter().map(|segment| decoded(segment)).collect::<Vec<_>>().join("/");
-        ModelName::parse(&name).slug.to_owned()
+        ModelName::parse(&detect_api::model_in(&self.segments)).slug.to_owned()
     }
 }
 
@@ -109,7 +125,7 @@ impl Service for Worker {
 /// Handles one request; errors end here.
 pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mut request: Request) -> Reply {
     let shared = &worker.shared;
-    let called = detect_api::api_of(&request.head);
+    let called = detect_api::api_of(&request.head, below(request.head.path()));
     let arrived = pipeline::arrive(shared, called.unwrap_or_default());
     if arrived.api == Api::Gemini {
         detect_api::take_key(&mut request.head);
@@ -117,10 +133,11 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
     if request.head.fields.get(STAINLESS_RETRIES).is_some_and(|count| count != b"0") {
         shared.metrics.client_retries.inc();
     }
-    let (id, created_ms) = (Arc::clone(&arrived.id), arrived.created_ms);
+    let (mut id, created_ms) = (Arc::clone(&arrived.id), arrived.created_ms);
     let from_a_page = request.head.fields.get("origin").is_some();
-    let mut reply =
-        respond(worker, connection, arrived, request).await.unwrap_or_else(|error| refusal(shared, called, &error, &id, created_ms));
+    let mut reply = respond(worker, connection, (arrived, &mut id), request)
+        .await
+        .unwrap_or_else(|error| refusal(shared, called, &error, &id, created_ms));
     // Not where callers need no key: there, any web page that somebody visits could read responses.
     if from_a_page && !shared.state.load().config.defaults.anonymous {
         reply.headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
@@ -129,111 +146,96 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
     reply
 }
 
-/// Tells a caller what is wrong, in the API of the path if it has one.
-fn refusal(shared: &Shared, api: Option<Api>, error: &EdgeError, id: &Arc<str>, created_ms: u64) -> Reply {
-    let fault = error.plain_fault(false);
-    if fault.status < 500 && shared.missed.is_ours(error) {
-        shared.metrics.unroutable();
-    }
-    let nowhere = match error {
-        EdgeError::NoSuchRoute { method, path, .. } | EdgeError::NotHere { method, path, .. } => Some((method.as_str(), path.as_str())),
-        _ => None,
-    };
-    note(shared, api, id, created_ms, (fault.status, fault.label()), nowhere);
-    fault.into_reply(api.unwrap_or_default()).with_id(id)
-}
-
-async fn respond(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: Arrived, request: Request) -> Result<Reply, EdgeError> {
+async fn respond(
+    worker: &Arc<Worker>,
+    connection: &ConnectionInfo,
+    (mut arrived, id): (Arrived, &mut Arc<str>),
+    request: Request,
+) -> Result<Reply, EdgeError> {
     let (method, path) = (&request.head.method, request.head.path());
     let below = below(path);
     if below == Some(arrived.api.path()) && method == Method::POST {
-        return pipeline::call(worker, connection, arrived, request).await;
+        return pipeline::call(worker, Sender::Client(connection), (arrived, id), request).await;
     }
     let shared = &worker.shared;
     if path.strip_prefix(Api::Mcp.path()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
         return Box::pin(mcp::respond(worker, connection, Arrived { api: Api::Mcp, ..arrived }, request)).await;
     }
-    let Some(below) = below else {
-        let reply = root(shared, connection, &request.head)?;
-        account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
-        return Ok(reply);
+    let may_be_of_sdk = below.is_none_or(|below| below.starts_with("/deployments/") || below.starts_with("/publishers/"));
+    let found = match (may_be_of_sdk.then(|| find_of_sdk(method, path)).flatten(), below) {
+        (Some(found), _) => found,
+        (None, Some(below)) => find(method, path, below),
+        (None, None) => return Ok(served(shared, id, arrived.created_ms, root(shared, connection, &request.head)?)),
     };
-    let (action, segments) = find(method, path, below).map_err(|error| match error {
-        EdgeError::MethodNotAllowed { allowed } if wants_websocket(&request.head) => EdgeError::NoWebSockets { allowed },
+    let (action, mut segments) = found.map_err(|error| match error {
+        EdgeError::MethodNotAllowed { allowed } if websocket::is_wanted(&request.head) => EdgeError::NoWebSockets { allowed },
         error => error,
     })?;
-    match action {
-        Action::Call => pipeline::call(worker, connection, arrived, request).await,
-        Action::Generate { stream } => {
-            arrived.path = detect_api::in_path(&segments, stream, Query(request.head.query()));
-            pipeline::call(worker, connection, arrived, request).await
+    // For Vertex AI, Google's SDK takes a name without an author for one of Google's.
+    if let ["google", name] = segments[..]
+        && may_be_of_sdk
+        && shared.state.load().named(&format!("google/{}", decoded(name))).is_none()
+    {
+        segments.remove(0);
+    }
+    let created_ms = arrived.created_ms;
+    let reply = match action {
+        // These get a record, which counts them.
+        Action::Call | Action::Generate { .. } | Action::Deployment(_) => {
+            match action {
+                Action::Generate { stream } => arrived.path = detect_api::in_path(&segments, stream, Query(request.head.query())),
+                Action::Deployment(api) => (arrived.api, arrived.path.model) = (api, detect_api::model_in(&segments)),
+                _ => {}
+            }
+            return pipeline::call(worker, Sender::Client(connection), (arrived, id), request).await;
         }
-        Action::CountTokens => {
-            let (id, created_ms) = (Arc::clone(&arrived.id), arrived.created_ms);
-            let reply = Box::pin(count_tokens::respond(worker, connection, arrived, request)).await?;
-            account(shared, &id, created_ms, reply.status.as_u16(), "");
-            Ok(reply)
+        Action::Adapted(adapter) => {
+            let model = detect_api::model_in(&segments);
+            return Ok(Box::pin(adapted::respond((adapter, model), worker, connection, arrived, request)).await);
         }
+        Action::PassThrough => return Box::pin(pass_through::respond(worker, connection, arrived, request, find::is_served)).await,
+        Action::Realtime => return Box::pin(voice::realtime(worker, connection, arrived, request)).await,
+        Action::Live => return voice::live(&detect_api::model_in(&segments), worker, connection, arrived, request),
+
+        Action::ResponsesSocket => responses_socket::open(worker, connection, request)?,
+        Action::ClientSecret => Box::pin(voice::client_secret::create(shared, connection, request)).await?,
+        Action::CountTokens => Box::pin(count_tokens::respond(worker, connection, arrived, request)).await?,
         Action::Keys(operation) => {
             let handle = segments.first().map(|segment| decoded(segment)).unwrap_or_default();
-            let reply = Box::pin(keys::respond(operation, handle, shared, connection, request)).await?;
-            account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
-            Ok(reply)
+            Box::pin(keys::respond(operation, handle, shared, connection, request)).await?
         }
-        Action::Preflight(allowed) => {
-            let reply = preflight(allowed, &request.head.fields);
-            account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
-            Ok(reply)
+        Action::Work(operation) => {
+            let id = segments.first().map(|segment| decoded(segment)).unwrap_or_default();
+            Box::pin(stored_work::respond(operation, &id, shared, connection, request)).await?
         }
-        Action::Read(_) | Action::Account(_) | Action::Stored(_) => {
+        Action::Feedback => Box::pin(feedback::respond(shared, connection, request)).await?,
+        Action::Preflight(allowed) => preflight(allowed, &request.head.fields),
+        Action::Read(_) | Action::Account(_) | Action::Stored(_) | Action::Ollama(_) => {
             let state = shared.state.load_full();
             let (api, fields, query) = (arrived.api, &request.head.fields, Query(request.head.query()));
             let reading = Reading { shared, state: &state, connection, api, fields, query, restrictions: None, segments };
-            let reply = match action {
+            match action {
                 Action::Read(read) => {
-                    let restrictions = check_key(&reading)?.map(|caller| Arc::clone(&caller.resolve(&state.owners).restrictions));
-                    let is_own = restrictions.as_ref().is_some_and(|restrictions| restrictions.is_any());
-                    let mut reply = read(&Reading { restrictions: restrictions.filter(|_| is_own), ..reading })?;
-                    if is_own {
+                    let reading = reading.for_caller()?;
+                    let mut reply = read(&reading)?;
+                    if reading.restrictions.is_some() {
                         reply.headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, max-age=30"));
                     }
                     reply
                 }
-                Action::Stored(asked) => Box::pin(responses::respond(asked, &reading)).await?,
-                Action::Account(which) => Box::pin(account::respond(which, &reading)).await?,
-                Action::Call | Action::Generate { .. } | Action::CountTokens | Action::Keys(_) | Action::Preflight(_) => {
-                    return Err(no_route(method, path));
+                Action::Ollama(operation) => {
+                    match Box::pin(async { ollama::respond(operation, &reading.for_caller()?, request.body).await }).await {
+                        Ok(reply) => reply,
+                        Err(error) => return Ok(adapted::in_format_of(Adapter::OllamaChat, refusal(shared, None, &error, id, created_ms))),
+                    }
                 }
-            };
-            account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
-            Ok(reply)
+                Action::Stored(asked) => Box::pin(responses::respond(asked, shared, &reading)).await?,
+                Action::Account(which) => Box::pin(account::respond(which, &reading)).await?,
+                _ => return Err(no_route(method, path)),
+            }
         }
-    }
-}
-
-fn wants_websocket(head: &Head) -> bool {
-    head.fields.get("upgrade").is_some_and(|protocol| protocol.eq_ignore_ascii_case(b"websocket"))
-}
-
-/// A path without its versioned prefix, if it has one. Anthropic's and Google's SDKs add the version to a base address that may have it already.
-fn below(path: &str) -> Option<&str> {
-    let below = PREFIXES.iter().find_map(|prefix| path.strip_prefix(prefix.path).filter(|rest| rest.starts_with('/')));
-    let googles = below.unwrap_or(path).strip_prefix(detect_api::GOOGLES_VERSION).filter(|rest| rest.starts_with("/models"));
-    // Cohere's SDK adds its version to the base URL.
-    let coheres = below.unwrap_or(path).strip_prefix(COHERE.path).filter(|rest| *rest == Api::Rerank.path());
-    let below = googles.or(coheres).or(below)?;
-    Some(below.strip_prefix("/v1").filter(|rest| rest.starts_with(Api::Messages.path())).unwrap_or(below))
-}
-
-/// Counts and logs a request that is no generation; those account for themselves.
-fn account(shared: &Shared, id: &str, created_ms: u64, status: u16, error_type: &'static str) {
-    note(shared, None, id, created_ms, (status, error_type), None);
-}
-
-/// The same for a request that came by this API.
-fn note(shared: &Shared, api: Option<Api>, id: &str, created_ms: u64, end: (u16, &'static str), nowhere: Option<(&str, &str)>) {
-    shared.metrics.request(api.unwrap_or_default(), "", end.0, end.1);
-    shared.access_log.line(|line| access_line::plain(line, created_ms, id, api, end, nowhere));
+    };
+    Ok(served(shared, id, created_ms, reply))
 }
 
 /// Serves a path outside the versioned prefixes.
@@ -250,60 +252,6 @@ fn root(shared: &Shared, connection: &ConnectionInfo, head: &Head) -> Result<Rep
         Method::OPTIONS => Ok(preflight(allowed, &head.fields)),
         _ => Err(EdgeError::MethodNotAllowed { allowed }),
     }
-}
-
-/// The route of `below`, which is `path` without its prefix.
-fn find<'a>(method: &Method, path: &str, below: &'a str) -> Result<(Action, Vec<&'a str>), EdgeError> {
-    for route in ROUTES {
-        let Some(segments) = matched(route.path, below) else { continue };
-        if route.method == *method || (*method == Method::HEAD && route.method == Method::GET) {
-            return Ok((route.action, segments));
-        }
-    }
-    match allowed(below) {
-        Some(allowed) if *method == Method::OPTIONS => Ok((Action::Preflight(allowed), Vec::new())),
-        // The path looks like the name of a model, but it calls a method of Google's API. `/responses/compact` looks like an ID.
-        Some(_) if *method == Method::POST && (unsupported::is_method(below) || below.starts_with("/responses/")) => {
-            Err(no_route(method, path))
-        }
-        Some(allowed) => Err(EdgeError::MethodNotAllowed { allowed }),
-        None => Err(no_route(method, path)),
-    }
-}
-
-/// The methods that a path accepts; `None` when there is no such path.
-fn allowed(path: &str) -> Option<&'static str> {
-    let has = |method| ROUTES.iter().any(|route| route.method == method && matched(route.path, path).is_some());
-    match (has(Method::GET), has(Method::POST), has(Method::PATCH)) {
-        (true, _, true) => Some("GET, HEAD, PATCH, DELETE, OPTIONS"),
-        (true, true, false) => Some("GET, HEAD, POST, OPTIONS"),
-        (true, false, false) if has(Method::DELETE) => Some("GET, HEAD, DELETE, OPTIONS"),
-        (true, false, false) => Some("GET, HEAD, OPTIONS"),
-        (false, true, _) => Some("POST, OPTIONS"),
-        (false, false, _) => None,
-    }
-}
-
-fn no_route(method: &Method, path: &str) -> EdgeError {
-    let shown = |path: &str| path.chars().filter(|c| !c.is_control()).take(PATH_SHOWN).collect();
-    let below = below(path).unwrap_or(path);
-    let (method, meant) = (
-        method.to_string(),
-        meant(path).filter(|meant| !unsupported::is_method(below) && !meant.starts_with("/v1/responses/")).as_deref().map(shown),
-    );
-    match unsupported::way_out(below).filter(|_| meant.is_none()) {
-        Some(way_out) => EdgeError::NotHere { method, path: shown(path), way_out },
-        None => EdgeError::NoSuchRoute { method, path: shown(path), meant },
-    }
-}
-
-/// The correct path, where only the version is wrong: clients add it to a base address that has it already, or to one that lacks it.
-fn meant(path: &str) -> Option<String> {
-    let mut rest = path.trim_end_matches('/');
-    while let Some(shorter) = ["/api", "/v1"].iter().find_map(|prefix| rest.strip_prefix(prefix).filter(|rest| rest.starts_with('/'))) {
-        rest = shorter;
-    }
-    allowed(rest).map(|_| format!("/v1{rest}"))
 }
 
 /// Public routes need no key, but a wrong key is refused: people test their keys this way. While the edge cannot tell whether a key is
@@ -353,40 +301,13 @@ fn preflight(allowed: &'static str, asked: &Fields) -> Reply {
 const STAINLESS_RETRIES: &str = "x-stainless-retry-count";
 /// Headers of a response that scripts of a page may read, besides the few that they may always read.
 const EXPOSED: &str = "x-generation-id, retry-after, retry-after-ms, x-should-retry, x-ratelimit-limit, x-ratelimit-remaining, \
-    x-ratelimit-reset, x-tidegate-changed, x-tidegate-unknown, x-tidegate-guardrails, x-tidegate-fallback, \
+    x-ratelimit-reset, x-tidegate-changed, x-tidegate-unknown, x-tidegate-guardrails, x-tidegate-fallback, x-tidegate-experiment, \
     x-openrouter-cache-status, x-openrouter-cache-age, x-openrouter-cache-ttl, x-openrouter-cache-source-id, \
     mcp-session-id, www-authenticate, x-request-id, request-id";
-/// Characters of a path that an error repeats.
-const PATH_SHOWN: usize = 100;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_path_with_a_wrong_version_names_the_right_one() {
-        for path in [
-            "/chat/completions",
-            "/v1/v1/chat/completions",
-            "/api/v1/v1/chat/completions/",
-            "/v1/api/v1/chat/completions",
-            "/api/chat/completions",
-        ] {
-            assert_eq!(meant(path).as_deref(), Some("/v1/chat/completions"), "{path}");
-        }
-        assert_eq!(meant("/v1/nothing"), None);
-        assert_eq!(meant("/v1"), None);
-    }
-
-    #[test]
-    fn a_path_names_every_method_it_serves() {
-        for route in ROUTES {
-            let allowed = allowed(&route.path.replace(['{', '}'], "")).expect("a route of the table");
-            assert!(allowed.contains(route.method.as_str()), "{} {}: {allowed}", route.method, route.path);
-            assert_eq!(allowed.contains("DELETE"), matches!(route.path, "/keys/{hash}" | "/responses/{response_id}"), "{}", route.path);
-        }
-        assert_eq!(allowed("/nothing"), None);
-    }
 
     #[test]
     fn queries_are_decoded_and_unknown_parameters_ignored() {

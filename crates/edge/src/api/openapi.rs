@@ -2,17 +2,19 @@
 //! missing from it.
 
 pub(crate) mod account;
+pub(crate) mod batches;
 pub(crate) mod catalog;
 pub(crate) mod gemini;
 pub(crate) mod generation;
 mod operation;
+pub(crate) mod sdks;
 pub(crate) mod service;
 
 use std::sync::LazyLock;
 
 use serde_json::{Map, Value, json};
 
-use crate::api::handler::{Served, served};
+use crate::api::handler::{Served, all_served};
 pub(crate) use operation::Operation;
 
 /// [`document`] as JSON. It is made when it is first asked for: that takes milliseconds and 3 MB, and most edges are never asked.
@@ -26,7 +28,7 @@ pub(crate) fn text() -> &'static str {
 pub fn document() -> Value {
     let parameters = parameters();
     let mut paths = Map::new();
-    for Served { method, path, suffix, operation } in served() {
+    for Served { method, path, suffix, operation } in all_served() {
         let described = operation.describe(&path, suffix, &parameters);
         paths.entry(path).or_insert_with(|| json!({}))[method.as_str().to_ascii_lowercase()] = described;
     }
@@ -72,7 +74,7 @@ mod tests {
         for (method, path) in crate::routes() {
             assert!(document["paths"][&path][method.as_str().to_ascii_lowercase()]["summary"].is_string(), "{method} {path}");
         }
-        for Served { method, path, operation, .. } in served() {
+        for Served { method, path, operation, .. } in all_served() {
             let described = document["paths"][&path][method.as_str().to_ascii_lowercase()]["parameters"].as_array().expect("a list");
             let names: Vec<&str> = described.iter().filter_map(|parameter| parameter["name"].as_str()).collect();
             assert_eq!(names, operation.parameters_at(&path).collect::<Vec<_>>(), "{method} {path}");

@@ -17,8 +17,8 @@ use std::sync::Arc;
 use tidegate_admin::Permission::{self, Public};
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
-    self, Activity, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Model, ModelEndpoint, ModelList, Owner,
-    ReadSource, RequestId, RequestList, RequestQuery, UsageQuery, UsageReport,
+    self, Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, Health,
+    Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery, UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
 use tidegate_ledger::Row;
@@ -28,6 +28,7 @@ use tidegate_runtime::ops::Readiness;
 use crate::config::MeshConfig;
 use crate::mesh::control_link::RunQuery;
 use crate::shared::Shared;
+pub(super) use health::quality_table;
 pub use queries::settings_of;
 
 pub(crate) fn routes(source: EdgeSource, protects_reports: bool) -> Routes {
@@ -100,6 +101,25 @@ impl EdgeSource {
 impl ReadSource for EdgeSource {
     fn health(&self) -> Result<Health> {
         Ok(health::health(&self.shared))
+    }
+
+    fn experiments(&self) -> Result<ExperimentList> {
+        let (state, own, now_ms) = (self.shared.state.load(), self.shared.quality.own(), self.shared.clock.unix_millis());
+        let mut experiments: Vec<_> = state.config.policies.experiments.iter().map(|experiment| own.report(experiment, now_ms)).collect();
+        experiments.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(ExperimentList { scope: "edge", experiments })
+    }
+
+    async fn capacity(&self) -> CapacityReport {
+        super::pools::report(&self.shared)
+    }
+
+    async fn batches(&self) -> Result<BatchList> {
+        let Some(files) = &self.shared.files else { return Ok(BatchList::default()) };
+        let newest = crate::batches::newest(files, self.shared.clock.unix_seconds()).await;
+        let newest =
+            newest.map_err(|error| AdminError::unavailable("storage_unavailable", format!("batches cannot be listed: {error}")))?;
+        Ok(BatchList { batches: newest.iter().map(|batch| batch.summary(&self.shared.region)).collect(), missing: Vec::new() })
     }
 
     fn models(&self) -> Result<ModelList> {

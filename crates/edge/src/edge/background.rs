@@ -9,7 +9,7 @@ use tidegate_runtime::ops::Readiness;
 use crate::api::operations::EdgeSource;
 use crate::config::ControlLinkConfig;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload};
-use crate::mesh::{observing, probing, restored, shares, spend_alerts, usage};
+use crate::mesh::{observing, probing, quality, restored, shares, spend_alerts, usage};
 use crate::providers::{renewal, servers, webhooks};
 use crate::shared::Shared;
 use crate::spend::ledger;
@@ -67,6 +67,23 @@ impl Background<'_> {
         if !shared.state.load().servers.is_empty() {
             // A server that is away does not hold up the start.
             let _ = tokio::time::timeout(DISCOVERED_AT_START, discovered).await;
+        }
+    }
+
+    /// Inspects responses, and analyzes their quality and the experiments.
+    pub(super) fn watch_quality(&self, inspections: tokio::sync::mpsc::Receiver<crate::health::quality::Inspection>) {
+        let Self { shared, tasks, .. } = *self;
+        quality::restore(shared);
+        tasks.spawn("inspections", quality::inspect(inspections, tasks.shutdown().clone()));
+        tasks.spawn("quality", quality::analyze(Arc::clone(shared), tasks.shutdown().clone()));
+    }
+
+    /// Takes over batches that no edge runs, and deletes what has expired.
+    pub(super) fn run_batches(&self) {
+        let Self { shared, workers, tasks, .. } = *self;
+        if let Some(files) = &shared.files {
+            tasks.spawn("batches", crate::batches::schedule(Arc::clone(files), Arc::clone(workers), tasks.shutdown().clone()));
+            tasks.spawn("file-expiry", Arc::clone(files).expire(shared.clock, tasks.shutdown().clone()));
         }
     }
 

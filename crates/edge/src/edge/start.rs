@@ -26,13 +26,15 @@ use crate::active_config::state::RoutingState;
 use crate::api::alarms::AlarmGauges;
 use crate::api::gauges::ScrapedGauges;
 use crate::api::operations::EdgeSource;
+use crate::api::pools::PoolGauges;
 use crate::api::{operations, since};
 use crate::config::{EdgeConfig, MeshConfig};
+use crate::files::Files;
 use crate::health::affinity::AffinityTable;
 use crate::health::learned_quirks::LearnedQuirks;
 use crate::health::observers::Observers;
+use crate::health::quality::Quality;
 use crate::health::region_health::RegionHealth;
-use crate::health::tool_calls::{self, Judge};
 use crate::mesh::control_link::ControlServices;
 use crate::mesh::shares::ShareGauges;
 use crate::metrics::Metrics;
@@ -99,6 +101,7 @@ impl Edge {
         let region: Arc<str> = config.region.as_str().into();
         let state = RoutingState::build(standalone(mesh, following.is_some()), None, &metrics).map_err(StartError::Config)?;
         let state = state.in_region(&region);
+        state.activate_pools(following.is_none());
         metrics.state_revision.with_label_values(&["snapshot"]).set(i64::try_from(state.snapshot.revision()).unwrap_or(i64::MAX));
         let background = Tasks::new();
         let ports = Ports::bind(&config, clock, &background)?;
@@ -112,10 +115,11 @@ impl Edge {
         let Accounting { quotas, ledger, totals, mesh_totals, cluster_level, writers, .. } = accounting;
 
         let freshness = || link.map_or_else(Freshness::own_authority, |link| Freshness::following(link.key_grace));
-        let (tool_judge, tool_cases) = Judge::new();
+        let (quality, inspections) = Quality::new(following.is_some());
+        let storage = Storage::open(&config.storage)?;
         let shared = Arc::new(Shared {
             learned_quirks: LearnedQuirks::default(),
-            tool_judge,
+            quality,
             totals,
             mesh_totals,
             cluster_level,
@@ -149,7 +153,8 @@ impl Edge {
             detours: Detours::default(),
             tools: Tools::default(),
             notes: Notes::default(),
-            storage: Storage::open(&config.storage)?,
+            files: Files::open(&config.files, &config.region, storage.cipher(), clock)?,
+            storage,
             state: ArcSwap::from_pointee(state),
             clock,
             metrics,
@@ -171,7 +176,8 @@ impl Edge {
         beside.contact_providers().await;
         beside.watch();
         background.spawn("failure-minutes", Arc::clone(&shared).count_minutes(background.shutdown().clone()));
-        background.spawn("tool-calls", tool_calls::judge_all(tool_cases, clock, background.shutdown().clone()));
+        beside.watch_quality(inspections);
+        beside.run_batches();
 
         let accepting = Tasks::new();
         for listener in listeners {
@@ -217,6 +223,7 @@ fn register_collectors(
     registry.register(Box::new(ScrapedGauges::new(shared, workers)?))?;
     registry.register(Box::new(ShareGauges::new(shared.state.load().owners.shares())?))?;
     registry.register(Box::new(AlarmGauges::new(shared)?))?;
+    registry.register(Box::new(PoolGauges::new(shared)?))?;
     tidegate_runtime::ops::register_disk_metrics(registry, shared.config.folders())?;
     since::register(registry, shared)?;
     tidegate_runtime::ops::register_process_metrics(registry)?;

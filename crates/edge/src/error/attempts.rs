@@ -1,8 +1,10 @@
 //! Collects the failed attempts of a request, and chooses the client's error if all of them fail.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_admin::read::FailureCause;
+use tidegate_capacity::Priority;
 use tidegate_ledger::UnixMillis;
 use tidegate_routing::{AttemptEnd, BlockReason, ModelIndex, Next, Reason, Timestamp};
 use tidegate_wire::{ErrorType, Failure, FailureKind, PreviousError};
@@ -30,6 +32,16 @@ pub(crate) struct FailedAttempts {
     refused: Option<Box<Refused>>,
     /// The last failure allows no further attempt.
     pub(crate) is_final: bool,
+    no_capacity: Option<NoCapacity>,
+}
+
+/// A vendor's limit had no room for a request in time.
+#[derive(Debug)]
+pub(crate) struct NoCapacity {
+    /// `None` if the limit was learned.
+    pub(crate) pool: Option<Arc<str>>,
+    pub(crate) priority: Priority,
+    pub(crate) retry_after: Duration,
 }
 
 #[derive(Debug)]
@@ -54,6 +66,7 @@ impl FailedAttempts {
             midstream: false,
             refused: None,
             is_final: false,
+            no_capacity: None,
         }
     }
 
@@ -72,6 +85,11 @@ impl FailedAttempts {
         }
         let provider = provider.to_owned();
         self.tried.push(Tried { end: failed.end, model: Some(model), provider, failure: failed.failure, param: failed.param });
+    }
+
+    /// The only endpoints that are left have no room.
+    pub(crate) fn without_capacity(self, full: NoCapacity, models: Vec<String>) -> EdgeError {
+        EdgeError::Attempts(Box::new(Self { no_capacity: Some(full), models, ..self }))
     }
 
     /// No attempt is left.
@@ -97,6 +115,9 @@ impl FailedAttempts {
 
 impl FailedAttempts {
     pub(super) fn fault(&self, raw: bool) -> Fault {
+        if let Some(full) = &self.no_capacity {
+            return Fault { previous: self.tried.iter().map(Tried::as_previous).collect(), ..self.no_room(full) };
+        }
         let Some(last) = self.tried.last() else { return self.nothing_tried() };
         let last = self.decisive(last);
         let previous: Vec<PreviousError> = self.tried.iter().map(Tried::as_previous).collect();
@@ -145,6 +166,9 @@ impl FailedAttempts {
     /// `None` if a provider has rejected the request itself.
     pub(super) fn cause(&self) -> Option<FailureCause> {
         use AttemptEnd as End;
+        if self.no_capacity.is_some() {
+            return Some(FailureCause::Throttled);
+        }
         let Some(last) = self.tried.last() else {
             return Some(match (self.why, self.blocked_by) {
                 (Some(Reason::Deadline), _) => FailureCause::Timeout,
@@ -180,6 +204,14 @@ impl FailedAttempts {
         let message = "Every provider of this model is limiting the rate of requests.";
         let retry_after = retry_after.or(Some(RATE_WAIT));
         Fault { retry_after, ..Fault::of(ErrorType::RateLimitExceeded, message) }.available("capacity_exhausted", self.models.clone())
+    }
+
+    fn no_room(&self, NoCapacity { pool, priority, retry_after }: &NoCapacity) -> Fault {
+        let fault = self.rate_limited(Some((*retry_after).max(LEAST_WAIT)));
+        let Some(pool) = pool else { return Fault { reason: Some("provider_throttled"), ..fault } };
+        let message =
+            format!("The capacity pool `{pool}` has no room for more {} requests of this API key. Try again later.", priority.as_str());
+        Fault { message, reason: Some("pool_exhausted"), ..fault }
     }
 
     /// Everything is blocked, or the time was up before the first try.
@@ -243,3 +275,5 @@ fn broken_type(failure: &Failure) -> ErrorType {
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 /// The same for providers that limit the rate: they are left alone for a second at first.
 const RATE_WAIT: Duration = Duration::from_secs(1);
+/// SDKs take a shorter `Retry-After` for none.
+const LEAST_WAIT: Duration = Duration::from_millis(100);

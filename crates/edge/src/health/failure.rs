@@ -19,6 +19,13 @@ pub(crate) struct AttemptFailure {
     pub(crate) refused: Option<Box<Refused>>,
 }
 
+impl AttemptFailure {
+    pub(crate) fn of(end: AttemptEnd, failure: Failure) -> Box<Self> {
+        let details = AttemptDetails { status: failure.status, retry_after: failure.retry_after, ..AttemptDetails::default() };
+        Box::new(Self { end, details, failure, param: None, refused: None })
+    }
+}
+
 impl From<Shortage> for Box<AttemptFailure> {
     /// Nothing was sent. Another provider may still have an idle connection.
     fn from(shortage: Shortage) -> Self {

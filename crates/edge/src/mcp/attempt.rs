@@ -9,13 +9,13 @@ use tidegate_wire::{Api, Facts, InPath};
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::upstream::Headers;
-use crate::context::{Arrived, Live, RequestContext, Retention};
+use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::health::failure::AttemptDetails;
 use crate::hints::Hints;
-use crate::pipeline::generation::{Admission, Generation};
+use crate::pipeline::generation::Generation;
 use crate::pipeline::receive::add_tags;
-use crate::pipeline::trace::RequestTrace;
+use crate::pipeline::relayed::Relayed;
 use crate::records::finished::End;
 use crate::records::times::Times;
 use crate::spend::quota::ReservationGuard;
@@ -43,37 +43,22 @@ impl Attempt {
         let (id, region) = (Arc::clone(&client.id), Arc::clone(&shared.region));
         let mut hints = Hints::read(&client.head.fields);
         add_tags(&mut hints, &client.account)?;
-        let context = RequestContext {
-            state: Arc::clone(state),
-            caller: Arc::clone(&client.caller),
-            paid: None,
-            live: Live::default(),
-            arrived: Arrived { id, created_ms: client.created_ms, region, api: Api::Mcp, path: InPath::default() },
-            session_id: hints.session.take(),
+        let relayed = Relayed {
+            worker: &client.worker,
+            state,
+            caller: &client.caller,
+            account: &client.account,
+            arrived: Arrived { id, created_ms: client.created_ms, region, api: Api::Mcp, path: InPath::default(), bedrock: None },
+            headers: &client.head.fields,
             hints,
             model: server.model,
-            requested: None,
-            streamed: false,
-            user: None,
-            preset: None,
             request_bytes: client.request_bytes,
-            is_probe: false,
-            retention: Retention::of(&client.account.restrictions.preferences),
-        };
-        let admission = Admission {
-            conversation: None,
-            session_named: false,
-            is_of_class: false,
-            review: None,
             prompt_tokens: 0,
+            times: Times::of(client.received, client.complete),
             deadline: client.deadline(),
-            trace: RequestTrace::begin(&shared.telemetry, &client.head.fields),
             place,
-            held,
-            captured: None,
         };
-        let times = Times::of(client.received, client.complete);
-        let mut generation = Generation::begin(Arc::clone(&client.worker), context, Some(plan), times, admission);
+        let mut generation = relayed.begin(Some(plan), held);
         if !matches!(generation.next(), Some(Next::Attempt(_))) {
             let failure = unavailable(server);
             Self::Recorded(generation).end(Err(&failure));

@@ -10,7 +10,7 @@ use tidegate_wire::{ErrorType, Task};
 
 use super::access::Access;
 use super::failure::{Failure, Result};
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Caller, key_of};
 use crate::active_config::state::{RoutingState, Target};
 use crate::pipeline::intake::InFlight;
 use crate::shared::Shared;
@@ -65,6 +65,11 @@ impl Client {
         self.head.fields.text(name)
     }
 
+    /// The caller's JWT. An API key is none, and never leaves the edge.
+    pub(super) fn token(&self) -> Option<&[u8]> {
+        key_of(&self.head.fields).filter(|_| self.caller.is_person() && !self.caller.is_personal_key)
+    }
+
     /// Whether a generation counts and logs this request.
     pub(super) fn has_record(&self) -> bool {
         self.place.lock().is_none()
@@ -88,7 +93,8 @@ impl Client {
 
     /// The servers of which the caller may use anything.
     pub(super) fn servers(&self) -> Vec<Server> {
-        self.state.config.providers.iter().filter_map(|provider| self.find(&provider.info.slug)).collect()
+        let providers = self.state.config.providers.iter().filter(|provider| provider.token_exchange.is_none() || self.token().is_some());
+        providers.filter_map(|provider| self.find(&provider.info.slug)).collect()
     }
 
     /// A server that the caller may not use looks like one that does not exist.

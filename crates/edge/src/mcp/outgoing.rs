@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tidegate_ledger::Money;
 use tidegate_routing::Plan;
 use tidegate_wire::Texts;
 use tidegate_wire::mcp::message::{CALL, HEADER_MISMATCH, INVALID_REQUEST, LIST, Message, Object, PARAM, decode_header, encode_header};
@@ -15,7 +16,7 @@ use super::upstream::Headers;
 use crate::active_config::auth::Account;
 use crate::error::EdgeError;
 use crate::pipeline::admit::{Admissible, Admitted, Permit, Subject, admit};
-use crate::spend::quota::ReservationGuard;
+use crate::spend::quota::{FixedDemand, ReservationGuard};
 
 /// A message that may be sent.
 pub(super) struct Cleared {
@@ -136,8 +137,10 @@ impl Admissible for Outgoing<'_> {
         if self.kind != Kind::Call {
             return Ok(ReservationGuard::nothing(quotas));
         }
-        let server = (state.model(self.server.model), self.server.name());
-        Ok(quotas.reserve_tool_call((caller, &self.account), server, id, *timeout).await.map_err(EdgeError::from)?)
+        let (model, provider) = (state.model(self.server.model), Some(self.server.name()));
+        let price = Money::from_picodollars(model.ceiling.request.into());
+        let demand = FixedDemand { model, provider, price, tokens: (0, 0), id, timeout: *timeout };
+        Ok(quotas.reserve_fixed((caller, &self.account), demand).await.map_err(EdgeError::from)?)
     }
 
     fn route(&mut self) -> Result<Box<Plan>> {

@@ -200,6 +200,10 @@ fn find_headers(schema: Checked<'_>, pointer: &mut String, found: &mut Vec<(Stri
 }
 
 fn name(client: &Client, server: &Server) -> Name {
+    // A server that knows the person may have other tools for each.
+    if server.target.provider.exchanger.is_some() {
+        return client.derive(&["tools 1", server.name()]);
+    }
     client.shared().storage.derive(&[b"mcp tools 1", server.name().as_bytes()])
 }
 

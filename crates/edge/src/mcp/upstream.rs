@@ -5,10 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidegate_routing::AttemptEnd;
+use tidegate_wire::ErrorType;
 
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use crate::active_config::inquiry::{Inquiry, NotSent};
+use crate::active_config::token_exchange::NoToken;
 use crate::net::offload::{LARGE_DOCUMENT, offload_if_large};
 use crate::net::upstream::{ResponseBody, SendError};
 use crate::pipeline::admit::Permit;
@@ -61,6 +63,13 @@ pub(super) async fn send(
     headers.push(("user-agent".to_owned(), concat!("tidegate/", env!("CARGO_PKG_VERSION")).to_owned()));
     let typed = |(name, value): (String, String)| HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
     inquiry.headers = headers.into_iter().filter_map(typed).collect();
+    let exchange =
+        provider.exchanger.as_deref().map(|exchanger| client.token().map(|token| (exchanger, token)).ok_or_else(|| needs_token(server)));
+    let exchange = exchange.transpose()?;
+    if let Some((exchanger, token)) = exchange {
+        let exchanged = Box::pin(exchanger.authorization(&client.worker.pool, token, shared.clock.unix_seconds())).await;
+        inquiry.headers.push((http::header::AUTHORIZATION, exchanged.map_err(|problem| not_exchanged(client, server, problem))?));
+    }
     // The pool sends a request again if a kept-alive connection closes without a response. A tool may have run by then.
     let origin = if message.is_some_and(|message| message.method == CALL) { provider.unpooled() } else { &provider.origin };
     let body = message.map(|message| Bytes::from(message.to_json()));
@@ -76,6 +85,12 @@ pub(super) async fn send(
         }
     })?;
     let status = head.status;
+    // What one person may do says nothing about the server's health.
+    if let Some((exchanger, token)) = exchange.filter(|_| matches!(status.as_u16(), 401 | 403)) {
+        exchanger.forget(token);
+        let message = format!("The MCP server `{}` denies you access with {status}. Ask its administrator.", server.name());
+        return Err(Failure::of(ErrorType::PermissionDenied, "mcp_access_denied", message).about(&server.target));
+    }
     let refusal = match status.as_u16() {
         300..=399 => Some((AttemptEnd::Malformed, "the operator must set `base_url` to the address that it redirects to")),
         // Not relayed: a client would take it for a problem of its own key, and the body may repeat the credential.
@@ -87,6 +102,7 @@ pub(super) async fn send(
     };
     if let Some((end, help)) = refusal {
         let mut failure = failed(end, &format!("responds with {status}: {help}"));
+        failure.end.take_if(|end| exchange.is_some() && *end == AttemptEnd::RateLimited);
         failure.retry_after = head
             .fields
             .text("retry-after")
@@ -109,6 +125,24 @@ pub(super) async fn send(
     let message =
         offload_if_large(bytes.len(), move || Object::read(&bytes)).await.filter(|message| message.is_response() && message.has("jsonrpc"));
     Ok(Response { status, session, body: message.map_or(Body::Other, Body::Message) })
+}
+
+fn needs_token(server: &Server) -> Box<Failure> {
+    let message =
+        format!("The MCP server `{}` acts as the person who calls it. Sign in, and send your token instead of an API key.", server.name());
+    Failure::of(ErrorType::PermissionDenied, "mcp_needs_token", message).about(&server.target)
+}
+
+fn not_exchanged(client: &Client, server: &Server, problem: NoToken) -> Box<Failure> {
+    let (error_type, result, problem) = match problem {
+        NoToken::Denied(code) => (ErrorType::PermissionDenied, "denied", format!("the authorization server denies it with `{code}`")),
+        NoToken::Unavailable(problem) => {
+            (ErrorType::ProviderUnavailable, "failed", format!("the authorization server is failing: {problem}"))
+        }
+    };
+    client.shared().metrics.policy("mcp_token_exchange", server.name(), result);
+    let message = format!("Your token was not exchanged for one of the MCP server `{}`, because {problem}.", server.name());
+    Failure::of(error_type, "mcp_token_exchange", message).about(&server.target)
 }
 
 impl Events {

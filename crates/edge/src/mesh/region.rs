@@ -76,6 +76,9 @@ impl HealthLink {
         }
         self.reports.refusals = shared.learned_quirks.refusals(&state, shared.clock.unix_seconds());
         self.reports.sends_evidence = shared.may_store(FeatureLevel::V4);
+        if self.reports.quality.is_empty() && self.reports.sends_evidence {
+            self.reports.quality = shared.quality.next_report();
+        }
         let report = self.reports.next(&state, self.confidence(suspect, now), suspect, now)?;
         self.check.count(&report, &state, now);
         Some(report)
@@ -93,6 +96,7 @@ impl HealthLink {
         self.unshared.warn(shared, view.active_edges);
         shared.quotas.gate().set_live_edges(view.active_edges);
         shared.affinity.set_edges(view.active_edges);
+        shared.quality.sampler.set_edges(view.active_edges);
         shared.region_health.apply_view(view, &shared.state.load(), &mut self.rng, now);
     }
 

@@ -1,9 +1,10 @@
-//! The edge's task for global limits: it reports usage, and applies the shares that the leader allocates.
+//! The edge's task for global limits and capacity pools: it reports usage, and applies the shares that the leader allocates.
 //!
 //! The reporter in `quota` decides what to report and when. This module gives it the time, the quota store's counters, and the control
 //! link. Without a control plane, or with fewer than two regions, each limit applies in full.
 
 mod gauges;
+mod pools;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,7 @@ use crate::shared::Shared;
 pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutdown) {
     let mut reporter = ShareReporter::new(Arc::clone(&shares), fastrand::u64(..));
     let remote = shared.config.quota.is_shared();
-    let mut sent = 0;
+    let (mut sent, mut pools) = (0, pools::Reporter::default());
     loop {
         // Dropping the losing branches is safe: a stop stays requested, a need is kept, and the rest is a timer.
         tokio::select! {
@@ -32,18 +33,20 @@ pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutd
             () = tokio::time::sleep(TICK) => {}
         }
         for assign in shared.share_link.responses() {
+            pools::take_leases(&shared.state.load(), &assign.pools);
             take(&mut reporter, &shares, assign, store_now(&shared));
         }
-        if !shared.share_link.is_linked() || !shared.state.load().owners.is_shared() {
+        if !shared.share_link.is_linked() {
             continue;
         }
-        let due = reporter.due(monotonic(), store_now(&shared));
-        if due.is_empty() && monotonic().saturating_sub(sent) < HEARTBEAT {
+        let (is_shared, pools) = (shared.state.load().owners.is_shared(), pools.due(&shared.state.load()));
+        let due = if is_shared { reporter.due(monotonic(), store_now(&shared)) } else { Vec::new() };
+        if due.is_empty() && pools.is_empty() && (!is_shared || monotonic().saturating_sub(sent) < HEARTBEAT) {
             continue;
         }
         let reports = counted(&shared, &mut reporter, due).await;
         sent = monotonic();
-        shared.share_link.send(ShareReports { shared_store: remote, reports, ..ShareReports::default() });
+        shared.share_link.send(ShareReports { shared_store: remote, reports, pools, ..ShareReports::default() });
     }
 }
 

@@ -7,7 +7,8 @@
 //! with it. A response is one write; so is every chunk of a stream, the head with the first chunk when that is there. While a request is served
 //! its socket is watched, so that a caller who leaves is noticed at once, and the request to the provider ends too.
 //!
-//! Requests may be sent ahead of responses (RFC 9112, 9.3.2); they are served one after the other. Nothing is upgraded.
+//! Requests may be sent ahead of responses (RFC 9112, 9.3.2); they are served one after the other. After status 101, the response's upgrade gets the
+//! connection.
 
 mod response;
 mod upload;
@@ -41,7 +42,7 @@ pub(crate) use upload::{Progress, Unread, Upload};
 /// Serves requests until the caller leaves, a limit is hit, or the edge drains and the connection is idle.
 pub(crate) async fn serve<S>(service: &Arc<impl Service>, stream: S, info: &ConnectionInfo)
 where
-    S: AsyncRead + AsyncWrite + Unpin + Send,
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut requests = pin!(requests(service, stream, info));
     if service.draining().or(requests.as_mut()).await.is_none() {
@@ -52,7 +53,7 @@ where
 
 async fn requests<S>(service: &Arc<impl Service>, stream: S, info: &ConnectionInfo)
 where
-    S: AsyncRead + AsyncWrite + Unpin + Send,
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let now = || service.unix_seconds();
     let mut connection = Connection::new(stream, service.limits());
@@ -77,10 +78,17 @@ where
             let mut handled = pin!(service.respond(info, request));
             poll_fn(|context| connection.poll_handled(context, handled.as_mut(), upload.as_deref())).await
         };
-        let Some(reply) = reply else {
+        let Some(mut reply) = reply else {
             tracing::debug!("the client disconnected during a request");
             return;
         };
+        if let Some(upgrade) = reply.upgrade.take() {
+            if Box::pin(connection.send_reply(reply, &options, false, now())).await.is_ok() {
+                let Connection { stream, ahead, .. } = connection;
+                upgrade.0(Box::new(stream), ahead).await;
+            }
+            return;
+        }
         let leftover = if upload.is_some_and(|upload| !upload.is_done()) { Leftover::Body } else { Leftover::Nothing };
         let last = options.close || reply.close || leftover == Leftover::Body || service.draining().is_announced();
         next_stage().await;
@@ -288,7 +296,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         let frame = Frame::of(&reply, options);
         response::write_head(&reply, frame, options, last, now, &mut self.out);
         match reply.body.kind {
-            Kind::Full(_) if options.head_only => {}
+            _ if options.head_only => {}
             Kind::Full(body) if body.len() <= COPIED => self.out.extend_from_slice(&body),
             Kind::Full(body) => self.large = body,
             Kind::Stream(mut chunks) => {

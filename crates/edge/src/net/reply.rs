@@ -10,6 +10,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use tidegate_wire::Framing;
 
 use crate::net::body::{ChunkStream, EdgeBody};
+use crate::net::upgrade::Upgrade;
 
 /// Status, fields and body.
 pub(crate) struct Reply {
@@ -22,6 +23,8 @@ pub(crate) struct Reply {
     /// All other fields.
     pub(crate) headers: HeaderMap,
     pub(crate) body: EdgeBody,
+    /// Set with status 101.
+    pub(crate) upgrade: Option<Box<Upgrade>>,
 }
 
 /// What the body is.
@@ -39,7 +42,7 @@ pub(crate) enum Content {
 impl Reply {
     /// A whole response.
     pub(crate) fn whole(status: StatusCode, content: Content, body: impl Into<Bytes>) -> Self {
-        Self { status, content, id: None, close: false, headers: HeaderMap::new(), body: EdgeBody::full(body) }
+        Self { status, content, id: None, close: false, headers: HeaderMap::new(), body: EdgeBody::full(body), upgrade: None }
     }
 
     /// JSON with status 200.
@@ -64,8 +67,10 @@ impl Reply {
         self.headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
         self.headers.insert(CACHE_CONTROL, HeaderValue::from_static("public, max-age=30"));
         // A wrong key is refused, and a good one sees more. SDKs get lists in the shape that they know.
-        self.headers
-            .insert(VARY, HeaderValue::from_static("authorization, x-api-key, x-goog-api-key, x-goog-api-client, anthropic-version"));
+        self.headers.insert(
+            VARY,
+            HeaderValue::from_static("authorization, x-api-key, api-key, x-goog-api-key, x-goog-api-client, anthropic-version"),
+        );
         self
     }
 

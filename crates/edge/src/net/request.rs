@@ -23,6 +23,15 @@ pub(crate) struct Request {
     pub(crate) body: RequestBody,
 }
 
+impl Request {
+    /// A request that the gateway makes of a client's: with that client's headers and `added` ones, and with another body.
+    pub(crate) fn on_behalf_of<'a>(client: &'a Head, added: impl IntoIterator<Item = (&'a str, &'a [u8])>, body: Bytes) -> Self {
+        let fields = client.fields.iter().filter_map(|(name, value)| Some((str::from_utf8(name).ok()?, value)));
+        let fields = fields.filter(|(name, _)| !name.starts_with("content-")).chain(added);
+        Self { head: Box::new(Head::of(http::Method::POST, client.path(), "", fields)), body: RequestBody::Whole(body) }
+    }
+}
+
 /// The body: read only when it is wanted, and then by [`crate::pipeline::intake::read_body`].
 pub(crate) enum RequestBody {
     /// It came with its head, or there is none.

@@ -16,7 +16,7 @@ mod replicas;
 mod segments;
 
 pub(crate) use body::ResponseBody;
-pub(crate) use connect::resolve;
+pub(crate) use connect::{connect_for_upgrade, resolve};
 pub(crate) use http1::Broken;
 pub(crate) use origin::Origin;
 pub(crate) use outgoing::Outgoing;

@@ -4,13 +4,14 @@
 
 mod balanced;
 mod media;
+pub(crate) mod native;
 pub(crate) mod overdue;
 mod resend;
 mod signed;
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -26,38 +27,23 @@ use tidegate_wire::{
 };
 use tokio::time::Instant;
 
+use crate::active_config::inquiry::NotSent;
 use crate::active_config::state::{RoutingState, Target};
 use crate::context::RequestContext;
 use crate::error::FailedAttempts;
 use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
-use crate::health::tool_calls::is_sampled;
 use crate::net::deadline::before;
 use crate::net::offload::{LARGE_DOCUMENT, offload};
 use crate::net::stages::{next_stage, next_stage_with};
 use crate::net::upstream::{Broken, Outgoing, ResponseBody, SegmentBody, SendError};
-use crate::pipeline::admit::Permit;
-use crate::pipeline::effective_policy::EffectivePolicy;
+use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::generation::Generation;
 use crate::pipeline::hedge;
 use crate::pipeline::prefetching::prefetching;
+use crate::pipeline::sampling::Sampling;
 use crate::shared::Shared;
 use crate::worker::Worker;
 pub(crate) use resend::Adaptation;
-
-/// What a request brings to every attempt.
-pub(crate) struct AttemptInput {
-    pub(crate) permit: Permit,
-    pub(crate) call: Call,
-    /// An aggregator must keep it too.
-    pub(crate) policy: EffectivePolicy,
-    /// The caller's end user, hashed with the account.
-    pub(crate) user: Option<String>,
-    /// The caller's `anthropic-beta` flags.
-    pub(crate) anthropic_beta: Option<HeaderValue>,
-    /// Another account than before serves the conversation, and cannot read the reasoning made under the earlier one: the request is sent without
-    /// that reasoning.
-    pub(crate) without_reasoning: AtomicBool,
-}
 
 /// The response of a successful attempt.
 pub(crate) enum UpstreamResponse {
@@ -89,8 +75,7 @@ pub(crate) struct OpenStream {
     pub(crate) rate: Option<RateHint>,
     /// The end of the provider's stream was seen already.
     pub(crate) finished: bool,
-    /// The reader gathers tool calls, which will be judged.
-    pub(crate) sampled: bool,
+    pub(crate) sampling: Sampling,
 }
 
 /// An attempt that is ready to be sent. It borrows nothing from the generation, so that two attempts can run at once.
@@ -160,6 +145,11 @@ pub(crate) async fn reserve(generation: &mut Generation) -> Result<(), Box<Attem
     Err(Box::new(AttemptFailure { refused: Some(refused), ..*failed(AttemptEnd::OverLimit, failure) }))
 }
 
+/// The failure of a hedge for which the vendor's limit has no room.
+pub(crate) fn without_room() -> Box<AttemptFailure> {
+    failed(AttemptEnd::OverLimit, seen(FailureKind::RateLimited, "the provider's rate limit has no room for a hedge"))
+}
+
 /// What a finished exchange means for the generation.
 pub(crate) fn settle(
     generation: &mut Generation,
@@ -178,6 +168,7 @@ pub(crate) fn settle(
 /// Notes a failed attempt, for the plan and for the error that the caller gets if no attempt succeeds.
 pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (attempt, failed): Failed) {
     let mut failed = *failed;
+    generation.not_accepted(&attempt, &failed);
     let context = Arc::clone(&generation.context);
     let state = &context.state;
     state.redact(attempt.endpoint, attempt.credential, &mut failed.failure);
@@ -274,6 +265,14 @@ pub(crate) async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared:
     open_stream(shared, ask, body, prepared, attempt, rate).await
 }
 
+/// The failure of a relayed call that got no response.
+pub(crate) fn not_inquired(error: &NotSent, target: &Target) -> Box<AttemptFailure> {
+    match error {
+        NotSent::Failed(error) => not_sent(error, target),
+        NotSent::Unprepared(_) => failed(AttemptEnd::Connect, seen(FailureKind::Server, "the request to the provider cannot be prepared")),
+    }
+}
+
 #[cold]
 fn not_sent(error: &SendError, target: &Target) -> Box<AttemptFailure> {
     match error {
@@ -305,8 +304,9 @@ async fn open_stream(
 ) -> Result<Found, Box<AttemptFailure>> {
     let target = prepared.target();
     let mut reader = StreamReader::for_call(&ask.call, prepared.form, prepared.stamp.clone());
-    let sampled = ask.call.has_tools() && is_sampled(&ask.call, target, Timestamp(shared.clock.micros()));
-    if sampled {
+    let sampling =
+        Sampling::of(shared, (&prepared.context, &ask.call), target, (prepared.conversation, true), Timestamp(shared.clock.micros()));
+    if (sampling.is_any() || prepared.context.is_recorded) && ask.call.has_tools() {
         reader.gather_calls();
     }
     let mut first = BytesMut::new();
@@ -340,8 +340,15 @@ async fn open_stream(
         }
     };
     let at = Timestamp(shared.clock.micros());
-    let response =
-        UpstreamResponse::Stream(Box::new(OpenStream { body, reader, first, idle_timeout: attempt.idle_timeout, rate, finished, sampled }));
+    let response = UpstreamResponse::Stream(Box::new(OpenStream {
+        body,
+        reader,
+        first,
+        idle_timeout: attempt.idle_timeout,
+        rate,
+        finished,
+        sampling,
+    }));
     Ok(Found { response, at })
 }
 
@@ -402,8 +409,9 @@ fn failed(end: AttemptEnd, failure: Failure) -> Box<AttemptFailure> {
 }
 
 fn with_details(failure: Failure, end: AttemptEnd, rate: Option<RateHint>) -> Box<AttemptFailure> {
-    let details = AttemptDetails { status: failure.status, retry_after: failure.retry_after, rate, ..AttemptDetails::default() };
-    Box::new(AttemptFailure { end, details, failure, param: None, refused: None })
+    let mut failed = AttemptFailure::of(end, failure);
+    failed.details.rate = rate;
+    failed
 }
 
 /// The request cannot be written in this dialect: the caller's fault, and no reason to blame the endpoint.
@@ -468,6 +476,11 @@ fn encode_for(
         && let Ok(request) = &mut request
     {
         adapt_to_cloud(request, &ask.call, &target, ask.anthropic_beta.as_ref());
+    }
+    if let Some(guardrail) = &ask.policy.bedrock_guardrail
+        && let Ok(request) = &mut request
+    {
+        guardrail.add_to(request, &target)?;
     }
     if completes && let Ok(request) = &mut request {
         to_text_completion(request)?;

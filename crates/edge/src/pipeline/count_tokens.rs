@@ -1,4 +1,4 @@
-//! `POST /messages/count_tokens` and `POST /models/{model}:countTokens`: how long a prompt is, before it is sent.
+//! The token counts of all client APIs: how long a prompt is, before it is sent.
 //!
 //! An estimate from the length of its texts, the same one by which requests are routed and limits are reserved: the tokenizers of most vendors
 //! are not public, and asking the one that would serve costs a call. An inference server with `count_tokens` is asked instead, if the policy lets the
@@ -21,6 +21,7 @@ use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
+use crate::pipeline::receive::Sender;
 use crate::spend::quota::ReservationGuard;
 use crate::worker::Worker;
 
@@ -30,17 +31,23 @@ pub(crate) async fn respond(
     arrived: Arrived,
     http: Request,
 ) -> Result<Reply, EdgeError> {
-    let request = read::run(worker, connection, (arrived, http), Purpose::CountTokens).await?;
+    let request = read::run(worker, Sender::Client(connection), (arrived, http), Purpose::CountTokens).await?;
     let mut count = Count { request, server: None };
-    let Admitted { permit, route, mut held, guard } = admit(&mut count).await.map_err(|error| count.request.rejected(error))?;
+    let Admitted { permit, route, mut held, guard } =
+        admit(&mut count).await.map_err(|error| count.request.rejected(error, &mut Arc::default()))?;
     held.settle_as_request();
     let Count { mut request, .. } = count;
     let counted = match route {
         Some(server) => ask(permit, &request, server).await,
         None => None,
     };
-    let field = if request.arrived.api == Api::Gemini { "totalTokens" } else { "input_tokens" };
-    let reply = Reply::json(json!({ field: counted.unwrap_or(request.call.prompt_tokens_estimate().into()) }).to_string());
+    let tokens = counted.unwrap_or(request.call.prompt_tokens_estimate().into());
+    let body = match request.arrived.api {
+        Api::Gemini => json!({ "totalTokens": tokens }),
+        Api::Responses => json!({ "object": "response.input_tokens", "input_tokens": tokens }),
+        _ => json!({ "input_tokens": tokens }),
+    };
+    let reply = Reply::json(body.to_string());
     Ok(match guard.and_then(|guard| guard.summary()) {
         Some(summary) => {
             request.filter().header(GUARDRAILS, &summary);

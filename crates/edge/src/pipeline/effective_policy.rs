@@ -6,9 +6,11 @@
 use std::sync::Arc;
 
 use tidegate_routing::{Intent, ModelIndex, Plan, Preferences, Timestamp};
+use tidegate_wire::BedrockGuardrail;
 
 use crate::active_config::auth::{Account, Restrictions};
 use crate::active_config::state::RoutingState;
+use crate::context::BedrockOptions;
 use crate::error::EdgeError;
 
 #[derive(Debug, Clone, Default)]
@@ -16,13 +18,15 @@ pub(crate) struct EffectivePolicy {
     pub(crate) restrictions: Arc<Restrictions>,
     /// `None` while those of `restrictions` apply unchanged.
     narrowed: Option<Arc<Preferences>>,
+    /// Only endpoints that apply it may get the request, or a copy of it.
+    pub(crate) bedrock_guardrail: Option<Arc<BedrockGuardrail>>,
 }
 
 impl EffectivePolicy {
     /// For a request that says nothing about providers.
     #[inline]
     pub(crate) fn of(account: &Account) -> Self {
-        Self { restrictions: Arc::clone(&account.restrictions), narrowed: None }
+        Self { restrictions: Arc::clone(&account.restrictions), narrowed: None, bedrock_guardrail: None }
     }
 
     /// Adds a `provider` object.
@@ -30,6 +34,12 @@ impl EffectivePolicy {
         let asked = tidegate_json::from_str(provider).map_err(|error| EdgeError::BadPreferences { reason: without_position(&error) })?;
         self.narrow(asked);
         Ok(())
+    }
+
+    #[cold]
+    pub(crate) fn narrow_by_bedrock(&mut self, BedrockOptions { data_region, guardrail }: &BedrockOptions) {
+        self.narrow(Preferences { data_regions: data_region.iter().cloned().collect(), ..Preferences::default() });
+        self.bedrock_guardrail.clone_from(guardrail);
     }
 
     pub(crate) fn narrow(&mut self, asked: Preferences) {

@@ -4,8 +4,11 @@
 //! the attempt in progress is reported to health, the cost is computed, one line is logged and one record kept. Nothing here waits.
 
 mod attempts;
+mod observed;
+mod passes;
 mod review;
 mod settle;
+mod uncharged;
 mod watch;
 
 use std::sync::Arc;
@@ -13,12 +16,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_routing::{Decision, Plan, Timestamp};
-use tidegate_wire::{Call, Facts, Stamp, Task, prefetch};
+use tidegate_wire::{Facts, Stamp, Task, prefetch};
 
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
 use crate::health::failure::AttemptDetails;
-use crate::health::tool_calls::{Case, ResponseToolCalls, Sampled};
 use crate::pipeline::intake::InFlight;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::content::Captured;
@@ -28,8 +30,10 @@ use crate::spend::ledger::{Opening, Ticket};
 use crate::spend::quota::ReservationGuard;
 use crate::worker::Worker;
 use attempts::Current;
+pub(crate) use observed::{Ended, Part};
 pub(crate) use review::{Completed, Review, Reviewer};
 use settle::Unrecorded;
+pub(crate) use uncharged::{Deferral, Uncharged};
 
 /// The guard.
 pub(crate) struct Generation {
@@ -53,8 +57,10 @@ pub(crate) struct Generation {
     unrecorded: Option<Box<Unrecorded>>,
     /// What is reserved for the attempt that ended last alone; it is settled together with the request.
     held_by_last: Option<Box<ReservationGuard>>,
-    /// What the response's tool calls will be judged by, where that is wanted.
-    sampled: Option<Box<Sampled>>,
+    observed: Option<Box<observed::Observed>>,
+    passes: Option<Box<passes::Passes>>,
+    /// Set for a line of a batch, until it is charged.
+    deferred: Option<Arc<Deferral>>,
 }
 
 /// What a request got when it was let in, and keeps until it is settled.
@@ -106,7 +112,9 @@ impl Generation {
             settled: false,
             unrecorded: None,
             held_by_last: None,
-            sampled: None,
+            observed: None,
+            passes: None,
+            deferred: None,
         })
     }
 
@@ -151,6 +159,11 @@ impl Generation {
         self.plan.as_ref().map(|plan| plan.decision())
     }
 
+    /// `None` when no provider is called.
+    pub(crate) fn plan(&mut self) -> Option<&mut Plan> {
+        self.plan.as_deref_mut()
+    }
+
     /// Keeps the body of an attempt for the caller.
     pub(crate) fn echo(&mut self, body: Bytes) {
         self.echoes.push(body);
@@ -185,27 +198,17 @@ impl Generation {
 
     /// Notes how much of the response went to the caller.
     pub(crate) fn delivered(&mut self, facts: &Facts, bytes: &[u8]) {
-        self.context.live.delivered(facts);
+        // After a crash, the next start charges what was delivered.
+        if self.deferred.is_none() {
+            self.context.live.delivered(facts);
+        }
         if let Some(captured) = &mut self.admission.captured
             && self.context.arrived.api.task() != Task::Speak
         {
             captured.record_response(bytes);
         }
-    }
-
-    /// Keeps what the tool calls of the response in progress will be judged by; must be called while the request is still kept.
-    pub(crate) fn sample(&mut self, call: &Call) {
-        let (Some(current), Some(plan), Some(tools)) = (&self.current, &self.plan, call.tools()) else { return };
-        let (endpoint, is_comparable) = (current.plan.endpoint, plan.is_comparable());
-        self.sampled = Some(Box::new(Sampled { endpoint, tools, is_comparable }));
-    }
-
-    /// The response is whole: its tool calls can be judged, if that was wanted.
-    pub(crate) fn judge(&mut self, facts: &Facts, made: impl FnOnce() -> Option<ResponseToolCalls>) {
-        if let Some(sampled) = self.sampled.take()
-            && let Some(made) = made()
-        {
-            self.worker.shared.tool_judge.submit(facts, Case { context: Arc::clone(&self.context), sampled: *sampled, made });
+        if self.observed.is_some() && self.context.streamed {
+            self.recording().into_iter().for_each(|recording| recording.add_events(bytes));
         }
     }
 

@@ -125,7 +125,7 @@ impl Guard {
 
     /// Whether a service reads responses. A stream is then held back until it is complete.
     pub(crate) fn needs_whole_response(&self) -> bool {
-        self.guardrails.configs.iter().any(|config| config.scan.responses() && config.external.is_some())
+        self.guardrails.has_response_service()
     }
 
     /// Edits events of a stream, and appends those that are ready to `out`. `None` is the stream's end.

@@ -14,8 +14,9 @@ use crate::error::FailedAttempts;
 use crate::health::failure::{AttemptDetails, AttemptFailure};
 use crate::net::deadline::before;
 use crate::pipeline::attempt::{
-    Adaptation, AttemptInput, Failed, Found, UpstreamResponse, exchange, is_final, note, overdue, prepare, reserve, settle,
+    Adaptation, Failed, Found, UpstreamResponse, exchange, is_final, note, overdue, prepare, reserve, settle, without_room,
 };
+use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::generation::Generation;
 
 /// Waits for the `first` attempt, alone for `after`, then beside a second one.
@@ -39,6 +40,7 @@ where
         return settle(generation, first, outcome);
     };
     let held = match generation.has_attempt_limits() {
+        _ if !super::capacity::has_room(generation, &ask.call, &second) => Err(without_room()),
         true => reserve(generation).await,
         false => Ok(()),
     };

@@ -37,6 +37,12 @@ impl InFlight {
         }
         Ok(Self(Arc::clone(in_flight)))
     }
+
+    /// For work that a provider has done already, and that must be billed.
+    pub(crate) fn regardless(in_flight: &Arc<AtomicUsize>) -> Self {
+        in_flight.fetch_add(1, Ordering::Relaxed);
+        Self(Arc::clone(in_flight))
+    }
 }
 
 impl Drop for InFlight {
@@ -57,6 +63,21 @@ pub(crate) async fn read_body(body: RequestBody, limits: &Limits, spares: &Arc<S
     }
 }
 
+/// Reads and decompresses a body of at most `most` bytes. Such bodies are rare, so their buffers are not kept.
+pub(crate) async fn read_small_body(
+    body: RequestBody,
+    fields: &tidegate_http::Fields,
+    most: usize,
+    shared: &crate::shared::Shared,
+) -> Result<Bytes, EdgeError> {
+    let limits = Limits { body_bytes: most.min(shared.config.limits.body_bytes), ..shared.config.limits.clone() };
+    let body = read_body(body, &limits, &Arc::default()).await?;
+    match fields.get("content-encoding").and_then(Coding::of) {
+        Some(coding) => Ok(Box::pin(coding.decode(body, limits.body_bytes)).await?),
+        None => Ok(body),
+    }
+}
+
 /// Reads a body with files, and decompresses it, within the memory for uploads. `needed` gives the memory for a body of some size.
 pub(crate) async fn read_files(
     body: RequestBody,
@@ -65,12 +86,7 @@ pub(crate) async fn read_files(
     worker: &Worker,
 ) -> Result<Bytes, EdgeError> {
     let (limits, spares) = (&worker.shared.config.limits, &worker.spares);
-    let announced = match &body {
-        RequestBody::Whole(bytes) => Some(bytes.len() as u64),
-        RequestBody::Coming(upload) => upload.announced(),
-        RequestBody::Http2(body) => body.size_hint().exact(),
-    };
-    let announced = announced.map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+    let announced = announced(&body);
     if announced.is_some_and(|bytes| bytes > limits.body_bytes) {
         return Err(Unreadable::BodyTooLarge { limit: limits.body_bytes }.into());
     }
@@ -143,6 +159,67 @@ async fn read_frames(mut body: Incoming, limits: &Limits, reserved: usize, spare
     Ok(if all.is_empty() { first } else { spares.into_bytes(all) })
 }
 
+/// A body that is read in pieces, and never kept whole.
+pub(crate) struct Pieces<'a> {
+    body: RequestBody,
+    pace: Pace<'a>,
+    read: usize,
+    most: usize,
+}
+
+impl<'a> Pieces<'a> {
+    /// For a body of at most `most` bytes.
+    pub(crate) fn new(body: RequestBody, most: usize, limits: &'a Limits) -> Result<Self, Unreadable> {
+        match announced(&body) {
+            Some(bytes) if bytes > most => Err(Unreadable::BodyTooLarge { limit: most }),
+            _ => Ok(Self { body, pace: Pace::new(limits), read: 0, most }),
+        }
+    }
+
+    /// `None` after the last one.
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Unreadable> {
+        let broken = |reason: String| Unreadable::BodyBroken { reason };
+        let piece = poll_fn(|context| match &mut self.body {
+            RequestBody::Whole(bytes) => Poll::Ready(Ok(std::mem::take(bytes))),
+            RequestBody::Coming(upload) => match upload.next_piece(PIECE) {
+                Progress::Coming(read) => self.pace.poll_too_slow(context, self.read + read).map(Err),
+                Progress::Ended(Ok(bytes)) => Poll::Ready(Ok(bytes.into())),
+                Progress::Ended(Err(Unread::TooLarge)) => Poll::Ready(Err(Unreadable::BodyTooLarge { limit: self.most })),
+                Progress::Ended(Err(Unread::Broken(reason))) => Poll::Ready(Err(broken(reason.to_owned()))),
+            },
+            RequestBody::Http2(body) => loop {
+                match Pin::new(&mut *body).poll_frame(context) {
+                    Poll::Pending => break self.pace.poll_too_slow(context, self.read).map(Err),
+                    Poll::Ready(None) => break Poll::Ready(Ok(Bytes::new())),
+                    Poll::Ready(Some(Err(error))) => break Poll::Ready(Err(broken(error.to_string()))),
+                    Poll::Ready(Some(Ok(frame))) => {
+                        if let Some(data) = frame.into_data().ok().filter(|data| !data.is_empty()) {
+                            break Poll::Ready(Ok(data));
+                        }
+                    }
+                }
+            },
+        });
+        let piece: Bytes = piece.await?;
+        self.read += piece.len();
+        if self.read > self.most {
+            Err(Unreadable::BodyTooLarge { limit: self.most })
+        } else {
+            Ok(Some(piece).filter(|piece| !piece.is_empty()))
+        }
+    }
+}
+
+/// The length of a body, if its head has it.
+fn announced(body: &RequestBody) -> Option<usize> {
+    let bytes = match body {
+        RequestBody::Whole(bytes) => Some(bytes.len() as u64),
+        RequestBody::Coming(upload) => upload.announced(),
+        RequestBody::Http2(body) => body.size_hint().exact(),
+    };
+    bytes.map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX))
+}
+
 /// Refuses bodies that come too slowly. The timer exists only once the body makes us wait.
 struct Pace<'a> {
     limits: &'a Limits,
@@ -171,6 +248,7 @@ impl<'a> Pace<'a> {
     }
 }
 
+const PIECE: usize = 256 << 10;
 /// Overload passes quickly, so a caller may retry soon.
 const SATURATED_RETRY: Duration = Duration::from_secs(1);
 /// Sets the slowest pace of an upload: 25 MB at 0.7 Mbit/s.

@@ -2,8 +2,11 @@
 
 pub(super) mod admissible;
 pub(super) mod attempt;
+pub(super) mod background;
 pub(super) mod cache;
 pub(super) mod filter;
+pub(super) mod internal;
+pub(crate) mod native;
 pub(super) mod policy;
 pub(super) mod read;
 pub(super) mod reserve;
@@ -17,6 +20,8 @@ use http::HeaderValue;
 use smallvec::SmallVec;
 use tidegate_http::Head;
 use tidegate_routing::{ModelIndex, Plan, SortBy, Timestamp};
+use tidegate_runtime::telemetry::TraceEnd;
+use tidegate_wire::Task;
 use tidegate_wire::{Call, RequestError};
 
 use self::filter::ResponseFilter;
@@ -28,9 +33,9 @@ use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::net::reply::{Reply, UNKNOWN};
 use crate::pipeline::admit::Permit;
-use crate::pipeline::attempt::AttemptInput;
+use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::effective_policy::EffectivePolicy;
-use crate::pipeline::generation::{Admission, Generation};
+use crate::pipeline::generation::{Admission, Deferral, Generation, Part};
 use crate::pipeline::guarding::Guard;
 use crate::pipeline::intake::InFlight;
 use crate::pipeline::model_name::ModelName;
@@ -69,6 +74,8 @@ pub(crate) struct ModelRequest<'a> {
     /// Total time that the caller allows.
     pub(super) timeout: Duration,
     pub(super) place: InFlight,
+    /// Set for a line of a batch.
+    pub(super) deferral: Option<Arc<Deferral>>,
 
     // policy
     /// The models that may serve, in the caller's order. `policy` finds at least one; a phase that would remove the last must reject instead.
@@ -77,6 +84,8 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) variant_sort: Option<SortBy>,
     /// Value of the response header that lists unknown fields.
     pub(super) unknown: Option<HeaderValue>,
+    /// Its part in an experiment.
+    pub(super) part: Option<Box<Part>>,
 
     // reserve
     /// The response, if the cache has it.
@@ -97,9 +106,10 @@ pub(crate) struct ModelRequest<'a> {
 }
 
 impl ModelRequest<'_> {
-    /// Keeps the rejection of this request for the list of recent requests, and returns its error.
+    /// Keeps the rejection of this request for the list of recent requests, and returns its error. Sets `id` to that of the request.
     #[cold]
-    pub(super) fn rejected(&self, error: EdgeError) -> EdgeError {
+    pub(super) fn rejected(&self, error: EdgeError, id: &mut Arc<str>) -> EdgeError {
+        id.clone_from(&self.arrived.id);
         self.worker.shared.rejected(&self.arrived, Some(&self.caller), self.call.model(), &error);
         error
     }
@@ -123,9 +133,22 @@ impl ModelRequest<'_> {
         Ok(())
     }
 
+    /// Whether it says `background: true`.
+    #[inline]
+    pub(super) fn is_background(&self) -> bool {
+        self.filter.as_ref().and_then(|filter| filter.store.as_ref()).is_some_and(|pending| pending.background.is_some())
+    }
+
     /// What happens to the response. The first call creates it.
     pub(super) fn filter(&mut self) -> &mut ResponseFilter {
         self.filter.get_or_insert_with(|| Box::new(ResponseFilter::new(self.worker, &self.arrived)))
+    }
+
+    /// Gives the request another id, before anything is reserved under it.
+    fn rename(&mut self, id: Arc<str>) {
+        self.worker.shared.notes.rename(&self.arrived.id, &id);
+        self.filter.iter_mut().for_each(|filter| filter.id = Arc::clone(&id));
+        self.arrived.id = id;
     }
 
     /// Says what a policy did, for `explain`.
@@ -171,6 +194,11 @@ impl ModelRequest<'_> {
             held,
             captured: (shared.content.is_on() && self.caller.stores_content()).then(|| Box::new(Captured::of(call.body().clone()))),
         };
+        let retention = Retention::of(self.policy.preferences());
+        let is_traced = self.account.rules.as_ref().is_some_and(|rules| rules.trace_content)
+            && retention != Retention::Nowhere
+            && call.api().task() == Task::Converse
+            && shared.telemetry.wants(admission.trace.context, TraceEnd::Well);
         let anthropic_beta = self.hints.anthropic_beta.take();
         let context = RequestContext {
             model: self.models[0],
@@ -181,8 +209,9 @@ impl ModelRequest<'_> {
             user: call.user().map(str::to_owned),
             preset: self.preset,
             request_bytes: self.request_bytes,
-            is_probe: false,
-            retention: Retention::of(self.policy.preferences()),
+            is_internal: matches!(self.part.as_deref(), Some(Part::Copy(..))),
+            is_recorded: is_traced || self.part.as_deref().is_some_and(Part::is_recorded),
+            retention,
             live: Live::default(),
             state: self.state,
             caller: self.caller,
@@ -192,7 +221,14 @@ impl ModelRequest<'_> {
         let user = call.user().map(|user| context.caller.hashed_user(user));
         let input = Arc::new(AttemptInput { permit, call, policy: self.policy, user, anthropic_beta, without_reasoning: false.into() });
         let times = Times::of(self.received, self.complete);
-        (Generation::begin(Arc::clone(self.worker), context, plan, times, admission), input, headers)
+        let mut generation = Generation::begin(Arc::clone(self.worker), context, plan, times, admission);
+        if let Some(deferral) = self.deferral {
+            generation.defer_charge(deferral);
+        }
+        if is_traced || self.part.is_some() {
+            generation.observe(&input, self.part, is_traced);
+        }
+        (generation, input, headers)
     }
 }
 

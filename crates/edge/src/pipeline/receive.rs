@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidegate_capacity::Priority;
 use tidegate_http::Head;
 use tidegate_routing::Timestamp;
 use tidegate_wire::{Api, Media, RequestError};
@@ -16,7 +17,21 @@ use crate::active_config::tags::CostTags;
 use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::net::request::{ConnectionInfo, Request, RequestBody};
+use crate::pipeline::generation::Deferral;
 use crate::worker::Worker;
+
+/// Who has sent a request.
+#[derive(Clone, Copy)]
+pub(crate) enum Sender<'a> {
+    Client(&'a ConnectionInfo),
+    Batch(&'a BatchLine),
+}
+
+/// What a line of a batch has in place of a connection.
+pub(crate) struct BatchLine {
+    pub(crate) caller: Arc<Caller>,
+    pub(crate) deferral: Arc<Deferral>,
+}
 
 /// A complete request of a known caller.
 pub(crate) struct Received {
@@ -43,18 +58,25 @@ pub(crate) type NotReceived = Box<(EdgeError, Option<Arc<Caller>>)>;
 
 /// No byte of the body is read without a valid key, or while the edge is overloaded.
 #[inline]
-pub(crate) async fn receive(worker: &Worker, connection: &ConnectionInfo, api: Api, http: Request) -> Result<Received, NotReceived> {
+pub(crate) async fn receive(worker: &Worker, sender: Sender<'_>, api: Api, http: Request) -> Result<Received, NotReceived> {
     let (Request { head, body }, shared) = (http, &worker.shared);
     let (limits, received) = (&shared.config.limits, Timestamp(shared.clock.micros()));
-    let caller = authenticate_for_models(shared, connection, &head.fields, received).map_err(|error| Box::new((error, None)))?;
+    let (caller, places) = match sender {
+        Sender::Client(connection) => {
+            let caller = authenticate_for_models(shared, connection, &head.fields, received);
+            (caller.map_err(|error| Box::new((error, None)))?, limits.requests_in_flight)
+        }
+        // Clients keep half of the places.
+        Sender::Batch(line) => (Arc::clone(&line.caller), limits.requests_in_flight.div_ceil(2)),
+    };
     let rejected = |error: EdgeError| Box::new((error, Some(Arc::clone(&caller))));
     let state = shared.state.load_full();
     let account = caller.charged(&state.owners).map_err(|failure| rejected(EdgeError::Auth(failure)))?;
-    let place = InFlight::take(&shared.in_flight, limits.requests_in_flight, &shared.memory).map_err(rejected)?;
+    let place = InFlight::take(&shared.in_flight, places, &shared.memory).map_err(rejected)?;
     let came_whole = matches!(body, RequestBody::Whole(_));
     let mut hints = Hints::read(&head.fields);
-    if account.rules.is_some() || hints.sent_tags.is_some() {
-        add_tags(&mut hints, &account).map_err(rejected)?;
+    if account.rules.is_some() || hints.sent_tags.is_some() || hints.sent_priority.is_some() {
+        add_tags(&mut hints, &account).and_then(|()| set_priority(&mut hints, &account)).map_err(rejected)?;
     }
     let body = match api {
         Api::Media(kind) if kind.has_uploads() => {
@@ -80,5 +102,18 @@ pub(crate) fn add_tags(hints: &mut Hints, account: &Account) -> Result<(), EdgeE
     let none = CostTags::default();
     let tags = account.rules.as_ref().map_or(&none, |rules| &rules.tags).of_request(hints.sent_tags.take().as_deref());
     hints.tags = tags.map_err(|problem| RequestError::invalid("x-tidegate-tags", format!("the header `x-tidegate-tags`: {problem}")))?;
+    Ok(())
+}
+
+/// Gives a request the priority class of its account, or the lower one of its header.
+fn set_priority(hints: &mut Hints, account: &Account) -> Result<(), EdgeError> {
+    hints.priority = account.rules.as_ref().map(|rules| rules.priority).unwrap_or_default();
+    let Some(sent) = hints.sent_priority.take() else { return Ok(()) };
+    let allowed = &Priority::ALL[hints.priority as usize..];
+    hints.priority = allowed.iter().copied().find(|priority| sent.eq_ignore_ascii_case(priority.as_str())).ok_or_else(|| {
+        let allowed = allowed.iter().map(|priority| priority.as_str()).collect::<Vec<_>>().join("` or `");
+        let message = format!("the header `x-tidegate-priority` can only lower the class of this API key. Send `{allowed}`");
+        RequestError::invalid("x-tidegate-priority", message)
+    })?;
     Ok(())
 }

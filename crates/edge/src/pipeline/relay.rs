@@ -20,7 +20,6 @@ use crate::active_config::auth::AuthFailure;
 use crate::error::EdgeError;
 use crate::health::failure::AttemptDetails;
 use crate::health::failure::seen;
-use crate::health::tool_calls::ResponseToolCalls;
 use crate::net::body::ChunkStream;
 use crate::net::reply::CHANGED;
 use crate::net::stages::note_chunk;
@@ -246,7 +245,7 @@ impl Relaying {
     fn new(mut generation: Box<Generation>, stream: OpenStream) -> Self {
         generation.committed();
         generation.worker.shared.metrics.streams.inc();
-        let OpenStream { body, reader, first, idle_timeout, rate, finished, sampled: _ } = stream;
+        let OpenStream { body, reader, first, idle_timeout, rate, finished, sampling: _ } = stream;
         let last = generation.now();
         generation.delivered(reader.facts(), &first);
         let out = match generation.take_echoes() {
@@ -362,8 +361,7 @@ impl Relaying {
         if let Some(body) = body {
             body.release();
         }
-        let calls = reader.take_calls();
-        generation.judge(reader.facts(), || calls.map(ResponseToolCalls::Gathered));
+        generation.end_stream(reader.take_calls());
         let details = self.details();
         self.generation.end_attempt(AttemptEnd::Success, details);
         if let Some(reason) = self.generation.context.arrived.api.unreportable_failure(self.reader.facts()) {

@@ -7,9 +7,10 @@
 //! records refer to. A turn is deleted with the last response that needs it, and each continuation renews the turns before it, so no conversation
 //! loses its beginning. Below feature level 4, a record has the whole conversation.
 
+pub(crate) mod background;
 mod items;
-mod request;
-mod shallow;
+pub(crate) mod request;
+pub(crate) mod shallow;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 use tidegate_proto::FeatureLevel;
-use tidegate_wire::{Api, ErrorType, Framing, RequestError};
+use tidegate_wire::{Api, Call, ErrorType, Framing, InPath, RequestError};
 
 use crate::active_config::auth::{Account, Caller};
 use crate::error::EdgeError;
@@ -69,6 +70,15 @@ pub(crate) struct Pending {
     /// The rules ask for storage, and this edge has none.
     is_failed: bool,
     previous: Option<Raw>,
+    /// Set if the request says `background: true`.
+    pub(crate) background: Option<Background>,
+}
+
+/// How a client wants its background response.
+#[derive(Clone, Copy)]
+pub(crate) enum Background {
+    Polled,
+    Streamed,
 }
 
 /// What has to be stored for a request.
@@ -141,8 +151,15 @@ impl<'a> Conversations<'a> {
             true => Input { added, bytes, ..input },
             false => Input { added: whole, bytes, ..Input::default() },
         });
-        let mut pending =
-            Pending { tenant: self.tenant, owner: self.owner, input, is_demanded: store == Some(true), is_failed: false, previous };
+        let mut pending = Pending {
+            tenant: self.tenant,
+            owner: self.owner,
+            input,
+            is_demanded: store == Some(true),
+            is_failed: false,
+            previous,
+            background: None,
+        };
         if self.is_off() {
             pending.forbid(NO_STORE)?;
             pending.is_failed = store != Some(false);
@@ -289,15 +306,41 @@ impl<'a> Conversations<'a> {
         Ok(())
     }
 
+    /// The place of a response with `background: true`.
+    pub(crate) fn event_log(&self, id: &str) -> background::EventLog {
+        background::EventLog::new(self.name("background", id), self.owner)
+    }
+
     fn name(&self, kind: &str, id: &str) -> Name {
         self.shared.storage.derive(&[kind.as_bytes(), &self.tenant, id.as_bytes()])
     }
 }
 
 impl Pending {
+    /// Reads a request with `background: true` as the stream that the gateway then runs.
+    pub(crate) async fn read_background(&mut self, shared: &Shared, body: Bytes) -> Result<Call, RequestError> {
+        if shared.config.control.is_some() && shared.storage.is_in_memory() {
+            return Err(not_in_background(NO_STORE));
+        }
+        let limits = shared.config.limits.read_limits();
+        let (call, is_streamed) = offload_if_large(body.len(), move || {
+            let mut fields = shallow::fields(&body).unwrap_or_default();
+            fields.remove("background");
+            let stream =
+                fields.insert("stream".to_owned(), RawValue::TRUE).map(|stream| parse(stream, "stream", "a boolean")).transpose()?;
+            Ok::<_, RequestError>((Api::Responses.read_at(&InPath::default(), object(&fields).into(), &limits)?, stream == Some(true)))
+        })
+        .await?;
+        self.background = Some(if is_streamed { Background::Streamed } else { Background::Polled });
+        Ok(call)
+    }
+
     /// Stores nothing. That is an error if the request has asked for it.
     pub(crate) fn forbid(&mut self, reason: &str) -> Result<(), RequestError> {
         self.input = None;
+        if self.background.is_some() {
+            return Err(not_in_background(reason));
+        }
         if self.is_demanded { Err(not_stored(reason)) } else { Ok(()) }
     }
 
@@ -305,6 +348,7 @@ impl Pending {
     pub(crate) async fn finish(&self, shared: &Shared, id: &Arc<str>, response: Bytes) -> (Bytes, bool) {
         let Ok(mut fields) = tidegate_json::from_slice::<Fields<'_>>(&response) else { return (response, false) };
         fields.insert("store".to_owned(), if self.input.is_some() { RawValue::TRUE } else { RawValue::FALSE });
+        fields.extend(self.background.map(|_| ("background".to_owned(), RawValue::TRUE)));
         fields.extend(self.previous.as_deref().map(|previous| ("previous_response_id".to_owned(), previous)));
         let written = object(&fields);
         let has_ended = matches!(head(&written).status.as_deref(), Some("completed" | "incomplete"));
@@ -344,6 +388,10 @@ pub(crate) fn not_stored(reason: &str) -> RequestError {
     RequestError::invalid("store", format!("responses are not stored, because {reason}. Send `store: false`"))
 }
 
+fn not_in_background(reason: &str) -> RequestError {
+    RequestError::invalid("background", format!("the events of a response are not stored, because {reason}. Leave `background` out"))
+}
+
 /// The error for an ID that this key has nothing under. It does not say whether another key has.
 pub(crate) fn missing(param: &str, what: &str, id: &str, status: u16) -> EdgeError {
     let id = json!(id.chars().take(100).collect::<String>());
@@ -352,7 +400,7 @@ pub(crate) fn missing(param: &str, what: &str, id: &str, status: u16) -> EdgeErr
     RequestError { param: Some(param.to_owned()), ..RequestError::of(error_type, message) }.into()
 }
 
-fn unavailable(problem: String) -> EdgeError {
+pub(crate) fn unavailable(problem: String) -> EdgeError {
     tracing::debug!(problem, "stored responses cannot be read");
     let message = "Stored responses cannot be reached at the moment. Try again shortly.".to_owned();
     EdgeError::Policy { error_type: ErrorType::ProviderOverloaded, reason: "storage_unavailable", message }

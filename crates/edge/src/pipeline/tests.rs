@@ -19,6 +19,7 @@ use crate::active_config::auth::digest;
 use crate::config::{AccessLogConfig, EdgeConfig, KeyConfig, LedgerConfig, Limits, QuotaConfig, RuntimeModel, WorkerConfig, testing};
 use crate::net::body::Kind;
 use crate::net::reply::{Content, UNKNOWN};
+use crate::net::request::ConnectionInfo;
 use crate::net::request::RequestBody;
 use crate::{Edge, Services};
 
@@ -40,6 +41,7 @@ impl Fixture {
         mesh.endpoints[0].context_length = 1_000;
         mesh.keys = vec![KeyConfig { limits: vec![Limit::new(Scope::Key, limit, 1)], ..KeyConfig::new("tester", digest(KEY, None)) }];
         let config = EdgeConfig {
+            files: Default::default(),
             listeners: Vec::new(),
             operations: None,
             admin_tokens: Vec::new(),
@@ -68,7 +70,7 @@ impl Fixture {
         let connection = ConnectionInfo { peer: SocketAddr::from(([127, 0, 0, 1], 1)), is_tls: false };
         let arrived = arrive(&worker.shared, Api::Chat);
         let http = Request { head: Box::new(head), body: RequestBody::Whole(body.to_string().into()) };
-        read::run(worker, &connection, (arrived, http), Purpose::Generate).await.unwrap()
+        read::run(worker, Sender::Client(&connection), (arrived, http), Purpose::Generate).await.unwrap()
     }
 }
 

@@ -6,14 +6,20 @@
 use std::time::Duration;
 
 use http::HeaderValue;
+use serde_json::{Value, json};
 use tidegate_http::Fields;
 use tidegate_ledger::Ending;
+use tidegate_quality::{Message, Transcript};
 use tidegate_routing::{AttemptEnd, Timestamp};
 use tidegate_runtime::telemetry::{FinishedSpan, KeyValue, SpanKind, Telemetry, TraceContext, TraceEnd, parse_traceparent};
 use tidegate_wire::{Api, Facts};
 
+use super::recording::{Recording, masker};
+use crate::active_config::auth::Account;
+use crate::active_config::rules::Guardrails;
 use crate::pipeline::generation::Generation;
 use crate::records::finished::End;
+use crate::shared::Shared;
 use crate::spend::bill::Bill;
 
 /// Where a request stands in its trace.
@@ -42,13 +48,13 @@ pub(crate) fn outgoing(context: TraceContext) -> HeaderValue {
     context.to_header()
 }
 
-/// Exports the spans of a finished generation, if anybody wants them.
-pub(crate) fn export(generation: &Generation, end: End, facts: &Facts, bill: &Bill, elapsed: Duration) {
+/// Exports the spans of a finished generation's attempts, if anybody wants them. Returns that of the generation, which is still to be exported.
+pub(crate) fn export_attempts(generation: &Generation, end: End, facts: &Facts, bill: &Bill, elapsed: Duration) -> Option<FinishedSpan> {
     let telemetry = &generation.worker.shared.telemetry;
     let trace = &generation.trace();
     let how = if end.ending == Ending::Completed || end.ending == Ending::Cancelled { TraceEnd::Well } else { TraceEnd::Failed };
     if !telemetry.wants(trace.context, how) {
-        return;
+        return None;
     }
     let started = generation.context.arrived.created_ms * 1000;
     let received = generation.times().received;
@@ -80,13 +86,47 @@ pub(crate) fn export(generation: &Generation, end: End, facts: &Facts, bill: &Bi
             error: (note.end != AttemptEnd::Success).then(|| note.end.label()),
         });
     }
-    telemetry.record(server_span(generation, trace, end, facts, bill, started, elapsed));
+    Some(server_span(generation, trace, end, facts, bill, started, elapsed))
 }
+
+/// Exports a span with the masked request, and with the response if it is complete and so has a `finish_reason`. Not for the request path.
+pub(crate) fn export_with_content(
+    shared: &Shared,
+    mut span: FinishedSpan,
+    account: &Account,
+    recording: &Recording,
+    finish_reason: Option<&str>,
+) {
+    let guardrails = account.rules.as_ref().and_then(|rules| rules.guardrails.as_deref());
+    if let Some(mut mask) = masker(shared, account.tenant, guardrails) {
+        let response =
+            finish_reason.filter(|_| !guardrails.is_some_and(Guardrails::has_response_service)).and_then(|_| recording.response());
+        let request = Some(Transcript::of_request(&recording.input.call));
+        for (name, transcript, finish_reason) in
+            [("gen_ai.input.messages", request, None), ("gen_ai.output.messages", response, finish_reason)]
+        {
+            let Some(transcript) = transcript else { continue };
+            let message = |one: Message| {
+                let mut message = json!({ "role": one.role, "parts": [{ "type": "text", "content": one.content }] });
+                if let Some(reason) = finish_reason {
+                    message["finish_reason"] = reason.into();
+                }
+                message
+            };
+            let messages: Value = transcript.bounded(CONTENT_BYTES, &mut mask).0.into_iter().map(message).collect();
+            span.attributes.push(KeyValue::new(name, messages.to_string()));
+        }
+    }
+    shared.telemetry.record(span);
+}
+
+/// Of the texts of a request, and of a response.
+const CONTENT_BYTES: usize = 16 * 1024;
 
 /// The conventions have no names for images and audio, and allow custom ones.
 fn operation(generation: &Generation) -> &'static str {
     match generation.context.arrived.api {
-        api @ Api::Media(_) => api.as_str(),
+        api @ (Api::Media(_) | Api::PassThrough | Api::Realtime) => api.as_str(),
         Api::Mcp => "execute_tool",
         _ => "chat",
     }

@@ -81,7 +81,7 @@ async fn watch(shared: Arc<Shared>, pool: Arc<Pool>, slug: String, mut first: Op
             has_metrics = readings.iter().any(|reading| !matches!(reading, Ok(None)));
             all.iter().zip(readings).for_each(|(replica, reading)| replica.waiting.store(reading.ok().flatten().unwrap_or(0), Relaxed));
         }
-        replicas.changed.notify_waiters();
+        replicas.wake_head();
         drop(inquiry);
         drop(state);
         tokio::time::sleep(TICK).await;

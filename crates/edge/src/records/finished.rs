@@ -118,7 +118,7 @@ impl<'a> Finished<'a> {
 #[inline]
 pub(crate) fn api_type(api: Api) -> ApiType {
     match api.task() {
-        Task::Converse | Task::Tools | Task::Moderate => ApiType::Completions,
+        Task::Converse | Task::Tools | Task::Moderate | Task::Realtime => ApiType::Completions,
         Task::Embed => ApiType::Embeddings,
         Task::Rerank => ApiType::Rerank,
         Task::Draw => ApiType::Image,

@@ -26,6 +26,11 @@ impl Notes {
         notes.push_back((Arc::clone(id), note, action));
     }
 
+    /// Moves the notes that a request has just got to its new ID.
+    pub(crate) fn rename(&self, old: &str, new: &Arc<str>) {
+        self.0.lock().iter_mut().rev().take(64).filter(|(id, ..)| **id == *old).for_each(|(id, ..)| *id = Arc::clone(new));
+    }
+
     pub(crate) fn of(&self, id: &str) -> Vec<String> {
         self.0.lock().iter().filter(|(of, ..)| **of == *id).map(|(_, note, _)| note.clone()).collect()
     }

@@ -2,7 +2,9 @@
 
 pub(crate) mod media;
 
-use tidegate_ledger::{CallerCharge, Charge, Ending, Invoice, Itemization, Money, PriceTime, Usage};
+use tidegate_ledger::{
+    Billable, CallerCharge, Charge, Ending, Invoice, Itemization, Metered, Money, PriceOptions, PriceTable, PriceTime, Rate, Usage,
+};
 use tidegate_wire::{Change, Extras, Facts, Task};
 
 use self::media::MediaUsage;
@@ -106,6 +108,8 @@ impl Bill {
             }
             // Vectors and scores are no tokens, and they come whole or not at all.
             Task::Embed | Task::Rerank | Task::Tools => ending == Ending::Completed,
+            // A session itself has no content. A turn is billed as far as it has come.
+            Task::Realtime => delivered.content_seen,
             // Providers bill these in full once they have begun.
             Task::Draw | Task::Speak | Task::Transcribe | Task::Moderate => ending != Ending::Failed && delivered.content_seen,
         };
@@ -118,6 +122,9 @@ impl Bill {
             let metered = media.as_ref().map(|media| &media.metered[..]);
             invoice =
                 Served { state: &context.state, target, usage: &usage, metered, asked, changes, service_tier, extras, time }.invoice();
+            if let Some(percent) = target.provider.batch_price.filter(|_| context.hints.is_native_batch) {
+                invoice.discount_batch(percent);
+            }
             if let Some(reported) = reported.filter(|_| target.quirks.authoritative_cost) {
                 invoice.compare(reported);
                 if target.charges_reported_cost() {
@@ -129,6 +136,18 @@ impl Bill {
         let Invoice { charge, itemization } = invoice;
         let toll = context.caller.account().fee.on(&charge, own_key);
         Self { usage, charge, itemization, toll, upstream: reported.unwrap_or(charge.total), estimated, own_key }
+    }
+
+    /// Replaces the charge by the price of a pass-through route.
+    pub(crate) fn charge_per_call(&mut self, price: Option<Money>, context: &RequestContext) {
+        let request = Rate::from_picodollars(price.map_or(0, |price| u64::try_from(price.picodollars()).unwrap_or(u64::MAX)));
+        let unpriced = price.is_none().then(|| Metered { unit: "calls".into(), quantity: 1 });
+        let call =
+            Billable { usage: &self.usage, metered: unpriced.as_slice(), options: PriceOptions::default(), utc_hhmm: 0, source: None };
+        let mut invoice = Invoice::default();
+        invoice.add(&PriceTable { request, ..PriceTable::default() }, &call);
+        (self.charge, self.itemization, self.upstream) = (invoice.charge, invoice.itemization, invoice.charge.total);
+        self.toll = context.caller.account().fee.on(&self.charge, self.own_key);
     }
 }
 

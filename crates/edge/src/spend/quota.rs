@@ -68,6 +68,19 @@ impl Demand<'_> {
     }
 }
 
+/// What a relayed call wants: a tool call, a pass-through call, or a turn of a voice session.
+pub(crate) struct FixedDemand<'a> {
+    pub(crate) model: &'a ModelFacts,
+    /// `None` until it is chosen.
+    pub(crate) provider: Option<&'a str>,
+    /// Before fees.
+    pub(crate) price: Money,
+    /// Input and output.
+    pub(crate) tokens: (u64, u64),
+    pub(crate) id: &'a str,
+    pub(crate) timeout: Duration,
+}
+
 /// A refusal, with what its response says.
 #[derive(Debug)]
 pub(crate) struct Refused {
@@ -150,22 +163,40 @@ impl Quotas {
         self.decide(&ReserveRequest { id, limits, selection, estimate: ONE_REQUEST, lifetime: RESERVATION_GRACE }, caller).await
     }
 
-    /// Reserves one request to the MCP server `provider`, and its price, or refuses it.
-    pub(crate) async fn reserve_tool_call(
+    /// Reserves one request whose estimate is known, or refuses it.
+    pub(crate) async fn reserve_fixed(
         self: &Arc<Self>,
         (caller, account): (&Caller, &Account),
-        (model, provider): (&ModelFacts, &str),
-        id: &str,
-        timeout: Duration,
+        FixedDemand { model, provider, price, tokens: (input_tokens, output_tokens), id, timeout }: FixedDemand<'_>,
     ) -> Result<ReservationGuard, Box<Refused>> {
-        let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model.as_limited(), Some(provider))));
+        let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model.as_limited(), provider)));
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
             return Ok(ReservationGuard::nothing(self));
         };
-        let price = account.fee.most(Money::from_picodollars(model.ceiling.request.into()));
-        let estimate = Usage { micro_dollars: micro_dollars(price), ..ONE_REQUEST };
+        let estimate = Usage { requests: 1, input_tokens, output_tokens, micro_dollars: micro_dollars(account.fee.most(price)) };
         self.decide(&ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE }, caller)
             .await
+    }
+
+    /// The most that a request can cost.
+    pub(crate) fn highest_cost(demand: &Demand<'_>) -> u64 {
+        Estimate::of(demand, None).usage(OutputLength::Longest).micro_dollars
+    }
+
+    /// Reserves money alone, for a vendor's own batch: rate limits do not apply to it.
+    pub(crate) async fn reserve_spend(
+        self: &Arc<Self>,
+        (caller, account): (&Caller, &Account),
+        (model, provider): (&ModelFacts, &str),
+        (id, lifetime): (Ulid, Duration),
+        micro_dollars: u64,
+    ) -> Result<ReservationGuard, Box<Refused>> {
+        let selected = account.limits.as_ref().map(|limits| (limits, limits.select_spend(model.as_limited(), provider)));
+        let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
+            return Ok(ReservationGuard::nothing(self));
+        };
+        let estimate = Usage { micro_dollars, ..Usage::default() };
+        self.decide(&ReserveRequest { id, limits, selection, estimate, lifetime: lifetime + RESERVATION_GRACE }, caller).await
     }
 
     async fn decide(self: &Arc<Self>, request: &ReserveRequest<'_>, caller: &Caller) -> Result<ReservationGuard, Box<Refused>> {

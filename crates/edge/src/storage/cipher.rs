@@ -7,20 +7,20 @@ use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 
 use super::Name;
 
-pub(super) struct Cipher(XChaCha20Poly1305);
+pub(crate) struct Cipher(XChaCha20Poly1305);
 
 impl Cipher {
-    pub(super) fn new(secret: &[u8; 32]) -> Self {
+    pub(crate) fn new(secret: &[u8; 32]) -> Self {
         Self(XChaCha20Poly1305::new(&blake3::derive_key("tidegate 2026 storage encryption", secret).into()))
     }
 
-    pub(super) fn seal(&self, name: &Name, value: &[u8]) -> Result<Vec<u8>, String> {
+    pub(crate) fn seal(&self, name: &Name, value: &[u8]) -> Result<Vec<u8>, String> {
         let (nonce, compressed) = (random::<24>()?, zstd::encode_all(value, 1).map_err(|error| error.to_string())?);
         let sealed = self.0.encrypt(&XNonce::from(nonce), Payload { msg: &compressed, aad: name }).map_err(|error| error.to_string())?;
         Ok([&[FORMAT][..], &nonce, &sealed].concat())
     }
 
-    pub(super) fn open(&self, name: &Name, stored: &[u8]) -> Result<Vec<u8>, String> {
+    pub(crate) fn open(&self, name: &Name, stored: &[u8]) -> Result<Vec<u8>, String> {
         let parts = stored.strip_prefix(&[FORMAT]).and_then(|rest| rest.split_first_chunk::<24>());
         let compressed = parts.and_then(|(nonce, msg)| self.0.decrypt(&XNonce::from(*nonce), Payload { msg, aad: name }).ok());
         let value = compressed.and_then(|compressed| zstd::decode_all(&*compressed).ok());

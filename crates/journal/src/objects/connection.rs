@@ -13,8 +13,8 @@ use tidegate_runtime::http_client::{HttpClient, HttpClientError, Limits, Transpo
 pub(super) struct Connector(HttpClient);
 
 impl Connector {
-    pub(super) fn new(transport: Transport) -> Self {
-        Self(HttpClient::new(transport, LIMITS))
+    pub(super) fn new(transport: Transport, max_response_bytes: usize) -> Self {
+        Self(HttpClient::new(transport, Limits { timeout: TIMEOUT, max_response_bytes }))
     }
 }
 
@@ -38,5 +38,5 @@ impl HttpService for Connector {
     }
 }
 
-/// The timeout allows for an object of several megabytes on a slow link. A response is empty, or a few hundred bytes of XML.
-const LIMITS: Limits = Limits { timeout: Duration::from_secs(120), max_response_bytes: 1 << 20 };
+/// Allows for an object of several megabytes on a slow link.
+const TIMEOUT: Duration = Duration::from_secs(120);

@@ -11,12 +11,12 @@ use tidegate_runtime::Clock;
 
 use crate::config::ObjectsCredentials;
 
-pub(super) fn provider(credentials: &ObjectsCredentials, clock: Clock) -> AwsCredentialProvider {
+pub(super) fn provider(credentials: &ObjectsCredentials, setting: &str, clock: Clock) -> AwsCredentialProvider {
     match credentials {
         ObjectsCredentials::Keys { access_key_id, secret_access_key, session_token } => {
             Arc::new(StaticCredentialProvider::new(credential(access_key_id.expose_secret(), secret_access_key, session_token.as_ref())))
         }
-        ObjectsCredentials::Identity(config) => Arc::new(Renewed { identity: Identity::new("ledger.objects", config.clone()), clock }),
+        ObjectsCredentials::Identity(config) => Arc::new(Renewed { identity: Identity::new(setting, config.clone()), clock }),
     }
 }
 

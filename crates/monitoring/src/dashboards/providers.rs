@@ -9,7 +9,7 @@ pub(super) fn board() -> Dashboard {
         title: "Tidegate: Provider health",
         about: "State of each provider in each region, speed, and what routing did about it.",
         variables: &[Variable::Region, Variable::Provider, Variable::Model],
-        rows: vec![states(), speed(), routing(), doubts()],
+        rows: vec![states(), quality(), speed(), routing(), doubts()],
     }
 }
 
@@ -75,6 +75,32 @@ fn attempts(by: &str, more: &str) -> String {
     format!("sum by ({by}) (rate(tidegate_edge_attempts_total{{region=~\"$region\", provider=~\"$provider\"{more}}}[$__rate_interval]))")
 }
 
+fn quality() -> Row {
+    let inspected = |by: &str| {
+        format!(
+            "sum by ({by}) (rate(tidegate_edge_inspected_responses_total{{region=~\"$region\", provider=~\"$provider\"}}[$__rate_interval]))"
+        )
+    };
+    Row {
+        title: "Quality",
+        panels: vec![
+            Panel::new(View::Lines, Unit::Share, "Valid responses and defects")
+                .about("Shares of a sample, with one response per conversation. See docs/quality.md.")
+                .ask(
+                    "{{provider}} {{result}}",
+                    format!("{}\n  / on (provider) group_left () ({} > 0)", inspected("provider, result"), inspected("provider")),
+                ),
+            Panel::new(View::Table, Unit::Count, "Quality findings")
+                .about("0 if no endpoint of a provider fails a check. `tidegate health` shows the evidence.")
+                .ask(
+                    "findings",
+                    r#"max by (provider, endpoint, check, action, scope) (tidegate_provider_quality_findings{provider=~"$provider"})
+  or on (provider) 0 * count by (provider) (tidegate_provider_state{provider=~"$provider"})"#,
+                ),
+        ],
+    }
+}
+
 fn speed() -> Row {
     let buckets = |of: &str, by: &str| {
         format!(
@@ -132,9 +158,6 @@ fn routing() -> Row {
                         of("tidegate_edge_endpoint_limit")
                     ),
                 ),
-            Panel::new(View::Parts, Unit::Events, "Tool call validity")
-                .about("A sample of responses with tool calls.")
-                .ask("{{result}}", format!("sum by (result) (rate({}[$__rate_interval]))", of("tidegate_edge_tool_answers_total"))),
         ],
     }
 }

@@ -60,8 +60,14 @@ pub(super) const RESPONSES: Section = Section {
         counter(
             "tidegate_edge_tool_answers_total",
             &["provider", "endpoint", "result"],
-            "Evaluated responses with tool calls: `valid`, `invalid_json`, `unknown_name`, `schema_mismatch`. See [health.md](health.md#tool-calls).",
+            "Evaluated responses with tool calls: `valid`, `invalid_json`, `unknown_name`, `schema_mismatch`. [Quality checks](quality.md) route by the next one.",
         ),
+        counter(
+            "tidegate_edge_inspected_responses_total",
+            &["provider", "endpoint", "result"],
+            "Sampled responses, one per conversation: `valid`, or their [defect](quality.md#signals).",
+        ),
+        gauge("tidegate_split_stopped", &["experiment"], "1 while a [split](experiments.md#splits) is stopped because of a limit."),
     ],
 };
 
@@ -81,7 +87,8 @@ pub(super) const ROUTING: Section = Section {
             "tidegate_edge_policy_events_total",
             &["feature", "name", "result"],
             "What a policy did. `feature` is `cache`, `class`, `limit_fallback`, `alert`, `guardrail_service`, `issuer_keys`, `stored_response`, \
-             `mcp_tool`, `mcp_list`, `mcp_session`, or `storage` for values that were evicted from the store.",
+             `batch`, `native_batch`, `mcp_tool`, `mcp_list`, `mcp_session`, `mcp_token_exchange`, or `storage` for values that were \
+             evicted from the store.",
         ),
         counter(
             "tidegate_edge_guardrail_findings_total",
@@ -169,6 +176,33 @@ pub(super) const ROUTING: Section = Section {
             "tidegate_verdict_disagreement",
             &["endpoint"],
             "Distance between the failures that this edge sees and what its region says, 0 to 1. High on one edge: the edge is the problem.",
+        ),
+    ],
+};
+
+pub(super) const CAPACITY: Section = Section {
+    title: "Capacity",
+    role: Role::Edge,
+    text: "[Vendor limits](capacity.md). Ratios are parts of a pool's limit, so their sum over all edges is that of the account.",
+    metrics: &[
+        gauge("tidegate_pool_used_ratio", &["pool", "workspace"], "What a workspace has used over about 15 seconds."),
+        gauge(
+            "tidegate_pool_share_ratio",
+            &["pool", "kind"],
+            "What the edge has `leased`, and what the vendor's headers and 429s leave `available` of that. Absent without a lease.",
+        ),
+        gauge("tidegate_pool_waiting_requests", &["pool", "priority"], "Requests in the queue."),
+        counter("tidegate_pool_requests_total", &["pool", "priority", "result"], "Requests that were `sent`, `spilled` or `rejected`."),
+        histogram("tidegate_pool_wait_seconds", &["pool", "priority"], "Time that a request waited before it was sent."),
+        counter(
+            "tidegate_pool_spillover_microdollars_total",
+            &["pool"],
+            "What spilled requests have cost at other endpoints, in millionths of a US dollar.",
+        ),
+        counter(
+            "tidegate_edge_throttled_total",
+            &["provider", "result"],
+            "Requests that were `spilled` or `rejected` because of a limit that the edge has learned from 429s.",
         ),
     ],
 };

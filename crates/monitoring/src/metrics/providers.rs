@@ -11,7 +11,7 @@ pub(super) const SHARED: Section = Section {
     role: Role::Both,
     text: "The region's view of every endpoint. Control nodes show those of all regions, edges those of their own, so the same value comes \
            from several processes: take one for each endpoint and region, as `tidegate:provider_up` does, and never a sum. [health.md](health.md#uptime) says what the states are.",
-    metrics: &[UP, STATE, STATE_SECONDS, UPTIME, SUCCESS],
+    metrics: &[UP, STATE, STATE_SECONDS, UPTIME, SUCCESS, FINDINGS],
 };
 
 /// What operators force.
@@ -48,4 +48,9 @@ const SUCCESS: Metric = gauge(
     "tidegate_provider_success_ratio",
     WINDOWED,
     "Successes divided by successes plus endpoint faults; absent below a minimum count. Stays high while a provider is ejected, because it gets no traffic.",
+);
+const FINDINGS: Metric = gauge(
+    "tidegate_provider_quality_findings",
+    &["provider", "endpoint", "check", "action", "scope"],
+    "Open [quality findings](quality.md), the same in every region. `scope` is `all`, or `tenant` for those that affect one workspace.",
 );

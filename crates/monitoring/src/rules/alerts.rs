@@ -113,6 +113,29 @@ max by (region, provider, endpoint) (time() - tidegate_drain_started_timestamp_s
             summary: "{{ $labels.provider }} rejects the credential {{ $labels.credential }}: {{ $labels.reason }}.",
         },
         Alert {
+            name: "TidegateProviderQuality",
+            severity: Severity::Warning,
+            expression: r#"max by (provider, endpoint, check, scope) (tidegate_provider_quality_findings{action!="compare"}) > 0"#.to_owned(),
+            hold: "2m",
+            summary: "{{ $labels.endpoint }} responds, but fails the quality check {{ $labels.check }}.",
+        },
+        Alert {
+            name: "TidegatePoolExhausted",
+            severity: Severity::Warning,
+            expression: r#"sum by (pool, priority) (rate(tidegate_pool_requests_total{result="rejected", priority!="batch"}[5m]))
+  / sum by (pool, priority) (rate(tidegate_pool_requests_total[5m])) > 0.01"#
+                .to_owned(),
+            hold: "10m",
+            summary: "The pool {{ $labels.pool }} rejects more than 1% of its {{ $labels.priority }} requests.",
+        },
+        Alert {
+            name: "TidegateSplitStopped",
+            severity: Severity::Info,
+            expression: "max by (experiment) (tidegate_split_stopped) == 1".to_owned(),
+            hold: "1m",
+            summary: "The split {{ $labels.experiment }} has stopped, because its candidate has exceeded a limit.",
+        },
+        Alert {
             name: "TidegatePricesOld",
             severity: Severity::Info,
             expression: "max by (region) (tidegate_edge_prices_age_seconds) > 90 * 86400".to_owned(),

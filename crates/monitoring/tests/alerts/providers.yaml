@@ -167,3 +167,51 @@ tests:
             exp_annotations:
               summary: "No edge of eu reports metrics any more: 1 did within the last 6 hours."
               runbook_url: docs/alerts.md#tidegateregionsilent
+
+  - name: an endpoint responds with unusable output
+    interval: 15s
+    input_series:
+      # Suspected for five minutes, then confirmed for ten. Two regions report the same.
+      - { series: 'tidegate_provider_quality_findings{provider="p", endpoint="p/m", check="tools", action="compare", scope="all", region="eu"}', values: 1x19 stale }
+      - { series: 'tidegate_provider_quality_findings{provider="p", endpoint="p/m", check="tools", action="demote", scope="all", region="eu"}', values: _x20 1x40 stale }
+      - { series: 'tidegate_provider_quality_findings{provider="p", endpoint="p/m", check="tools", action="demote", scope="all", region="us"}', values: _x20 1x40 stale }
+    alert_rule_test:
+      - { alertname: TidegateProviderQuality, eval_time: 6m, exp_alerts: [] }
+      - alertname: TidegateProviderQuality
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { severity: warning, provider: p, endpoint: p/m, check: tools, scope: all }
+            exp_annotations:
+              summary: p/m responds, but fails the quality check tools.
+              runbook_url: docs/alerts.md#tidegateproviderquality
+      - { alertname: TidegateProviderQuality, eval_time: 18m, exp_alerts: [] }
+
+  - name: a pool rejects standard requests, and batch requests do not count
+    interval: 15s
+    input_series:
+      - { series: 'tidegate_pool_requests_total{pool="claude", priority="standard", result="sent"}', values: 0+100x120 }
+      - { series: 'tidegate_pool_requests_total{pool="claude", priority="standard", result="rejected"}', values: 0x40 0+10x80 }
+      - { series: 'tidegate_pool_requests_total{pool="claude", priority="batch", result="rejected"}', values: 0+100x120 }
+    alert_rule_test:
+      - { alertname: TidegatePoolExhausted, eval_time: 15m, exp_alerts: [] }
+      - alertname: TidegatePoolExhausted
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: warning, pool: claude, priority: standard }
+            exp_annotations:
+              summary: The pool claude rejects more than 1% of its standard requests.
+              runbook_url: docs/alerts.md#tidegatepoolexhausted
+
+  - name: a split stops
+    interval: 15s
+    input_series:
+      - { series: 'tidegate_split_stopped{experiment="small", region="eu"}', values: 0x20 1x20 }
+    alert_rule_test:
+      - { alertname: TidegateSplitStopped, eval_time: 5m, exp_alerts: [] }
+      - alertname: TidegateSplitStopped
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: info, experiment: small }
+            exp_annotations:
+              summary: The split small has stopped, because its candidate has exceeded a limit.
+              runbook_url: docs/alerts.md#tidegatesplitstopped

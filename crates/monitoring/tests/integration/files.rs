@@ -47,7 +47,7 @@ fn the_chart_has_the_dashboards() {
 /// Every text in the source code, outside of tests, that is the name of a metric.
 fn named_in_the_source() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    let mut folders: Vec<PathBuf> = ["consensus", "control", "edge", "journal", "proto", "quota", "runtime", "tidegate"]
+    let mut folders: Vec<PathBuf> = ["admin", "consensus", "control", "edge", "journal", "proto", "quota", "runtime", "tidegate"]
         .iter()
         .map(|name| root().join("crates").join(name).join("src"))
         .collect();

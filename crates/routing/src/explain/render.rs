@@ -95,6 +95,9 @@ impl Text<'_> {
         if one.slow > 0 {
             write!(out, "  slow, gives up {} %", one.slow)?;
         }
+        if one.poor > 0 {
+            write!(out, "  poor quality, gives up {} %", one.poor)?;
+        }
         if one.ramp < 1.0 {
             write!(out, "  ramp {:.0} %", one.ramp * 100.0)?;
         }

@@ -41,7 +41,11 @@ pub(super) fn summary(decision: &Decision, snapshot: &Snapshot) -> Summary {
         Candidate {
             endpoint: name(one.endpoint),
             was_tried: !attempts.is_empty(),
-            result: if attempts.is_empty() { gate(one.gate).to_owned() } else { attempts.join("; ") },
+            result: match one.gate {
+                _ if !attempts.is_empty() => attempts.join("; "),
+                Gate::Open if one.poor > 0 => "Avoided: too many of its responses are invalid".to_owned(),
+                other => gate(other).to_owned(),
+            },
             price_usd: Some(one.price / 1e12),
             success: (one.samples > 0.0).then_some(one.success),
             first_token_ms: one.first_token.map(|seconds| seconds * 1e3),
@@ -86,7 +90,7 @@ fn why(decision: &Decision, choice: &Choice, pick: Pick) -> String {
             Mode::Throughput => "output speed",
             Mode::Order => "the configured order",
             Mode::Sticky => "the conversation's hash",
-            Mode::Exacto => "measured quality",
+            Mode::Exacto => "measured speed and quality",
         },
     };
     let ranks = || choice.considered(decision).iter().map(|one| one.rank);

@@ -1,5 +1,4 @@
-//! Measures the quality of an endpoint's responses, as opposed to its availability. The tiers of [`Mode::Exacto`](crate::Mode::Exacto) are
-//! based on it.
+//! An endpoint's speed, on which the tiers of [`Mode::Exacto`](crate::Mode::Exacto) are based, and its share of valid tool calls.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +11,7 @@ use crate::{Settings, Timestamp};
 pub struct Quality {
     /// Median output tokens per second over five minutes, including the wait for the first token.
     pub speed: Option<f32>,
-    /// Share of the judged responses with tool calls in which every call was valid.
+    /// Share of the judged responses with tool calls in which every call was valid. It is only shown, because one client can lower it.
     pub tools: Option<f32>,
 }
 

@@ -82,6 +82,11 @@ impl Rank {
         Rank { model: if is_unpartitioned(intent) { 0 } else { model }, listed, tier, nearly, provisioned: endpoint.provisioned }
     }
 
+    /// Whether two [values](Self::value) differ at most in whether the throughput is provisioned.
+    pub(super) fn is_alike(one: u32, other: u32) -> bool {
+        one | 1 == other | 1
+    }
+
     /// The rank as one number; lower numbers go first. An endpoint that was pushed to the end comes after those of all other models, unless the
     /// caller gave an explicit order.
     pub(super) fn value(self, pushed_to_the_end: bool) -> u32 {

@@ -1,10 +1,11 @@
 //! Chooses among the candidates. The function depends only on recorded inputs and a seed.
 //!
 //! It gets candidates that are already gated and ranked, decides whether too many were ejected, keeps only the best rank, and applies these rules
-//! in order: another credential, away from slow endpoints, the conversation's endpoint, a probe, exploration, and last the strategy.
+//! in order: another credential, away from poor and slow endpoints, the conversation's endpoint, a probe, exploration, and last the strategy.
 
 use fastrand::Rng;
 
+use super::candidate::Rank;
 use crate::gate::Gate;
 use crate::id::mix;
 use crate::record::{Considered, Pick};
@@ -58,6 +59,9 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
     }
     let table = Table { settings: scene.settings, considered };
     let mut rng = Rng::with_seed(mix(scene.seed ^ u64::from(scene.number).wrapping_mul(CHOICE_STRIDE)));
+    if pool.iter().any(|at| considered[*at].poor > 0) {
+        pool = without_poor(considered, &pool, &mut rng);
+    }
     let best = pool.iter().map(|at| considered[*at].rank).min();
     prefer(considered, &mut pool, |one| Some(one.rank) == best);
     let stale = stale(scene, considered, &pool, &mut rng);
@@ -153,6 +157,18 @@ fn prefer(considered: &[Considered], pool: &mut Pool, fits: impl Fn(&Considered)
     if pool.len() > 1 && pool.iter().any(|at| fits(&considered[*at])) {
         pool.retain(|at| fits(&considered[*at]));
     }
+}
+
+/// Leaves out each poor endpoint for its share of the requests, if a better one of the same model can take them.
+#[cold]
+fn without_poor(considered: &[Considered], pool: &Pool, rng: &mut Rng) -> Pool {
+    let mut stays = |one: &Considered| {
+        let is_better = |other: &Considered| {
+            other.poor < one.poor && other.gate == Gate::Open && other.model == one.model && Rank::is_alike(other.rank, one.rank)
+        };
+        !pool.iter().any(|at| is_better(&considered[*at])) || chance(one, rng) * 100.0 >= f64::from(one.poor)
+    };
+    pool.iter().copied().filter(|at| stays(&considered[*at])).collect()
 }
 
 /// Leaves out each slow endpoint for its share of the requests, if an endpoint that is not slow costs at most `slow_price_multiple` times as much.

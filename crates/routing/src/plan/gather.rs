@@ -14,7 +14,7 @@ use crate::preferences::Cutoffs;
 use crate::record::Considered;
 use crate::strategy::affinity;
 use crate::thompson;
-use crate::{BlockReason, CredentialIndex, EndpointIndex, Mode, Settings, Snapshot, Timestamp};
+use crate::{BlockReason, CredentialIndex, EndpointIndex, Mode, Price, Settings, Snapshot, Timestamp};
 
 /// An account of a candidate's provider that may be used now.
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +69,7 @@ impl Plan {
             ramp: 1.0,
             degraded: false,
             slow: 0,
+            poor: 0,
             stale: false,
             quality: Quality::default(),
             affinity: 0,
@@ -77,6 +78,9 @@ impl Plan {
         };
         if let Some(conversation) = self.hashed {
             entry.affinity = affinity(conversation, endpoint.hash);
+        }
+        if !self.intent.poor.is_empty() && !endpoint.pinned {
+            self.apply_quality(&mut entry, &endpoint.price);
         }
         let Some(cell) = health.cell(candidate.endpoint) else {
             return entry;
@@ -98,6 +102,23 @@ impl Plan {
         }
         entry.rank = candidate.rank.value(reading.misses_bounds);
         entry
+    }
+
+    /// Applies the findings about an endpoint, unless that would override an explicit order.
+    #[cold]
+    fn apply_quality(&self, entry: &mut Considered, price: &Price) {
+        let Some(poor) = self.intent.poor.iter().find(|poor| poor.endpoint == entry.endpoint).filter(|_| !self.is_ordered()) else {
+            return;
+        };
+        entry.poor = poor.gives_up;
+        if poor.misses_cache {
+            entry.price *= price.cost_of_cache_misses(self.intent.needs.prompt_tokens, self.intent.needs.expected_output);
+        }
+    }
+
+    /// Whether the caller or the configuration gives an order, or sorts strictly.
+    pub(super) fn is_ordered(&self) -> bool {
+        self.strategy.is_strict() || !self.intent.preferences.order.is_empty()
     }
 
     /// Reads everything that needs the cell's lock.
@@ -196,10 +217,14 @@ impl Plan {
         mut visit: impl FnMut(Usable),
     ) -> Result<(), Gate> {
         let endpoint = snapshot.endpoint(index);
-        let mut has_usable = false;
+        let (mut has_usable, mut otherwise) = (false, Gate::CredentialsTried);
         let mut back: Option<(Timestamp, BlockReason)> = None;
         for (credential, account) in snapshot.provider(endpoint.provider()).credentials() {
             if account.weight() == 0 || self.tried_credentials.contains(&(index, credential)) {
+                continue;
+            }
+            if self.held_back.contains(&(index, credential)) {
+                otherwise = Gate::Full;
                 continue;
             }
             let allowance = state.allowance(account.id());
@@ -223,7 +248,7 @@ impl Plan {
         if has_usable {
             return Ok(());
         }
-        Err(back.map_or(Gate::CredentialsTried, |(until, reason)| Gate::Blocked { until, reason }))
+        Err(back.map_or(otherwise, |(until, reason)| Gate::Blocked { until, reason }))
     }
 
     /// The longest that an attempt waits while there is another endpoint to try.

@@ -45,6 +45,24 @@ fn a_failed_attempt_goes_to_every_other_endpoint_once() {
 }
 
 #[test]
+fn an_attempt_that_is_held_back_is_no_attempt_and_can_be_made_later() {
+    let world = three();
+    let mut plan = world.plan(world.intent(1));
+    let held: Vec<_> = (0..3)
+        .map(|_| {
+            let attempt = world.attempt(&mut plan);
+            plan.hold_back(&attempt);
+            attempt
+        })
+        .collect();
+    assert!(held.iter().all(|attempt| attempt.number == 1));
+    world.exhausted(&mut plan);
+    plan.reopen(held[1].endpoint, held[1].credential);
+    let attempt = world.attempt(&mut plan);
+    assert_eq!((attempt.number, attempt.endpoint, plan.decision().attempts.len()), (1, held[1].endpoint, 1));
+}
+
+#[test]
 fn success_cut_and_departure_end_the_plan() {
     for end in [AttemptEnd::Success, AttemptEnd::Cut, AttemptEnd::Cancelled] {
         let world = three();

@@ -163,61 +163,40 @@ fn with_tools(intent: &mut Intent) {
     intent.needs.parameters = crate::ParameterSet::from_name("tools").unwrap();
 }
 
-/// Four endpoints; most of the tool calls of one of them cannot be carried out.
-fn one_breaks_calls() -> World {
-    let names = ["a", "b", "c", "broken"];
-    let world = quiet(prices(&names.map(|name| (name, if name == "broken" { 900_000 } else { 1_000_000 }))));
-    for name in names {
-        for at in 0..200 {
-            world.health.observe_tools(world.index(name), name != "broken" || at % 3 == 0, world.now);
-        }
-    }
-    world
-}
-
 #[test]
-fn requests_with_tools_avoid_who_breaks_their_calls_unless_asked_otherwise() {
-    let world = one_breaks_calls();
-    let share = |change: &dyn Fn(&mut Intent)| world.share("broken", 300, change);
-    assert_eq!(share(&with_tools), 0.0);
-    assert!(share(&|_| {}) > 0.1, "nothing changes without tools");
-    let preferring = |json: &'static str| {
-        move |intent: &mut Intent| {
-            with_tools(intent);
-            intent.preferences = std::sync::Arc::new(serde_json::from_str(json).unwrap());
-        }
+fn a_poor_endpoint_is_avoided_unless_the_request_has_an_explicit_order() {
+    let world = quiet(prices(&[("a", 1_000_000), ("broken", 900_000)]));
+    let poor = crate::PoorQuality { endpoint: world.index("broken"), gives_up: 95, misses_cache: false };
+    let share = |change: &dyn Fn(&mut Intent)| {
+        world.share("broken", 300, |intent| {
+            intent.poor = vec![poor];
+            change(intent);
+        })
     };
+    let preferring =
+        |json: &'static str| move |intent: &mut Intent| intent.preferences = std::sync::Arc::new(serde_json::from_str(json).unwrap());
+    assert!(share(&with_tools) < 0.1);
+    assert!(share(&|intent| intent.mode = Mode::Price) < 0.1);
     assert_eq!(share(&preferring(r#"{"sort":"price"}"#)), 1.0);
     assert_eq!(share(&preferring(r#"{"order":["broken"]}"#)), 1.0);
-    assert!(share(&preferring(r#"{"only":["a","broken"]}"#)) > 0.1, "two are too few to compare");
-    let floor = |intent: &mut Intent| {
-        with_tools(intent);
-        intent.variant_sort = Some(crate::SortBy::Price);
-    };
-    assert_eq!(share(&floor), 1.0);
-    let configured = |intent: &mut Intent| {
-        with_tools(intent);
-        intent.mode = Mode::Price;
-    };
-    assert!(share(&configured) > 0.1);
+    assert_eq!(share(&|intent| intent.variant_sort = Some(crate::SortBy::Price)), 1.0);
 }
 
 #[test]
-fn a_conversation_stays_where_its_prompt_is_cached_also_with_tools() {
+fn a_conversation_stays_where_its_prompt_is_cached_unless_that_endpoint_is_poor() {
     let mut spec = crate::testing::spec(prices(&[("a", 1_000_000), ("b", 1_000_000), ("c", 1_000_000), ("broken", 1_000_000)]), 1);
     spec.endpoints.iter_mut().for_each(|endpoint| endpoint.price.cache_read = Some(100_000));
     let world = World::of(spec);
-    for name in ["a", "b", "c", "broken"] {
-        for _ in 0..200 {
-            world.health.observe_tools(world.index(name), name != "broken", world.now);
-        }
-    }
-    let share = world.share("broken", 50, |intent| {
-        with_tools(intent);
-        intent.affinity =
-            Some(crate::Affinity { key: 1, endpoint: Some(world.index("broken")), placement: crate::Placement::MemoryThenRandom });
-    });
-    assert_eq!(share, 1.0);
+    let endpoint = world.index("broken");
+    let share = |gives_up| {
+        world.share("broken", 200, |intent| {
+            with_tools(intent);
+            intent.poor = vec![crate::PoorQuality { endpoint, gives_up, misses_cache: false }];
+            intent.affinity = Some(crate::Affinity { key: 1, endpoint: Some(endpoint), placement: crate::Placement::MemoryThenRandom });
+        })
+    };
+    assert_eq!(share(0), 1.0);
+    assert!(share(95) < 0.15);
 }
 
 /// An edge with two cached endpoints, which has its own samples of them.

@@ -139,7 +139,21 @@ impl Pump {
         }
     }
 
-    async fn export<E: SpanExporter>(&mut self, exporter: &E, batch: Vec<SpanData>) {
+    /// In several requests, if the spans have prompts in them.
+    async fn export<E: SpanExporter>(&mut self, exporter: &E, mut batch: Vec<SpanData>) {
+        while !batch.is_empty() {
+            let mut bytes = 0;
+            let has_room = |span: &&SpanData| {
+                let before = bytes;
+                bytes += span.attributes.iter().map(|attribute| attribute.value.as_str().len()).sum::<usize>();
+                before < LARGEST_REQUEST
+            };
+            let rest = batch.split_off(batch.iter().take_while(has_room).count());
+            self.send(exporter, std::mem::replace(&mut batch, rest)).await;
+        }
+    }
+
+    async fn send<E: SpanExporter>(&mut self, exporter: &E, batch: Vec<SpanData>) {
         let count = batch.len() as u64;
         match exporter.export(batch).await {
             Ok(()) => {
@@ -161,6 +175,8 @@ impl Pump {
 
 /// As the OpenTelemetry SDK.
 const LARGEST_BATCH: usize = 512;
+/// Bytes of attributes. Collectors take 4 MiB by default, and proxies often 1 MiB.
+const LARGEST_REQUEST: usize = 768 * 1024;
 /// Longest time that a span waits for others to share its request.
 const LINGER: Duration = Duration::from_secs(1);
 /// A process that stops waits no longer than this for its collector.

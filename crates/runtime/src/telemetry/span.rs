@@ -20,7 +20,7 @@ pub enum TraceEnd {
     Failed,
 }
 
-/// What happened between two moments. Names and keys are fixed texts; values never hold prompts, keys or bodies.
+/// What happened between two moments. Names and keys are fixed texts; values never hold keys, and prompts only where a workspace has opted in.
 #[derive(Debug, Clone)]
 pub struct FinishedSpan {
     /// Place of this span.

@@ -26,7 +26,7 @@ impl Supplied {
     /// For a file. Validation reports a `catalog_file` that cannot be read.
     pub fn of(Reading { file, tree, .. }: &Reading<File>) -> Self {
         let mut supplied = Supplied::default();
-        supplied.add_mcp_endpoints(tree);
+        supplied.add_service_endpoints(tree);
         if file.catalog.is_some() {
             let changes = file.catalog_file.as_deref().and_then(|path| read_changes(path).ok()?);
             let providers: Vec<&str> = file.providers.0.iter().map(|(slug, _)| slug.as_str()).collect();
@@ -49,15 +49,17 @@ impl Supplied {
         document::read("resources", file.to_string(), &Environment::default()).map(|reading| Self::of(&reading)).unwrap_or_default()
     }
 
-    /// Control nodes keep the health of stored endpoints only, so each MCP server gets the one that validation would give it.
-    fn add_mcp_endpoints(&mut self, tree: &Node) {
+    /// Control nodes keep the health of stored endpoints only, so each MCP server and pass-through provider gets the one that validation would give it.
+    fn add_service_endpoints(&mut self, tree: &Node) {
         let is = |node: &Node, key: &str, text: &str| node.get(key).and_then(Node::text) == Some(text);
         let own = tree.get("endpoints").map(Node::items).unwrap_or_default();
         let providers = tree.get("providers").map(Node::entries).unwrap_or_default();
-        for name in providers.iter().filter(|entry| is(&entry.node, "service", "mcp")).map(|entry| &*entry.key) {
+        for entry in providers {
+            let name = &*entry.key;
+            let Some(author) = ["mcp", "pass-through"].into_iter().find(|service| is(&entry.node, "service", service)) else { continue };
             if !own.iter().any(|endpoint| is(endpoint, "provider", name)) {
                 let prices = json!({ "completion": 0, "prompt": 0 });
-                self.add_endpoint(json!({ "context_length": 1, "model": format!("mcp/{name}"), "prices": prices, "provider": name }));
+                self.add_endpoint(json!({ "context_length": 1, "model": format!("{author}/{name}"), "prices": prices, "provider": name }));
             }
         }
     }

@@ -10,6 +10,7 @@ use smart_default::SmartDefault;
 use tidegate_admin::operations::OpsAddress;
 
 use super::control_link::ControlLinkConfig;
+use super::files::FilesConfig;
 use super::ledger::LedgerConfig;
 use super::limits::Limits;
 use super::listener::ListenerConfig;
@@ -46,6 +47,8 @@ pub struct EdgeConfig {
     pub quota: QuotaConfig,
     /// Where cached and stored responses are kept.
     pub storage: StorageConfig,
+    /// Where files and batches are kept.
+    pub files: FilesConfig,
 }
 
 impl EdgeConfig {
@@ -53,7 +56,12 @@ impl EdgeConfig {
     #[must_use]
     pub fn folders(&self) -> Vec<(&'static str, PathBuf)> {
         let state = self.control.as_ref().and_then(|control| control.state_dir.clone());
-        let folders = [("state", state), ("ledger", self.ledger.directory.clone()), ("storage", self.storage.directory.clone())];
+        let folders = [
+            ("state", state),
+            ("ledger", self.ledger.directory.clone()),
+            ("storage", self.storage.directory.clone()),
+            ("files", self.files.directory.clone()),
+        ];
         folders.into_iter().filter_map(|(holds, folder)| Some((holds, folder?))).collect()
     }
 }

@@ -1,6 +1,6 @@
 //! Generation records and usage totals: where they are, and for how long.
 
-mod objects;
+pub(super) mod objects;
 
 use std::path::PathBuf;
 use std::time::Duration;

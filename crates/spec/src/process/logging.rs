@@ -3,13 +3,15 @@
 use std::path::PathBuf;
 
 use schemars::JsonSchema;
+use secrecy::ExposeSecret;
 use serde::Deserialize;
 use smart_default::SmartDefault;
 use tidegate_runtime::logging::{LogConfig, LogFormat};
-use tidegate_runtime::telemetry::TelemetryConfig;
+use tidegate_runtime::telemetry::{OtlpProtocol, TelemetryConfig};
 
 use crate::document::Place;
 use crate::validator::Validator;
+use crate::value::{Named, SecretRef};
 
 /// Logging. Command-line options take precedence.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -29,12 +31,16 @@ impl Log {
     }
 }
 
-/// Traces to an OpenTelemetry collector (OTLP over gRPC).
+/// Traces to an OpenTelemetry collector or another OTLP receiver, such as Langfuse or Phoenix.
 #[derive(Debug, SmartDefault, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Telemetry {
     /// The collector, such as `http://127.0.0.1:4317`. If unset, no traces are sent.
     pub otlp_endpoint: Option<String>,
+    /// `grpc` or `http`.
+    pub protocol: OtlpProtocol,
+    /// Headers of every export, by name. Each value is `env:NAME` or `file:PATH`.
+    pub headers: Named<SecretRef>,
     /// PEM file of CAs to trust for an `https` collector, besides the system's.
     pub ca: Option<PathBuf>,
     /// Share of traces that are recorded, 0 to 1. A client's own sampling decision wins.
@@ -59,12 +65,36 @@ impl Validator<'_> {
             self.error(place.get("otlp_endpoint"), format!("`{endpoint}` is not an address"), "write `http://127.0.0.1:4317`");
         }
         self.optional_file(raw.ca.as_deref(), place.get("ca"));
+        if raw.protocol == OtlpProtocol::Grpc && endpoint.parse::<http::Uri>().is_ok_and(|uri| uri.path().len() > 1) {
+            self.warning(place.get("otlp_endpoint"), "an address with a path is usually one for HTTP", "set `protocol: http`");
+        }
         Some(TelemetryConfig {
+            protocol: raw.protocol,
+            headers: self.export_headers(&raw.headers, place.get("headers")),
             ca: raw.ca.clone(),
             sample_ratio: raw.sample_ratio,
             always_on_error: raw.always_on_error,
             region: region.to_owned(),
             ..TelemetryConfig::new(endpoint)
         })
+    }
+
+    fn export_headers(&mut self, raw: &Named<SecretRef>, place: Place<'_>) -> http::HeaderMap {
+        let mut headers = http::HeaderMap::new();
+        for (name, reference) in &raw.0 {
+            let value = self.secret(reference, place.get(name)).map(|secret| http::HeaderValue::from_str(secret.expose_secret()));
+            match (http::HeaderName::try_from(name), value) {
+                (Err(_), _) => {
+                    self.error_of_key(place, name, format!("`{name}` cannot be the name of a header"), "use letters, digits and `-`")
+                }
+                (_, Some(Err(_))) => self.error(place.get(name), "the value cannot be sent in a header", "remove line breaks from it"),
+                (Ok(name), Some(Ok(mut value))) => {
+                    value.set_sensitive(true);
+                    headers.insert(name, value);
+                }
+                (Ok(_), None) => {}
+            }
+        }
+        headers
     }
 }

@@ -29,7 +29,7 @@ pub struct StorageConfig {
     #[serde(with = "As::<Size>")]
     #[default(1 << 30)]
     pub disk_bytes: u64,
-    /// Encrypts what is stored in Redis or on disk, and keys the placeholders of guardrails. It must be the same on all edges.
+    /// Encrypts what is stored in Redis, on disk or under `files`, and keys the placeholders of guardrails. It must be the same on all edges.
     /// Default: `keys_pepper`. Without either, the edges of a mesh derive the key for placeholders from the sealing key.
     #[serde(rename = "secret")]
     pub secret_ref: Option<SecretRef>,
@@ -45,6 +45,9 @@ pub struct StorageConfig {
     // OpenAI keeps responses for 30 days.
     #[default(Duration::from_secs(30 * 86_400))]
     pub responses_ttl: Duration,
+    /// The longest that a response with `background: true` may take.
+    #[default(Duration::from_secs(3_600))]
+    pub background_timeout: Duration,
 
     /// `redis_spec` with its secrets.
     #[serde(skip)]

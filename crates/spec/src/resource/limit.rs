@@ -156,7 +156,7 @@ impl Validator<'_> {
 /// US dollars, read as micro-dollars.
 #[derive(Deserialize, JsonSchema)]
 #[serde(transparent)]
-pub(super) struct Dollars(Decimal);
+pub(crate) struct Dollars(Decimal);
 
 impl Convert<u64> for Dollars {
     fn convert(self) -> Result<u64, String> {

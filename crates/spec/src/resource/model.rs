@@ -125,8 +125,10 @@ enum OutputModality {
     Transcription,
     /// Scores for harmful content, by `POST /v1/moderations`.
     Moderation,
-    /// The model stands for an MCP server.
+    /// The model stands for an MCP server, or for a provider's pass-through routes.
     Tools,
+    /// A spoken conversation over WebSocket, by OpenAI's Realtime API or Gemini Live.
+    Realtime,
 }
 
 impl Convert<Vec<String>> for Vec<OutputModality> {

@@ -4,14 +4,18 @@ mod address;
 pub mod cloud;
 pub mod credential;
 pub(crate) mod exposure;
-mod mcp;
+mod pass_through;
+mod relayed;
 mod server;
 mod settings;
+mod token_exchange;
 
 pub use credential::CredentialConfig;
 pub use exposure::{Inspection, inspect};
+pub use pass_through::{HttpMethod, PassThrough, PassThroughRoute};
 pub use server::{ServerConfig, ServerOutput};
 pub use settings::{DialectName, ProviderConfig, ProviderTls, ProxyChoice, ServiceConfig, ServiceKind, UpstreamHttp};
+pub use token_exchange::TokenExchange;
 
 use tidegate_wire::{AuthScheme, BadPattern, Corrections, Dialect, NamePattern, OwnCorrections, ProviderCatalog, ProviderInfo};
 
@@ -45,9 +49,11 @@ impl Validator<'_> {
 
     fn provider(&mut self, slug: &str, raw: &ProviderConfig, place: Place<'_>) -> Option<ProviderConfig> {
         let is_mcp = raw.service == Some(ServiceKind::Mcp);
-        if is_mcp && !self.is_usable_mcp_server(slug, raw, place) {
+        if raw.service.and_then(ServiceKind::author).is_some() && !self.is_usable_for_relaying(slug, raw, place) {
             return None;
         }
+        self.pass_through(raw, place);
+        self.token_exchange(raw, place);
         let own = raw.server.as_ref().map(|_| ProviderConfig { allow_private_addresses: true, allow_plain_http: true, ..raw.clone() });
         let raw = own.as_ref().unwrap_or(raw);
         let shipped = self.inherited(slug, raw, place)?;
@@ -56,7 +62,9 @@ impl Validator<'_> {
         match raw.service {
             Some(ServiceKind::Guardrail) => info.auth = AuthScheme::Header("x-api-key".to_owned()),
             Some(ServiceKind::Webhook) => info.auth = AuthScheme::None,
-            Some(ServiceKind::Presidio | ServiceKind::Mcp) | None => {}
+            // The credential is for the authorization server.
+            Some(ServiceKind::Mcp) if raw.token_exchange.is_some() => info.auth = AuthScheme::None,
+            Some(ServiceKind::Presidio | ServiceKind::Mcp | ServiceKind::PassThrough) | None => {}
         }
         apply(raw, &mut info);
         info.quirks.correct(&raw.quirks);
@@ -76,7 +84,7 @@ impl Validator<'_> {
         if (info.inherits.as_deref() == Some("llama.cpp") || raw.server.is_some()) && info.base_url.matches('/').count() == 2 {
             info.base_url.push_str("/v1");
         }
-        let host = self.base_url(raw, &info.base_url, place)?;
+        let host = self.address(raw, &info.base_url, place.get("base_url"))?;
         let loopback = host == Host::Loopback;
         for (key, path, usual) in [
             ("chat_path", &raw.chat_path, "/chat/completions"),
@@ -102,6 +110,16 @@ impl Validator<'_> {
         }
         if raw.tls.only_extra_roots && raw.tls.extra_roots.is_empty() {
             self.error(place.get("tls"), "no CA would be trusted", "list PEM files under `extra_roots`");
+        }
+        if let Some(native) = raw.native_batches {
+            let has_api = matches!(info.dialect, Dialect::OpenaiChat | Dialect::OpenaiResponses | Dialect::AnthropicMessages);
+            let is_plain = identity.is_none() && raw.server.is_none() && raw.service.is_none() && !info.quirks.aggregator;
+            if !has_api || !is_plain || info.quirks.cloud_api != tidegate_wire::CloudApi::None {
+                let message = "this provider has neither OpenAI's nor Anthropic's batch API";
+                self.error(place.get("native_batches"), message, "remove it: the gateway runs batches with any provider");
+            } else if !(1..=100).contains(&native.price_percent) {
+                self.error(place.get("native_batches").get("price_percent"), "not a discounted price", "use 1 to 100");
+            }
         }
         if let Some(server) = &raw.server {
             if info.dialect != Dialect::OpenaiChat || identity.is_some() {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
+use tidegate_capacity::Priority;
 use tidegate_ledger::tags;
 
 use super::limit::Dollars;
@@ -37,8 +38,13 @@ pub struct Rules {
     pub max_users: Option<u32>,
     /// Name of the class that `openrouter/auto` means.
     pub default_class: Option<String>,
-    /// Store the responses of the Responses API, for `previous_response_id` and item references. Default: `false`.
+    /// Which requests are served first when a provider has no capacity for all. The lowest of organization, workspace and key applies, or else
+    /// that of `defaults`. Default: `standard`.
+    pub priority: Option<Priority>,
+    /// Store the responses of the Responses API, for `previous_response_id`, item references and `background`. Default: `false`.
     pub store_responses: Option<bool>,
+    /// Put prompts and responses into the traces that `telemetry` exports: masked, cut, and never under zero data retention. Default: `false`.
+    pub trace_content: Option<bool>,
     /// MCP tools that may be listed and called, as patterns of `SERVER/TOOL` with `*`. A tool must be in the list of every level that has
     /// one. Default: all, or none for a key with `allowed_models`.
     pub mcp_tools: Option<Vec<String>>,

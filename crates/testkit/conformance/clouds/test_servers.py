@@ -8,6 +8,7 @@ from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlsplit
+from urllib.request import Request
 
 import pytest
 from network import Authority, Response
@@ -158,6 +159,26 @@ def test_a_full_server_has_a_short_queue_and_spills_over_only_if_mapped(world, s
         first.may_respond.set()
         assert [response.result().status for response in admitted] == [200] * 3
     assert (len(first.served), len(world.network.to("anthropic"))) == (3, int(overflow == 200))
+
+
+def test_a_higher_class_passes_the_queue_and_displaces_a_lower_one(world, service):
+    first, _, publish = service
+    publish(first)
+    edge = world.start({"gpu": {**GPU, "server": {"slots": 1, "queue_length": 2, "queue_timeout": "30s"}}})
+
+    def send(priority):
+        body = json.dumps({"model": MODEL, "messages": [{"role": "user", "content": priority}]}).encode()
+        return harness.exchange(Request(f"{edge.url}/v1/chat/completions", body, {**edge.headers, "x-tidegate-priority": priority})).status
+
+    first.may_respond.clear()
+    with ThreadPoolExecutor(4) as pool:
+        bulk = [pool.submit(send, "batch") for _ in range(3)]
+        until(lambda: sum(edge.metrics("tidegate_edge_server_queued_requests").values()) == 2 and len(first.served) == 1)
+        higher = pool.submit(send, "standard")
+        until(lambda: any(request.done() for request in bulk))
+        first.may_respond.set()
+        assert (higher.result(), sorted(request.result() for request in bulk)) == (200, [200, 200, 429])
+    assert [request["messages"][0]["content"] for request in first.served] == ["batch", "standard", "batch"]
 
 
 def test_the_queue_has_a_timeout(world, service):

@@ -166,6 +166,27 @@ test("a model and its price lead to the first response, and the playground holds
   assert.equal(await page.getByLabel("API key").inputValue(), key);
 });
 
+test("a cheaper alternative leads to a split and its report", async () => {
+  await create("models", { name: "tidal/reef-mini" });
+  const endpoint = { "spec.model": "tidal/reef-mini", "spec.provider": "brightwater", "spec.upstream_model": "reef-mini" };
+  await create("endpoints", { ...endpoint, "spec.prices.prompt": "1", "spec.prices.completion": "3", "spec.context_length": "9000" });
+  await page.goto(url("/models/tidal/harbor"));
+  await page.getByRole("link", { name: "Try in a split" }).click();
+  await review({ "spec.share": "1" });
+  await confirm();
+  await waitFor("the split has a request", async () => (await send()).model === "tidal/reef-mini");
+  await waitFor("it is reported", async () => (await json(page, url("/experiments"))).experiments[0].candidate.requests > 0);
+  await page.goto(url("/experiments"));
+  assert.match(await page.getByRole("region", { name: "Report of try-reef-mini" }).innerText(), /Cost per conversation.*Not enough data/s);
+  await assertAccessible(page);
+  const printed = tidegate("experiments", "try-reef-mini", "--data-dir", sandbox.path("data"));
+  assert.match(printed, /100% of the conversations with tidal\/harbor go to tidal\/reef-mini.*Monthly saving: not enough data/s);
+  await page.getByRole("link", { name: "Change…" }).click();
+  await click("Delete…");
+  await confirm();
+  await waitFor("the split has ended", async () => (await send()).model === "tidal/harbor");
+});
+
 test("each other kind has a form, and its YAML is a file that changes nothing", async () => {
   const files = [
     await create("servers", { name: "gpus", "spec.inherits": "vllm", "spec.base_url": `http://${at(11)}/v1`, secret: SECRET }),
@@ -237,9 +258,9 @@ test("the statement and its FOCUS file have the tags and the total of the usage"
     rows.reduce((sum, row) => sum + picodollars(row.BilledCost), 0n),
     picodollars(statement.total.charged_usd),
   );
-  assert.deepEqual(new Set(rows.map((row) => row.ListUnitPrice)), new Set(["2000.5", "8000"]));
+  assert.deepEqual(new Set(rows.map((row) => row.ListUnitPrice)), new Set(["2000.5", "8000", "1", "3"]));
   assert.deepEqual((await json(page, url("/statement?by=user&by=key"))).total, statement.total);
-  const input = rows.filter((row) => row.ListUnitPrice === "2000.5");
+  const input = rows.filter((row) => ["2000.5", "1"].includes(row.ListUnitPrice));
   assert.equal(
     input.reduce((sum, row) => sum + Number(row.ConsumedQuantity), 0),
     statement.total.prompt_tokens,

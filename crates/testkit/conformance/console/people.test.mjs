@@ -71,6 +71,8 @@ function respond(request, response) {
 }
 
 const address = (name) => at(name).replace("http://", "");
+// A process is ready before its console is.
+const consoleListens = () => waitFor("the console listens", () => responds(`${at("console")}/livez`));
 const consoleSection = (more) => ({
   listen: address("console"),
   url: at("console"),
@@ -95,6 +97,7 @@ async function startControl({ bindExisting = false, danIs = "owner" } = {}) {
     console: consoleSection({ bindings, bind_existing_keys: bindExisting }),
   });
   control = await sandbox.start(BINARY, ["control", "--config", file], () => responds(`${at("controlOperations")}/readyz`));
+  await consoleListens();
 }
 
 const edgeFile = (more) =>
@@ -108,6 +111,7 @@ const edgeFile = (more) =>
 
 async function startEdge(more = { control: { endpoints: [at("sync")], kek: sandbox.path("kek"), state_dir: sandbox.path("state") } }) {
   edge = await sandbox.start(BINARY, ["edge", "--config", edgeFile(more)], () => responds(`${at("operations")}/readyz`));
+  if (more.console) await consoleListens();
 }
 
 before(async () => {

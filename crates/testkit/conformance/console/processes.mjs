@@ -21,8 +21,8 @@ const ENVIRONMENT = {
 };
 
 /** Polls until `condition` returns something true, and returns that. */
-export async function waitFor(what, condition) {
-  for (const deadline = Date.now() + TIMEOUT_MS; Date.now() < deadline; await pause(200)) {
+export async function waitFor(what, condition, timeoutMs = TIMEOUT_MS) {
+  for (const deadline = Date.now() + timeoutMs; Date.now() < deadline; await pause(200)) {
     const result = await condition();
     if (result) return result;
   }
@@ -102,5 +102,6 @@ export async function chat(edge, key, fields = {}, headers = {}) {
     headers: { authorization: `Bearer ${key}`, ...headers },
     body: JSON.stringify({ model: "tidal/harbor", messages: [{ role: "user", content: "Hello" }], ...fields }),
   });
-  return { status: response.status, id: (await response.json()).id };
+  const { id, model } = await response.json();
+  return { status: response.status, id, model };
 }

@@ -8,7 +8,7 @@ import { allPages, DESKTOP, json, launch, open, PAGES, PHONE } from "./browser.m
 import { BINARY, freePorts, responds, Sandbox, tidegate, waitFor } from "./processes.mjs";
 
 const LOOKS = { light: DESKTOP, dark: { ...DESKTOP, colorScheme: "dark" }, phone: PHONE };
-const MANUAL = ["health-light", "models-light", "rankings-dark", "request-light"];
+const MANUAL = ["experiments-light", "health-light", "models-light", "rankings-dark", "request-light"];
 const DOCS = join(import.meta.dirname, "../../../../docs/console");
 const [folder] = process.argv.slice(2);
 const sandbox = new Sandbox();
@@ -47,6 +47,16 @@ try {
   console.log("waiting for traffic, then for an outage");
   const health = () => json(first, `${url}/health`);
   await waitFor("latencies are known", async () => (await health()).providers.every((row) => row.regions[0].first_token_p50_ms));
+  console.log("starting a split, and waiting for its report and for a quality incident");
+  await fetch(`${mesh.sims}/driftwood/fault?script=bad-calls=schema-mismatch`, { method: "POST" });
+  await first.goto(`${url}/models/tidal/harbor`);
+  await first.getByRole("link", { name: "Try in a split" }).first().click();
+  await first.locator("[name='spec.share']").fill("0.3");
+  await first.getByRole("button", { name: "Review the change" }).click();
+  await first.getByLabel("Reason").fill("Compare a cheaper model");
+  await first.getByRole("button", { name: /^Apply/ }).click();
+  await waitFor("the split has a report", async () => (await json(first, `${url}/experiments`)).experiments[0]?.monthly_saving, 300_000);
+  await waitFor("tool calls are broken", async () => (await health()).quality_incidents.length > 0, 300_000);
   await fetch(`${mesh.sims}/kelpforge/fault?script=status=503`, { method: "POST" });
   await waitFor("the provider is down", async () => (await health()).incidents.some((row) => row.ongoing));
   const retried = await waitFor("a request failed over", async () => (await json(first, `${url}/requests?outcome=retried`)).requests[0]);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { assertAccessible, json, launch, open } from "./browser.mjs";
-import { BINARY, chat, freePorts, newKey, responds, Sandbox, tidegate } from "./processes.mjs";
+import { BINARY, chat, freePorts, newKey, responds, Sandbox, tidegate, waitFor } from "./processes.mjs";
 
 const APP = "it's \\ <b>an app</b>";
 const sandbox = new Sandbox();
@@ -43,7 +43,10 @@ before(async () => {
     keys: { search: { digest: search.digest }, support: { digest: support.digest } },
   });
   const startEdge = () => sandbox.start(BINARY, ["edge", "--config", config], () => responds(`http://${at(2)}/readyz`));
-  const signIn = () => page.goto(tidegate("console", "link", "--config", config));
+  const signIn = async () => {
+    await waitFor("the console listens", () => responds(new URL("/livez", url)));
+    await page.goto(tidegate("console", "link", "--config", config));
+  };
   browser = await launch();
   page = await open(browser, url);
 

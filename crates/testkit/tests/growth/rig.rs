@@ -22,6 +22,7 @@ pub(crate) struct Rig {
     upstream: SocketAddr,
     script: Arc<Mutex<Script>>,
     runtime: Runtime,
+    files: tempfile::TempDir,
 }
 
 pub(crate) struct Outcome {
@@ -42,7 +43,8 @@ impl Rig {
     pub(crate) fn start() -> Self {
         let (listener, script) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::<Mutex<Script>>::default());
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let mut rig = Self { edge: None, upstream: listener.local_addr().unwrap(), script: Arc::clone(&script), runtime };
+        let files = tempfile::tempdir().unwrap();
+        let mut rig = Self { edge: None, upstream: listener.local_addr().unwrap(), script: Arc::clone(&script), runtime, files };
         // Ends with the process. An edge that has read enough may close a connection.
         thread::spawn(move || listener.incoming().flatten().for_each(|socket| drop(respond(&socket, &script))));
         rig.restart();
@@ -114,15 +116,23 @@ impl Rig {
     fn restart(&mut self) {
         self.stop();
         let url = format!("http://{}", self.upstream);
+        let secret = self.files.path().join("secret");
+        std::fs::write(&secret, "encrypts the files").unwrap();
         let rules = json!({ "guardrails": ["all"], "cache": "always", "store_responses": true });
         let mut file = json!({
             "listeners": [{ "address": "127.0.0.1:0" }],
             "operations": { "address": "127.0.0.1:0" },
             "runtime": { "workers": 1 },
+            "files": { "directory": self.files.path() },
+            "storage": { "secret": format!("file:{}", secret.display()) },
             "guardrails": { "all": { "action": "mask", "scan": "both", "detect": ["api_key", "private_key", "card_number", "iban", "email", "phone"] } },
             "keys": { "key": { "digest": format_digest(&tidegate_edge::auth::digest("key", None)), "rules": rules } },
             "providers": { "box": { "service": "mcp", "base_url": url } },
         });
+        let grant = json!({ "workspace": "lab", "keys": ["key"], "routes": [{ "methods": ["GET", "POST", "PUT", "PATCH", "DELETE"], "path": "/**" }] });
+        file["providers"]["raw"] = json!({ "service": "pass-through", "base_url": url, "pass_through": grant });
+        (file["organisations"], file["workspaces"]) = (json!({ "acme": {} }), json!({ "lab": { "organisation": "acme" } }));
+        file["keys"]["key"]["workspace"] = "lab".into();
         for name in SERVICES {
             file["providers"][name] = json!({ "service": name, "base_url": url });
             file["guardrails"][name] =

@@ -79,7 +79,46 @@ fn of_route(method: &Method, path: &str) -> Vec<Sample> {
     let form = |request, response| route.exchange(Encoding::Form, request, response);
     let usage = json!({ "input_tokens": 1, "output_tokens": 1, "total_tokens": 2 });
     let image = json!({ "created": 1, "data": [{ "b64_json": "AAAA", "revised_prompt": "a" }], "usage": usage });
-    match (method.as_str(), path.strip_prefix("/v1").unwrap_or(path)) {
+    let vectors = json!({ "data": [{ "index": 0, "embedding": [0.5] }], "model": "m", "usage": { "prompt_tokens": 1 } });
+    let embed = |request| Sample { path: filled(path, "embeddings"), ..route.clone() }.exchange(Encoding::Json, request, vectors.clone());
+    let text = json!({ "content": { "parts": [{ "text": "a" }] }, "taskType": "CLUSTERING", "unknown": 0 });
+    // Only the model's name is found in another way.
+    if let Some(below) = path.strip_prefix("/openai/deployments/{model}") {
+        let sample = of_route(method, &format!("/v1{below}")).into_iter().find(|sample| sample.side == Side::Client).unwrap();
+        let (path, mut document) = (path.replace("{model}", sample.document["model"].as_str().unwrap()), sample.document.clone());
+        document["model"] = "other".into();
+        return vec![Sample { name: route.name, path, document, ..sample }];
+    }
+    let below = path.replace("/v1beta1/publishers/{author}/models/", "/models/{author}/");
+    match (method.as_str(), below.strip_prefix("/v1").unwrap_or(&below)) {
+        ("POST", "/responses/compact") => route.compaction(),
+        ("POST", "/responses/input_tokens") => local(200, responses()),
+        ("POST", "/model/{model}/converse" | "/model/{model}/converse-stream") => route.conversation(&converse_request()),
+        ("POST", "/model/{model}/invoke" | "/model/{model}/invoke-with-response-stream") => {
+            let mut request = messages();
+            request.as_object_mut().unwrap().remove("model");
+            (request["anthropic_version"], request["anthropic_beta"]) = (json!("a"), json!(["a"]));
+            route.conversation(&request)
+        }
+        ("POST", "/model/{model}/count-tokens") => local(200, json!({ "input": { "converse": converse_request() } })),
+        ("POST", "/api/chat") => route.conversation(&ollama()),
+        ("POST", "/api/generate") => route
+            .conversation(&json!({ "model": "", "prompt": "a", "system": "b", "images": ["iVBORw0KGg"], "stream": false, "unknown": 0 })),
+        ("POST", "/api/embed") => embed(json!({ "model": "test/embeddings", "input": ["a"], "unknown": 0 })),
+        ("POST", "/api/embeddings") => embed(json!({ "model": "test/embeddings", "prompt": "a", "unknown": 0 })),
+        ("POST", path) if path.ends_with(":embedContent") => embed(text),
+        ("POST", path) if path.ends_with(":batchEmbedContents") => embed(json!({ "requests": [text] })),
+        ("POST", path) if path.ends_with(":predict") => embed(json!({ "instances": [{ "content": "a" }], "parameters": { "unknown": 0 } })),
+        ("POST", "/api/show") => local(200, json!({ "model": "test/gemini", "unknown": 0 })),
+        ("GET", "/api/tags" | "/api/ps" | "/api/version") => address(200, json!({ "unknown": 0 })),
+        // Frames have limits of their own, and the requests in them are those of `POST /responses`.
+        ("GET", "/responses" | "/realtime") => address(426, json!({ "model": "a" })),
+        ("GET", path) if path.starts_with("/ws/") => address(426, json!({ "version": "v1beta" })),
+        ("POST", "/realtime/client_secrets") => {
+            local(200, json!({ "expires_after": { "seconds": 10 }, "session": { "instructions": "a" } }))
+        }
+        // The body is never read, and a key with guardrails is rejected after its path has been.
+        (_, "/pass-through/{provider}/{path}") => address(403, json!({ "provider": "raw", "path": "a", "unknown": 0 })),
         ("POST", "/chat/completions") => [route.conversation(&chat()), route.services()].concat(),
         ("POST", "/responses") => route.conversation(&responses()),
         ("POST", "/messages") => route.conversation(&messages()),
@@ -91,10 +130,9 @@ fn of_route(method: &Method, path: &str) -> Vec<Sample> {
         }
         ("POST", "/messages/count_tokens") => local(200, messages()),
         ("POST", "/models/{model}:countTokens" | "/models/{author}/{slug}:countTokens") => local(200, gemini()),
-        ("POST", "/embeddings") => json(
-            json!({ "model": "test/embeddings", "input": ["a"], "encoding_format": "base64", "unknown": 0 }),
-            json!({ "data": [{ "index": 0, "embedding": [0.5] }], "model": "m", "usage": { "prompt_tokens": 1 } }),
-        ),
+        ("POST", "/embeddings") => {
+            json(json!({ "model": "test/embeddings", "input": ["a"], "encoding_format": "base64", "unknown": 0 }), vectors.clone())
+        }
         ("POST", "/rerank") => json(
             json!({ "model": "test/rerank", "query": "a", "documents": [{ "text": "b" }], "top_n": 1, "unknown": 0 }),
             json!({ "id": "r", "results": [{ "index": 0, "relevance_score": 0.5 }], "usage": { "total_tokens": 1 } }),
@@ -130,7 +168,24 @@ fn of_route(method: &Method, path: &str) -> Vec<Sample> {
         ("GET", "/models/{author}/{slug}" | "/model/{author}/{slug}" | "/models/{author}/{slug}/endpoints") => {
             address(200, json!({ "author": "test", "slug": "gemini" }))
         }
+        ("POST", "/responses/{response_id}/cancel") => address(404, json!({ "response_id": "a" })),
+        ("POST", "/files") => {
+            vec![Sample { document: json!({ "purpose": "batch", "file": "a" }), encoding: Encoding::Form, ..route.clone() }]
+        }
+        ("POST", "/batches") => {
+            local(404, json!({ "input_file_id": "a", "endpoint": "/v1/responses", "completion_window": "24h", "metadata": { "a": "b" } }))
+        }
+        // The second request repeats the ID of the first, so that no batch runs while later cases are measured.
+        ("POST", "/messages/batches") => {
+            local(400, json!({ "requests": [{ "custom_id": "a", "params": { "model": "a" } }, { "custom_id": "a", "params": {} }] }))
+        }
+        ("GET", "/files" | "/batches" | "/messages/batches") => address(200, json!({ "unknown": 0 })),
+        (_, path) if path.contains("{file_id}") => address(404, json!({ "file_id": "a" })),
+        (_, path) if path.contains("{batch_id}") => address(404, json!({ "batch_id": "a" })),
         ("GET", "/generation") => address(404, json!({ "id": "a" })),
+        ("POST", "/generation/feedback") => {
+            local(404, json!({ "generation_id": "a", "category": "other", "comment": "b", "score": { "name": "c", "value": 1 } }))
+        }
         ("GET", "/credits" | "/activity") => address(200, json!({ "unknown": 0 })),
         // Keys are managed by control nodes, and this edge has none.
         ("GET" | "DELETE", "/keys" | "/keys/{hash}") => address(404, json!({ "hash": "a" })),
@@ -160,7 +215,7 @@ impl Sample {
             let ((whole, events), stream) = (recorded(dialect), if dialect == CONVERSE { Encoding::Frames } else { Encoding::Events });
             let (name, path) = (format!("{} to {dialect}", self.name), filled(&self.path, dialect));
             let mut client = Self { name, path, document: request.clone(), other: whole.to_string(), ..self.clone() };
-            if self.path.contains(":stream") {
+            if self.path.contains("stream") {
                 samples.push(client.responding("stream", stream, events));
                 continue;
             }
@@ -179,6 +234,15 @@ impl Sample {
             samples.extend([client.responding("response", Encoding::Json, whole), client]);
         }
         samples
+    }
+
+    /// A conversation that was compacted before, and the summary that a chat provider writes.
+    fn compaction(&self) -> Vec<Self> {
+        let mut request = responses();
+        request["model"] = format!("test/{}", DIALECTS[0]).into();
+        request["input"].as_array_mut().unwrap().insert(0, json!({ "type": "compaction", "encrypted_content": "tidegate1|c|YQ" }));
+        let choice = json!({ "index": 0, "message": { "role": "assistant", "content": "a" }, "finish_reason": "stop" });
+        self.exchange(Encoding::Json, request, json!({ "id": "c", "choices": [choice] }))
     }
 
     /// A chat request that an external guardrail checks, and that service's response.
@@ -226,7 +290,7 @@ pub(crate) fn mcp_responses() -> [(&'static str, Value); 3] {
 }
 
 fn filled(path: &str, dialect: &str) -> String {
-    let path = path.replace("{author}/{slug}", &format!("test/{dialect}")).replace("{model}", &format!("test%2F{dialect}"));
+    let path = path.replace("{author}", "test").replace("{slug}", dialect).replace("{model}", &format!("test%2F{dialect}"));
     if path.contains(":stream") { path + "?alt=sse" } else { path.replace("{hash}", "a") }
 }
 
@@ -297,6 +361,31 @@ fn messages() -> Value {
             { "role": "user", "content": [{ "type": "tool_result", "tool_use_id": "c", "content": "a" }] },
         ],
         "tools": [{ "name": "f", "description": "a", "input_schema": schema() }],
+    })
+}
+
+fn converse_request() -> Value {
+    let result = json!({ "toolUseId": "c", "content": [{ "json": { "a": 0 } }] });
+    json!({
+        "system": [{ "text": "a" }], "inferenceConfig": { "stopSequences": ["a"] }, "requestMetadata": { "a": "b" }, "unknown": 0,
+        "additionalModelRequestFields": { "anthropic_beta": ["a"] },
+        "messages": [
+            { "role": "user", "content": [{ "text": "ann@example.com" }, { "cachePoint": { "type": "default" } }] },
+            { "role": "assistant", "content": [{ "toolUse": { "toolUseId": "c", "name": "f", "input": { "a": 0 } } }] },
+            { "role": "user", "content": [{ "toolResult": result }, { "document": { "format": "txt", "name": "a", "source": { "bytes": "YWFh" } } }] },
+        ],
+        "toolConfig": { "tools": [{ "toolSpec": { "name": "f", "description": "a", "inputSchema": { "json": schema() } } }] },
+    })
+}
+
+fn ollama() -> Value {
+    json!({
+        "model": "", "stream": false, "options": { "stop": ["a"] }, "unknown": 0, "tools": chat()["tools"],
+        "messages": [
+            { "role": "user", "content": "ann@example.com", "images": ["iVBORw0KGg"] },
+            { "role": "assistant", "thinking": "a", "tool_calls": [{ "function": { "name": "f", "arguments": { "a": 0 } } }] },
+            { "role": "tool", "tool_name": "f", "content": "a" },
+        ],
     })
 }
 

@@ -87,7 +87,7 @@ async fn both_prefixes_and_unknown_query_parameters_are_served() {
     let wrong = mesh.get(CHAT).await;
     assert_eq!((wrong.status, wrong.header("allow")), (405, "POST, OPTIONS"));
     let socket = mesh.caller().with_header("upgrade", "websocket").get("/v1/responses").await;
-    assert_eq!((socket.status, socket.header("allow")), (426, "POST, OPTIONS"));
+    assert_eq!(socket.status, 426, "the handshake is not complete");
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tidegate_control::fleet::HealthRow;
-use tidegate_provider_sim::{Fault, Timing};
+use tidegate_provider_sim::{BadCall, Fault, Timing};
 use tidegate_routing::RegionVerdict;
 use tidegate_testkit::control::{Following, FollowingEdge, until};
 use tidegate_testkit::{Caller, Topology, chat};
@@ -372,4 +372,29 @@ async fn a_region_whose_egress_is_broken_ejects_nobody_elsewhere() {
     assert!(there.end().await.1 > 0, "callers there notice, of course");
     end(edges).await;
     end(elsewhere).await;
+}
+
+#[tokio::test]
+async fn unusable_responses_in_one_region_move_the_traffic_of_another() {
+    let regions = Topology::in_regions(&["us", "eu"], || topology(&["broken", "spare"]));
+    let edges = edges(&regions, &[(0, "u1"), (1, "e1")]).await;
+    regions.iter().for_each(|region| region.sim("broken").set_fault(Some(Fault::BadCalls(BadCall::InvalidJson))));
+    let calling = |number: u32| {
+        let mut request = chat("m", &format!("Conversation {number}"));
+        request["tools"] = json!([{ "type": "function", "function": { "name": "tide", "parameters": { "type": "object" } } }]);
+        request["tool_choice"] = json!("required");
+        request
+    };
+    for number in 0..150 {
+        edges[1].post(CHAT, &calling(number)).await;
+    }
+    let (began, demoted) = (Instant::now(), [("endpoint", "broken/m"), ("action", "demote")]);
+    until(|| (edges[0].metric("tidegate_provider_quality_findings", &demoted) > 0.0).then_some(())).await;
+    println!("known in the other region {:?} after the last response", began.elapsed());
+    for number in 150..250 {
+        edges[0].post(CHAT, &calling(number)).await;
+    }
+    let hits = [&regions[0], &regions[1]].map(|region| region.sim("broken").stats().requests);
+    assert!(hits[0] < 15, "{hits:?}");
+    assert_eq!(regions[1].node.health().quality.findings[0].endpoint, "broken/m");
 }

@@ -1,13 +1,20 @@
 //! Tests company policy end to end, from a configuration file to what providers and clients receive.
 
+mod background;
+mod batches;
 mod budgets;
 mod cache;
+mod capacity;
 mod classes;
+mod compaction;
+mod experiments;
 mod guarantees;
 mod guardrails;
 mod levels;
+mod quality;
 mod stored;
 mod threats;
+mod traces;
 mod transcripts;
 
 use std::collections::HashMap;
@@ -17,7 +24,9 @@ use serde_json::{Value, json};
 use tidegate_config::{Environment, Secrets};
 use tidegate_edge::{Edge, Services};
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
+use tidegate_runtime::Tasks;
 use tidegate_runtime::api_key::format_digest;
+use tidegate_runtime::telemetry::Telemetry;
 use tidegate_testkit::Caller;
 
 const CHAT: &str = "/v1/chat/completions";
@@ -33,6 +42,7 @@ const PROVIDERS: [(&str, &str, &str, u32); 4] = [
 struct World {
     sims: HashMap<&'static str, SimHandle>,
     folder: tempfile::TempDir,
+    exports: Tasks,
 }
 
 struct Gateway(Edge);
@@ -40,7 +50,11 @@ struct Gateway(Edge);
 impl World {
     fn new() -> Self {
         let sim = |name: &str| Sim::start(SimSpec { name: name.to_owned(), ..SimSpec::default() }).expect("a free port");
-        Self { sims: PROVIDERS.iter().map(|(slug, ..)| (*slug, sim(slug))).collect(), folder: tempfile::tempdir().expect("a directory") }
+        Self {
+            sims: PROVIDERS.iter().map(|(slug, ..)| (*slug, sim(slug))).collect(),
+            folder: tempfile::tempdir().expect("a directory"),
+            exports: Tasks::new(),
+        }
     }
 
     /// An edge with the keys `ann` and `bob` in the workspace `lab`, and `eve` in `other`. `more` is merged into its configuration.
@@ -71,7 +85,11 @@ impl World {
         let (config, report) =
             tidegate_config::parse("test.yaml", file.to_string(), &Environment::default(), Secrets::Required, tidegate_edge::check);
         let config = config.unwrap_or_else(|| panic!("{}", report.render(false)));
-        Gateway(Box::pin(Edge::start(config.edge, config.mesh, Services::default())).await.expect("the edge starts"))
+        let mut services = Services::default();
+        if let Some(telemetry) = &config.process.telemetry {
+            services.telemetry = Telemetry::start(telemetry, &services.registry, &self.exports).expect("an exporter");
+        }
+        Gateway(Box::pin(Edge::start(config.edge, config.mesh, services)).await.expect("the edge starts"))
     }
 
     /// The body of the last request to a provider.
@@ -91,6 +109,17 @@ impl Gateway {
 
     async fn operations(&self, path: &str) -> String {
         Caller::new(self.0.bound().operations.expect("it is on")).get(path).await.text()
+    }
+
+    /// The sum of a metric's series that have this label.
+    async fn metric(&self, name: &str, label: &str) -> f64 {
+        let metrics = self.operations("/metrics").await;
+        let lines = metrics.lines().filter(|line| line.starts_with(name) && line.contains(label));
+        lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum()
+    }
+
+    async fn admin(&self, path: &str) -> Value {
+        serde_json::from_str(&self.operations(&format!("/admin/v1{path}")).await).expect("JSON")
     }
 
     async fn stop(self) {

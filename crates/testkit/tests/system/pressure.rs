@@ -30,16 +30,10 @@ impl Disk {
 
     fn fill(&self) -> PathBuf {
         let path = self.path().join("ballast");
-        let mut size = 1 << 20;
-        let mut ballast = Vec::new();
-        while size > 0 {
-            ballast.resize(ballast.len() + size, 0);
-            if std::fs::write(&path, &ballast).is_err() {
-                ballast.truncate(ballast.len() - size);
-                std::fs::write(&path, &ballast).expect("what fitted before");
-                size /= 2;
-            }
-        }
+        // Appending never frees a block, which the journal could take in the meantime.
+        let error =
+            std::io::copy(&mut std::io::repeat(0), &mut std::fs::File::create(&path).expect("the ballast")).expect_err("a full disk");
+        assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
         path
     }
 

@@ -60,10 +60,12 @@ fn a_path_takes_its_time_and_can_be_cut_one_way() {
 }
 
 #[test]
-fn a_lossy_path_still_carries_tcp() {
+fn a_lossy_path_loses_packets_and_still_carries_tcp() {
     let wan = wan();
     let address = echo(&wan);
     wan.set("here", "there", |path| *path = tidegate_testkit::Path { loss: 0.2, jitter: Duration::from_millis(5), ..*path });
-    let reached = (0..10).filter(|_| round_trip(&wan, address).is_ok()).count();
-    assert!(reached >= 5, "{reached} of 10");
+    // A lost packet shows as a retransmission, after 200 ms or more, or as a timeout. Each outcome has a chance of over 1 in 3.
+    let is_prompt = || round_trip(&wan, address).is_ok_and(|time| time < Duration::from_millis(280));
+    assert!((0..60).any(|_| !is_prompt()), "no packet was lost");
+    assert!((0..60).any(|_| round_trip(&wan, address).is_ok()), "no connection got through");
 }

@@ -1,9 +1,12 @@
 //! `tidegate health`: shows the health of every provider, as seen from every region.
 
+use std::collections::HashMap;
 use std::process::ExitCode;
 
 use clap::Args;
+use serde::Deserialize;
 use serde_json::Value;
+use tidegate_quality::Action;
 
 use crate::admin_client::{AdminClient, ControlPlane};
 use crate::output::Output;
@@ -12,8 +15,9 @@ use crate::output::Output;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Prints one line per endpoint and region: state, verdict and the rule behind it, uptime over 5 minutes, 30 minutes, 1 day and 30 days, a
-chart of the last 24 hours, successful and total requests of one day, time to first token, and the number of reporting edges. Uptime
-excludes periods without data. See docs/health.md for states, verdicts and rules.
+chart of the last 24 hours, successful and total requests of one day, time to first token, the number of reporting edges, and the
+share of valid responses with its sample size. Uptime excludes periods without data. Quality findings come first. See docs/health.md for
+states, verdicts and rules, and docs/quality.md for findings.
 
 Examples:
   tidegate health
@@ -27,7 +31,7 @@ pub(crate) struct HealthArgs {
     /// Only as seen from this region.
     #[arg(long)]
     region: Option<String>,
-    /// Only endpoints that are degraded, down or drained.
+    /// Only endpoints that are degraded, down or drained, or that have a quality finding.
     #[arg(long, alias = "unwell")]
     unhealthy: bool,
     #[command(flatten)]
@@ -36,13 +40,15 @@ pub(crate) struct HealthArgs {
 
 pub(super) fn run(args: &HealthArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let mut table = AdminClient::new(&args.plane)?.get("/health")?;
+    let poor: Vec<Value> = open_findings(&table).map(|finding| finding["endpoint"].clone()).collect();
+    let is_well = |row: &Value| is_well(row) && !poor.contains(&row["endpoint"]);
     if let Some(rows) = table["rows"].as_array_mut() {
         let is =
             |row: &Value, field: &str, wanted: &Option<String>| wanted.as_ref().is_none_or(|wanted| row[field].as_str() == Some(wanted));
         rows.retain(|row| is(row, "provider", &args.provider) && is(row, "region", &args.region) && !(args.unhealthy && is_well(row)));
     }
-    for list in ["credentials_out", "refusals"] {
-        if let (Some(rows), Some(provider)) = (table[list].as_array_mut(), &args.provider) {
+    for list in ["/credentials_out", "/refusals", "/quality/findings", "/quality/endpoints"] {
+        if let (Some(rows), Some(provider)) = (table.pointer_mut(list).and_then(Value::as_array_mut), &args.provider) {
             rows.retain(|row| row["provider"] == provider.as_str());
         }
     }
@@ -62,6 +68,27 @@ fn is_well(row: &Value) -> bool {
     }
 }
 
+fn open_findings(table: &Value) -> impl Iterator<Item = &Value> {
+    table["quality"]["findings"].as_array().into_iter().flatten().filter(|finding| finding["ended_ms"].is_null())
+}
+
+fn finding_line(finding: &Value) -> String {
+    let text = |field: &str| finding[field].as_str().unwrap_or("-");
+    let whose = finding["tenant"].as_str().map(|tenant| format!(", in {tenant}")).unwrap_or_default();
+    let consequence = Action::deserialize(&finding["action"]).map_or("", Action::consequence);
+    let since = crate::output::moment(finding["since_ms"].as_u64().unwrap_or_default() / 1_000);
+    format!("{} has {}{whose}, since {since}. {consequence}", text("endpoint"), text("description"))
+}
+
+/// The valid responses of each endpoint, in all regions.
+fn valid_shares(table: &Value) -> HashMap<&str, String> {
+    let rows = table["quality"]["endpoints"].as_array().into_iter().flatten();
+    rows.filter_map(|row| {
+        Some((row["endpoint"].as_str()?, format!("{:.1} % of {}", row["share"]["value"].as_f64()? * 100.0, row["samples"])))
+    })
+    .collect()
+}
+
 /// The state, with its reason and with whether the host responded to a probe.
 fn state(row: &Value) -> String {
     let state = row["state"].as_str().unwrap_or("-");
@@ -73,6 +100,7 @@ fn state(row: &Value) -> String {
 
 /// The table as text.
 fn render(table: &Value) -> String {
+    let valid = valid_shares(table);
     let rows = table["rows"].as_array().into_iter().flatten().map(|row| {
         let text = |field: &str| row[field].as_str().unwrap_or("-").to_owned();
         let percent = |field: &str| row[field].as_f64().map_or_else(|| "-".to_owned(), |ratio| format!("{:.2} %", ratio * 100.0));
@@ -94,6 +122,7 @@ fn render(table: &Value) -> String {
             millis("first_token_p50_ms"),
             millis("first_token_p95_ms"),
             row["reporters"].as_u64().unwrap_or(0).to_string(),
+            valid.get(&*text("endpoint")).map_or("-", String::as_str).to_owned(),
         ]
     });
     let mut head = format!(
@@ -121,6 +150,9 @@ fn render(table: &Value) -> String {
         let (endpoint, field, edges) = (text("endpoint"), text("field"), &refusal["edges"]);
         head.push_str(&format!("\n{endpoint} rejects `{field}` to {edges} edges: {what} (docs/models.md)"));
     }
+    for finding in open_findings(table) {
+        head.push_str(&format!("\n{}", finding_line(finding)));
+    }
     for forced in super::overrides::sentences(table) {
         head.push_str(&format!("\n{forced}"));
     }
@@ -143,7 +175,7 @@ fn bars(hours: &[Option<f64>]) -> String {
     hours.iter().map(bar).collect()
 }
 
-const HEADINGS: [&str; 15] = [
+const HEADINGS: [&str; 16] = [
     "provider",
     "endpoint",
     "region",
@@ -159,6 +191,7 @@ const HEADINGS: [&str; 15] = [
     "ttft p50",
     "p95",
     "reporters",
+    "valid",
 ];
 
 #[cfg(test)]
@@ -176,6 +209,7 @@ mod tests {
                 "reporters": 2, "uptime_5m": 0.5, "uptime_30m": 0.98, "uptime_1d": 0.99, "uptime_30d": null, "success_1d": 0.999, "hours": [null, 1.0, 0.97, 0.2],
                 "first_token_p50_ms": 412.4, "first_token_p95_ms": null,
             }],
+            "quality": { "endpoints": [{ "endpoint": "acme/one", "samples": 8, "share": { "value": 0.75 } }] },
         });
         let text = render(&table);
         let lines: Vec<&str> = text.lines().collect();
@@ -198,7 +232,8 @@ mod tests {
                 "99.90 %",
                 "412 ms",
                 "-",
-                "2"
+                "2",
+                "75.0 % of 8"
             ]
         );
     }

@@ -121,7 +121,12 @@ fn window(args: &RankingsArgs, markets: &HashMap<String, Market>, report: &Value
         for row in report["rows"].as_array()? {
             let model = row["model"].as_str()?;
             let name = match args.by {
-                _ if model.starts_with("mcp/") || markets.get(model).copied().unwrap_or_default() != wanted => continue,
+                _ if model.starts_with("mcp/")
+                    || model.starts_with("pass-through/")
+                    || markets.get(model).copied().unwrap_or_default() != wanted =>
+                {
+                    continue;
+                }
                 By::Model => model,
                 By::Author => author_of(model),
                 By::Country => tidegate_catalog::country_of(author_of(model)).unwrap_or(UNKNOWN),

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use prost::Message;
 use secrecy::SecretString;
 use tidegate_admin::read::{
-    Activity, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Owner, ReadSource, RegionProgress, RequestList,
-    RequestQuery, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
+    Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Owner,
+    ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source};
@@ -130,6 +130,10 @@ impl Source for ControlSource {
         self.admin.health()
     }
 
+    fn experiments(&self) -> Result<ExperimentList> {
+        self.admin.experiments()
+    }
+
     fn uptime(&self, endpoint: &str, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {
         let state = self.published.load();
         match resolution {
@@ -169,6 +173,14 @@ impl Source for ControlSource {
 
     async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
         Ok(self.admin.limits_of(keys).await)
+    }
+
+    async fn capacity(&self) -> CapacityReport {
+        self.admin.capacity().await
+    }
+
+    async fn batches(&self) -> Result<BatchList> {
+        self.admin.batches().await
     }
 
     async fn activity(&self) -> Activity {

@@ -9,8 +9,8 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::read::{
-    Activity, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Owner, ReadSource, RegionProgress, RequestList,
-    RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
+    Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Owner,
+    ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source, UptimeRecorder};
@@ -131,6 +131,10 @@ impl Source for StandaloneSource {
         self.edge.health()
     }
 
+    fn experiments(&self) -> Result<ExperimentList> {
+        self.edge.experiments()
+    }
+
     fn uptime(&self, endpoint: &str, _: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {
         self.uptime.copy(endpoint, resolution, first, slots);
     }
@@ -181,6 +185,14 @@ impl Source for StandaloneSource {
 
     async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
         self.edge.limits_of(keys).await
+    }
+
+    async fn capacity(&self) -> CapacityReport {
+        self.edge.capacity().await
+    }
+
+    async fn batches(&self) -> Result<BatchList> {
+        self.edge.batches().await
     }
 
     async fn activity(&self) -> Activity {

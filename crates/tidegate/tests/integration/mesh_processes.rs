@@ -10,6 +10,7 @@
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking; the measured times are what it is for")]
 
 mod outage;
+mod pool;
 
 use std::time::{Duration, Instant};
 

@@ -24,6 +24,10 @@ pub enum Api {
     Rerank,
     /// `POST /mcp`: a call of a tool at an MCP server. The edge relays it without this crate.
     Mcp,
+    /// A call of a vendor's own path, which the edge relays without reading it.
+    PassThrough,
+    /// A voice session over WebSocket, or one of its turns.
+    Realtime,
     /// OpenAI's routes for images, audio and moderation.
     Media(Media),
 }
@@ -38,7 +42,7 @@ pub enum Task {
     Embed,
     /// To rank texts by a question.
     Rerank,
-    /// To run tools: the model stands for an MCP server.
+    /// To run tools: the model stands for an MCP server, or for a provider's pass-through routes.
     Tools,
     /// To generate or edit images.
     Draw,
@@ -48,6 +52,8 @@ pub enum Task {
     Transcribe,
     /// To classify content as harmful or not.
     Moderate,
+    /// To hold a spoken conversation over a WebSocket.
+    Realtime,
 }
 
 impl Task {
@@ -62,6 +68,7 @@ impl Task {
             "embeddings" => Some(Self::Embed),
             "rerank" => Some(Self::Rerank),
             "tools" => Some(Self::Tools),
+            "realtime" => Some(Self::Realtime),
             _ => None,
         });
         task.unwrap_or_default()
@@ -102,12 +109,12 @@ impl Framing {
 }
 
 impl Api {
-    /// Every API except [`Api::Media`].
+    /// Every API except [`Api::Media`], [`Api::PassThrough`] and [`Api::Realtime`].
     pub const ALL: [Self; 8] =
         [Self::Chat, Self::Responses, Self::Messages, Self::Gemini, Self::Completions, Self::Embeddings, Self::Rerank, Self::Mcp];
 
-    /// The number of APIs, with every kind of [`Api::Media`].
-    pub const COUNT: usize = Self::ALL.len() + Media::ALL.len();
+    /// The number of APIs, with those too.
+    pub const COUNT: usize = Self::ALL.len() + 2 + Media::ALL.len();
 
     /// A number below [`Api::COUNT`] that no other API has.
     pub fn index(self) -> usize {
@@ -120,7 +127,9 @@ impl Api {
             Self::Embeddings => 5,
             Self::Rerank => 6,
             Self::Mcp => 7,
-            Self::Media(kind) => Self::ALL.len() + kind as usize,
+            Self::PassThrough => 8,
+            Self::Realtime => 9,
+            Self::Media(kind) => 10 + kind as usize,
         }
     }
 
@@ -135,6 +144,8 @@ impl Api {
             Self::Embeddings => "embeddings",
             Self::Rerank => "rerank",
             Self::Mcp => "mcp",
+            Self::PassThrough => "pass_through",
+            Self::Realtime => "realtime",
             Self::Media(kind) => kind.as_str(),
         }
     }
@@ -145,7 +156,8 @@ impl Api {
             Self::Chat | Self::Responses | Self::Messages | Self::Gemini | Self::Completions => Task::Converse,
             Self::Embeddings => Task::Embed,
             Self::Rerank => Task::Rerank,
-            Self::Mcp => Task::Tools,
+            Self::Mcp | Self::PassThrough => Task::Tools,
+            Self::Realtime => Task::Realtime,
             Self::Media(kind) => kind.task(),
         }
     }
@@ -166,6 +178,8 @@ impl Api {
             Self::Embeddings => "/embeddings",
             Self::Rerank => "/rerank",
             Self::Mcp => "/mcp",
+            Self::PassThrough => "/pass-through",
+            Self::Realtime => "/realtime",
             Self::Media(kind) => kind.path(),
         }
     }
@@ -183,7 +197,7 @@ impl Api {
             Self::Responses => Some(Dialect::OpenaiResponses),
             Self::Messages => Some(Dialect::AnthropicMessages),
             Self::Gemini => Some(Dialect::Gemini),
-            Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp | Self::Media(_) => None,
+            Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp | Self::PassThrough | Self::Realtime | Self::Media(_) => None,
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Named events, which an upstream that speaks the caller's own API sends and which are forwarded to the caller.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use tidegate_json::{scan::Cursor, sse::Event};
 
-use crate::model::call::fields;
+use crate::model::{api::Framing, call::fields};
 
 /// Appends an event.
 pub(crate) fn write(out: &mut BytesMut, name: &[u8], data: &[u8]) {
@@ -11,6 +11,14 @@ pub(crate) fn write(out: &mut BytesMut, name: &[u8], data: &[u8]) {
     for chunk in [b"event: ".as_slice(), name, b"\ndata: ", data, b"\n\n"] {
         out.extend_from_slice(chunk);
     }
+}
+
+/// The data of each event that this crate has written into `chunk`; `None` for a comment.
+pub fn data_of_each(chunk: &Bytes) -> impl Iterator<Item = Option<Bytes>> {
+    Framing::Events.events(chunk).map(|event| {
+        let line = event.split(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(b"data:"))?;
+        Some(event.slice_ref(line.trim_ascii()))
+    })
 }
 
 /// The name of an event, or the `type` in its data if it came without a name: both say the same. The data was already read as JSON.

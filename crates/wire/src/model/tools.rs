@@ -60,6 +60,16 @@ impl ToolVerdict {
     }
 }
 
+/// Whether `text` is not JSON, or certainly breaks the JSON Schema. The limits are those for the arguments of tools.
+pub fn violates_schema(schema: &Value, text: &str) -> bool {
+    let mut steps = fit::STEPS;
+    match tidegate_json::tree(text.as_bytes(), MOST_BYTES) {
+        Ok(value) => fit::fits(schema, &value, &mut steps) == Fit::No,
+        // It may only be too large.
+        Err(_) => tidegate_json::from_str::<IgnoredAny>(text).is_err(),
+    }
+}
+
 /// The calls of one response, joined from their deltas. If there are more than 64 KiB or 64 calls, none are kept.
 #[derive(Debug, Default)]
 pub struct ToolCalls {
@@ -82,6 +92,11 @@ struct Called {
 }
 
 impl ToolCalls {
+    /// The name and the arguments of each call.
+    pub fn iter(&self) -> impl Iterator<Item = (std::borrow::Cow<'_, str>, std::borrow::Cow<'_, str>)> {
+        self.calls.iter().map(|call| (decode(&call.name), decode(&call.arguments)))
+    }
+
     /// Reads a `tool_calls` array of the caller's dialect, from a whole response or a chunk. It was already checked as JSON.
     pub(crate) fn read(&mut self, array: &[u8]) {
         if self.read_chunks(array).is_err() {

@@ -9,6 +9,7 @@ mod response;
 mod stream;
 mod tools;
 
+pub(crate) use frames::write_frame;
 pub(crate) use request::encode;
 pub(crate) use response::{to_message, with_guardrail_reason};
 pub(crate) use stream::EventConverter;

@@ -32,7 +32,7 @@ impl Api {
     /// The name of a field of chat completions in this API, for messages that tell a caller what became of it.
     pub(crate) fn field_name(self, chat: &'static str) -> &'static str {
         let names: &[(&str, &'static str)] = match self {
-            Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp | Self::Media(_) => &[],
+            Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp | Self::PassThrough | Self::Realtime | Self::Media(_) => &[],
             Self::Completions => &completions::FIELD_NAMES,
             Self::Responses => &responses::FIELD_NAMES,
             Self::Messages => &messages::FIELD_NAMES,
@@ -58,6 +58,7 @@ impl Api {
             Self::Rerank => rerank::read(body, limits).map(Call::Rerank),
             Self::Media(kind) => MediaCall::read(kind, "application/json", body, limits).map(|call| Call::Media(Box::new(call))),
             Self::Mcp => Err(RequestError::invalid("method", "MCP is served at `/mcp`, without a version")),
+            Self::PassThrough | Self::Realtime => Err(RequestError::invalid("url", "requests of this API are only relayed")),
         }
     }
 
@@ -78,6 +79,8 @@ impl Api {
             | Self::Embeddings
             | Self::Rerank
             | Self::Mcp
+            | Self::PassThrough
+            | Self::Realtime
             | Self::Media(_) => false,
         };
         (has_no_stop_reason && facts.finish_reason == Some(FinishReason::Error))
@@ -94,6 +97,8 @@ impl Api {
             | Self::Embeddings
             | Self::Rerank
             | Self::Mcp
+            | Self::PassThrough
+            | Self::Realtime
             | Self::Media(_) => KEEP_ALIVE,
             Self::Gemini => gemini::KEEP_ALIVE,
         }
@@ -109,6 +114,8 @@ impl Api {
             | Self::Embeddings
             | Self::Rerank
             | Self::Mcp
+            | Self::PassThrough
+            | Self::Realtime
             | Self::Media(_) => {
                 for chunk in [": ", name, ": ", value, "\n\n"] {
                     out.extend_from_slice(chunk.as_bytes());
@@ -122,7 +129,9 @@ impl Api {
     /// caller learns.
     pub fn write_stream_error(self, framing: Framing, stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut) {
         match self {
-            Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp => chat::write_stream_error(stamp, error, out),
+            Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp | Self::PassThrough | Self::Realtime => {
+                chat::write_stream_error(stamp, error, out)
+            }
             Self::Media(_) => media::write_stream_error(&chat::error(error), out),
             Self::Completions => completions::write_stream_error(stamp, error, out),
             Self::Responses => responses::StreamWriter::new(&ResponseOptions::default()).fail(stamp, error, out),
@@ -137,7 +146,7 @@ impl Api {
         let usage = facts.usage.as_ref();
         match self {
             Self::Chat | Self::Completions => chat::write_closing(out, usage, upstream, closing),
-            Self::Embeddings | Self::Rerank | Self::Mcp => texts::write_closing(out, facts, closing),
+            Self::Embeddings | Self::Rerank | Self::Mcp | Self::PassThrough | Self::Realtime => texts::write_closing(out, facts, closing),
             Self::Media(_) => media::write_closing(out, self.task(), facts, upstream, closing),
             Self::Responses => responses::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
             Self::Messages => messages::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
@@ -150,7 +159,9 @@ impl ErrorBody<'_> {
     /// The body of an error response in this API.
     pub fn to_json(&self, api: Api) -> Vec<u8> {
         match api {
-            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => chat::error(self),
+            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::PassThrough | Api::Realtime | Api::Media(_) => {
+                chat::error(self)
+            }
             Api::Responses => responses::error(self),
             Api::Messages => messages::error(self),
             Api::Gemini => gemini::error(self),
@@ -221,7 +232,9 @@ impl ResponseOptions {
 
     fn write(&self, stamp: &Stamp, facts: &Facts, choices: &[Choice<'_>]) -> Vec<u8> {
         match self.api {
-            Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => chat::write_response(stamp, facts, self, choices),
+            Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::PassThrough | Api::Realtime | Api::Media(_) => {
+                chat::write_response(stamp, facts, self, choices)
+            }
             Api::Completions => completions::write_response(stamp, self, choices),
             Api::Responses => responses::write_response(stamp, facts, self, choices),
             Api::Messages => messages::write_response(stamp, facts, self, choices),

@@ -8,12 +8,13 @@ mod native;
 use std::{borrow::Cow, num::NonZeroUsize, ops::Deref};
 
 use bytes::Bytes;
+use tidegate_json::Json;
 
 pub use self::native::NativeCall;
 use crate::{
     model::{
         api::{Api, InPath},
-        call::{ChatCall, ReadLimits, RequestFacts, not_json},
+        call::{Body, ChatCall, ReadLimits, RequestFacts, not_json},
         error::RequestError,
         field::Field,
         visit::Texts,
@@ -93,6 +94,39 @@ impl Call {
             Self::Chat(call) => call.with_preset(fields).map(Self::Chat),
             Self::Native(call) => call.change_translation(|chat| chat.with_preset(fields)).map(Self::Native),
             Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => Err(RequestFacts::no_presets()),
+        }
+    }
+
+    /// Whether it is a request of the Responses API whose last item asks for compaction.
+    #[inline]
+    pub fn has_compaction_trigger(&self) -> bool {
+        matches!(self, Self::Native(call) if call.has_compaction_trigger())
+    }
+
+    /// Such a request as one that asks any model for a summary. [`crate::Compaction`] rewrites its response.
+    pub fn for_summary(self) -> Result<Self, RequestError> {
+        if let Self::Native(call) = &self { call.for_summary() } else { Ok(self) }
+    }
+
+    /// The request for the model that its path names, whatever its body says. Call this before a preset is merged.
+    pub fn with_model(self, model: &str) -> Result<Self, RequestError> {
+        if self.model() == Some(model) {
+            return Ok(self);
+        }
+        let mut body = Vec::with_capacity(self.as_sent().len() + model.len() + 16);
+        let mut json = Json::new(&mut body);
+        json.open_object();
+        json.string_at("model", model);
+        let copied = Body::check(self.as_sent().clone()).map_err(not_json)?.checked().each_field(|name, value| {
+            if name != "model" {
+                json.copy(&name, &value);
+            }
+        });
+        copied.map_err(not_json)?;
+        json.close_object();
+        match self {
+            Self::Media(call) => call.with_json(body.into()).map(|call| Self::Media(Box::new(call))),
+            Self::Chat(_) | Self::Native(_) | Self::Embeddings(_) | Self::Rerank(_) => self.api().read(body.into(), &ReadLimits::NONE),
         }
     }
 

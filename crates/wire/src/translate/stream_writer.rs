@@ -51,7 +51,9 @@ impl StreamWriter {
     /// A writer for an upstream that responds in this dialect.
     fn new(wanted: &ResponseOptions, dialect: Dialect) -> Self {
         match (wanted.api, dialect) {
-            (Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_), _) => Self::Chat(chat::StreamWriter::new(wanted)),
+            (Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::PassThrough | Api::Realtime | Api::Media(_), _) => {
+                Self::Chat(chat::StreamWriter::new(wanted))
+            }
             (Api::Completions, _) => Self::Completions(Box::new(completions::StreamWriter::new(wanted))),
             (Api::Responses, Dialect::OpenaiResponses) if wanted.forwards => Self::ForwardedResponses(Box::default()),
             (Api::Responses, _) => Self::Responses(Box::new(responses::StreamWriter::new(wanted))),

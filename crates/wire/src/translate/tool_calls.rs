@@ -10,7 +10,7 @@ impl ToolCalls {
     pub fn of_response(api: Api, body: &[u8]) -> Self {
         let mut calls = Self::default();
         match api {
-            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => {
+            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::PassThrough | Api::Realtime | Api::Media(_) => {
                 if let Some(array) = openai_chat::provider::calls_of(body) {
                     calls.read(array.of(body));
                 }

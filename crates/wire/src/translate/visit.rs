@@ -31,6 +31,7 @@ impl Api {
             Self::Embeddings => embeddings::request(request, texts),
             Self::Rerank => rerank::request(request, texts),
             Self::Mcp => mcp::message(request, texts),
+            Self::PassThrough | Self::Realtime => {}
             Self::Media(_) => media::request(request, texts),
         })
     }
@@ -43,9 +44,9 @@ impl Api {
             Self::Messages => messages::response(response, texts),
             Self::Gemini => gemini::response(response, texts),
             Self::Completions => completions::response(response, texts),
-            Self::Embeddings => {}
             Self::Rerank => rerank::response(response, texts),
             Self::Mcp => mcp::message(response, texts),
+            Self::Embeddings | Self::PassThrough | Self::Realtime => {}
             Self::Media(_) => media::response(response, texts),
         })
     }
@@ -59,8 +60,8 @@ impl Api {
             Self::Gemini => gemini::event(event, texts),
             Self::Completions => completions::event(event, texts),
             Self::Mcp => mcp::message(event, texts),
+            Self::Embeddings | Self::Rerank | Self::PassThrough | Self::Realtime => {}
             Self::Media(_) => media::response(event, texts),
-            Self::Embeddings | Self::Rerank => {}
         })
     }
 }

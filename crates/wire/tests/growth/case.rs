@@ -149,7 +149,7 @@ impl Upstream {
     fn serves(&self, api: Api) -> bool {
         match api {
             Api::Embeddings => self.dialect != Dialect::AnthropicMessages,
-            Api::Rerank | Api::Mcp | Api::Media(_) => self.dialect == Dialect::OpenaiChat,
+            Api::Rerank | Api::Mcp | Api::PassThrough | Api::Realtime | Api::Media(_) => self.dialect == Dialect::OpenaiChat,
             Api::Chat | Api::Responses | Api::Messages | Api::Gemini | Api::Completions => true,
         }
     }

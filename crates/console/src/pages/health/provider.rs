@@ -7,7 +7,7 @@ use http::Method;
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
-use tidegate_admin::read::{OverrideEntry, ProviderState};
+use tidegate_admin::read::{FindingRow, OverrideEntry, ProviderState};
 use tidegate_admin::{AdminError, Result, Role};
 
 use super::incidents;
@@ -16,6 +16,7 @@ use crate::catalog::{Catalog, Offer};
 use crate::context::{Context, Page};
 use crate::data::Uptime;
 use crate::pages::matrix::{self, Cell, IncidentRow, Present, SPANS};
+use crate::pages::quality::{self, Valid};
 use crate::params::{Choice, choice, query_string};
 use crate::ui::{self, Paging, format};
 
@@ -28,6 +29,7 @@ struct Provider {
     /// One page of them.
     endpoints: Vec<EndpointRow>,
     incidents: Vec<IncidentRow>,
+    quality_incidents: Vec<FindingRow>,
     /// Only for roles of the admin API.
     overrides: Vec<OverrideEntry>,
 }
@@ -37,6 +39,7 @@ struct EndpointRow {
     name: String,
     model: String,
     regions: Vec<Cell>,
+    valid_responses: Option<Valid>,
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
@@ -56,7 +59,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         name: offer.endpoint.name.to_string(),
         model: offer.endpoint.model.to_string(),
         regions: regions.iter().map(|region| Cell::of(&[*offer], region, &present, &history)).collect(),
+        valid_responses: Valid::of(&health.table.quality, &[*offer]),
     };
+    let mut quality_incidents = quality::findings(cx, &health.table.quality, history.start_ms);
+    quality_incidents.retain(|row| row.provider == cx.name);
     let is_shown =
         |entry: &&OverrideEntry| cx.rights.has(Right::ReadMesh) && offers.iter().any(|offer| matrix::covers(&entry.spec, *offer));
     let data = Provider {
@@ -66,6 +72,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         bar_ms: span.value.bar_ms(),
         endpoints: paging.of(&offers).iter().map(row).collect(),
         incidents: incidents::with_impact(matrix::incidents(&offers, &regions, &present, &history, cx.now_ms), &detours, cx.now_ms),
+        quality_incidents,
         overrides: health.overrides.iter().filter(is_shown).cloned().collect(),
     };
     cx.respond(&data, None, || Page {
@@ -77,6 +84,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             div.stack #live data-live {
                 (ui::card("Uptime by endpoint and region", &matrix::legend(span.value), html! { (table(cx, &data, &regions, &history)) (paging.links(&cx.here())) }))
                 (incidents::card(cx, &catalog, &data.incidents, span.value))
+                (quality::incidents(cx, &catalog, &data.quality_incidents))
             }
             @if cx.may(Right::Operate) { (form(cx, &data, &regions, &without_alternative(&catalog, &offers, &regions, &present))) }
         },
@@ -86,13 +94,14 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 
 fn table(cx: &Context<'_>, data: &Provider, regions: &[String], history: &Uptime) -> Markup {
     let rows = html! {
-        thead { tr { th { "Endpoint" } (matrix::heads(regions, history)) th.num { "Tokens/s" } } }
+        thead { tr { th { "Endpoint" } (matrix::heads(regions, history)) th.num { "Tokens/s" } th.num { "Valid, 24 h" } } }
         tbody {
             @for row in &data.endpoints {
                 tr {
                     th { a href=(cx.link_to("/models", &row.model)) { (row.model) } small { (row.name) } }
                     @for cell in &row.regions { (cell.render(history)) }
                     td.num { (format::or_dash(matrix::median(row.regions.iter().filter_map(|cell| cell.tokens_per_second_p50)), format::compact)) }
+                    td.num { (quality::share(row.valid_responses)) }
                 }
             }
         }

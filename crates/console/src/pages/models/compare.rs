@@ -6,6 +6,7 @@ use tidegate_admin::{AdminError, Result};
 
 use crate::context::{Context, Page};
 use crate::market::Market;
+use crate::pages::quality;
 use crate::pages::shelf::{self, Item};
 use crate::ui::{self, charts, format};
 
@@ -51,6 +52,8 @@ fn table(cx: &Context<'_>, items: &[Item]) -> Markup {
             (figure("Time to first token, p50", |item| item.first_token_p50_ms.map(|millis| -millis), |item| format::or_dash(item.first_token_p50_ms, format::latency)))
             (figure("Tokens/s, p50", |item| item.tokens_per_second_p50, |item| format::or_dash(item.tokens_per_second_p50, format::compact)))
             (row("Uptime, 24 h", &|item| html! { (item.strip(cx.now_ms)) small { (format::or_dash(item.uptime, format::uptime)) } }))
+            (row("Valid responses, 24 h", &|item| quality::share(item.valid_responses)))
+            (figure("Cost per valid response", |item| Some(-item.valid_responses?.cost_per_valid_usd?), |item| quality::cost(item.valid_responses)))
             (row("Capabilities", &Item::tags))
             (row("Providers", &|item| html! { (format::list(&item.providers, 2)) }))
             (row("Tokens, last 7 days", &|item| html! { (format::compact(item.tokens as f64)) " " (ui::growth(item.growth)) }))

@@ -3,17 +3,19 @@
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
+use tidegate_admin::read::QualityTable;
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Period, Rate};
 use tidegate_routing::DataPolicy;
 
-use super::snippets;
+use super::{cheaper, snippets};
 use crate::catalog::{Catalog, Offer, PriceHistory};
 use crate::context::{Context, Page};
 use crate::data::Uptime;
 use crate::market::{Market, MarketTotals};
 use crate::pages::breakdown;
 use crate::pages::matrix::{self, Cell, Present};
+use crate::pages::quality::{self, Valid};
 use crate::pages::shelf::{self, Item, per_million};
 use crate::ui::charts::{self, Axis, Series};
 use crate::ui::{self, format};
@@ -26,6 +28,7 @@ struct Model<'a> {
     description: &'a str,
     /// Cheapest first.
     endpoints: Vec<EndpointRow<'a>>,
+    cheaper_alternatives: Vec<Item>,
     weeks_ms: Vec<u64>,
     weekly_tokens_by_endpoint: Vec<Series>,
     /// US dollars per million tokens at the end of each week, three quarters prompt. Null on a standalone edge.
@@ -48,6 +51,7 @@ struct EndpointRow<'a> {
     #[serde(rename = "cache_read_usd_per_million", serialize_with = "per_million")]
     cache_read: Rate,
     regions: Vec<Cell>,
+    valid_responses: Option<Valid>,
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
@@ -65,7 +69,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let used = cx.optional("Usage", cx.data.usage(&shelf::market_slice(cx.scope.usage_filter()), &weeks).await).unwrap_or_default();
     let (health, history, regions) = (cx.data.health()?, cx.uptime(Span::DAY, &catalog)?, cx.region_names());
     let recent = cx.recent().await;
-    let endpoints = endpoints(&catalog, &model.slug, &regions, &Present::of(&health).with(&recent), &history);
+    let endpoints = endpoints(&catalog, &model.slug, &regions, (&Present::of(&health).with(&recent), &health.table.quality), &history);
     let data = Model {
         weeks_ms: breakdown::starts_ms(&weeks),
         weekly_tokens_by_endpoint: breakdown::series(
@@ -78,6 +82,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             .data
             .price_history(&catalog)
             .map(|prices| endpoints.iter().take(9).map(|row| weekly_price(row.name, &prices, &weeks)).collect()),
+        cheaper_alternatives: cheaper::load(cx, &catalog, &item).await?,
         description: &model.description,
         endpoints,
         item,
@@ -91,7 +96,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         body: html! {
             div.links { @if !data.description.is_empty() { p { (data.description) } } (data.item.tags()) @if let Some(released) = released { span.note { (released) } } }
             (tiles(&data.item))
-            (ui::card("Providers", "Prices are US dollars per million tokens. Bars show the last 24 hours.", table(cx, &data, &regions, &history)))
+            (ui::card("Providers", "Prices are US dollars per million tokens. Valid responses and bars are of the last 24 hours.", table(cx, &data, &regions, &history)))
+            (cheaper::card(cx, &model.slug, &data.cheaper_alternatives))
             div.columns { (tokens_card(&data)) (price_card(&data)) }
             (examples)
         },
@@ -99,7 +105,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
-fn endpoints<'a>(catalog: &'a Catalog, model: &str, regions: &[String], present: &Present<'_>, history: &Uptime) -> Vec<EndpointRow<'a>> {
+fn endpoints<'a>(
+    catalog: &'a Catalog,
+    model: &str,
+    regions: &[String],
+    (present, quality): (&Present<'_>, &QualityTable),
+    history: &Uptime,
+) -> Vec<EndpointRow<'a>> {
     let mut offers: Vec<Offer<'a>> = catalog.offers_of(model).collect();
     offers.sort_by(|a, b| a.prices.blended().total_cmp(&b.prices.blended()));
     let row = |offer: Offer<'a>| EndpointRow {
@@ -112,6 +124,7 @@ fn endpoints<'a>(catalog: &'a Catalog, model: &str, regions: &[String], present:
         completion: offer.prices.completion,
         cache_read: offer.prices.cache_read,
         regions: regions.iter().map(|region| Cell::of(&[offer], region, present, history)).collect(),
+        valid_responses: Valid::of(quality, &[offer]),
         offer,
     };
     offers.into_iter().map(row).collect()
@@ -142,7 +155,7 @@ fn table(cx: &Context<'_>, data: &Model<'_>, regions: &[String], history: &Uptim
     let rows = html! {
         thead { tr {
             th { "Provider" }
-            @for label in ["Context", "Input", "Cached", "Output", "Tokens/s"] { th.num { (label) } }
+            @for label in ["Context", "Input", "Cached", "Output", "Tokens/s", "Valid", "$ per valid"] { th.num { (label) } }
             @for region in regions { th { (region) } }
         } }
         tbody {
@@ -160,6 +173,8 @@ fn table(cx: &Context<'_>, data: &Model<'_>, regions: &[String], history: &Uptim
                     td.num { (format::context(row.context_length)) }
                     @for rate in [row.prompt, row.cache_read, row.completion] { td.num { (format::rate(rate)) } }
                     td.num { (format::or_dash(matrix::median(row.regions.iter().filter_map(|cell| cell.tokens_per_second_p50)), format::compact)) }
+                    td.num { (quality::share(row.valid_responses)) }
+                    td.num { (quality::cost(row.valid_responses)) }
                     @for cell in &row.regions { (cell.render(history)) }
                 }
             }

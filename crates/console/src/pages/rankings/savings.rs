@@ -15,6 +15,7 @@ use crate::catalog::Catalog;
 use crate::context::Context;
 use crate::data::{Group, Slice};
 use crate::market::{Market, alternatives};
+use crate::pages::experiments;
 use crate::pages::matrix::Present;
 use crate::ui::{self, format};
 use crate::uptime::{self, Span};
@@ -26,6 +27,11 @@ pub(super) struct Saving {
     provider: String,
     alternative: String,
     alternative_provider: String,
+    #[serde(skip)]
+    alternative_slug: String,
+    /// Those of the keys.
+    #[serde(skip)]
+    workspaces: Vec<String>,
     /// The names of the keys whose traffic it is.
     keys: Vec<String>,
     /// An estimate, at today's rates.
@@ -73,7 +79,10 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     let names = cx.key_names(found.iter().flat_map(|(_, (.., keys))| keys.iter().cloned()).collect()).await;
     let row = |((endpoint, alternative), (saving, cost, keys)): ((&str, &str), Found)| {
         let (used_at, cheaper) = (catalog.offer(endpoint)?, catalog.offer(alternative)?);
+        let workspaces: BTreeSet<String> = keys.iter().filter_map(|id| cx.data.source.key(id)?.workspace).collect();
         Some(Saving {
+            alternative_slug: cheaper.provider.to_owned(),
+            workspaces: workspaces.into_iter().collect(),
             model: used_at.endpoint.model.to_string(),
             endpoint: endpoint.to_owned(),
             provider: used_at.provider_name.to_owned(),
@@ -90,7 +99,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
 
 pub(super) fn card(cx: &Context<'_>, savings: &[Saving], window: &str) -> Markup {
     let rows = html! {
-        (ui::head(&["Model", "Served by", "Alternative", "Keys", "#Saving"]))
+        (ui::head(&["Model", "Served by", "Alternative", "Keys", "#Saving", "(Split)"]))
         tbody {
             @for row in savings {
                 tr {
@@ -99,6 +108,7 @@ pub(super) fn card(cx: &Context<'_>, savings: &[Saving], window: &str) -> Markup
                     td title=(row.alternative) { (row.alternative_provider) small { (format::percent(row.cheaper_by)) " cheaper for these tokens" } }
                     td.muted.clip { (format::list(&row.keys, 1)) }
                     td.num { strong.gain { (ui::money(row.saving)) } }
+                    td.num { (experiments::split_button(cx, &row.model, (&row.model, Some(&row.alternative_slug)), &row.workspaces)) }
                 }
             }
         }

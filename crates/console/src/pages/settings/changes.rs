@@ -149,7 +149,8 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &Value) -> P
     let lacking: Vec<&Value> =
         items(&result["needs"]).iter().filter(|need| !cx.rights.admin_roles().iter().any(|role| need["role"] == role.as_str())).collect();
     // No request reaches a new webhook or guardrail service, and nothing can refer to it until its rollout has ended.
-    let is_unused = plan.revision == 0 && matches!(section.provider, Some(ProviderKind::Service(kinds)) if kinds != ["mcp"]);
+    let is_unused = plan.revision == 0
+        && matches!(section.provider, Some(ProviderKind::Service(kinds)) if kinds != ["mcp"] && kinds != ["pass-through"]);
     let fields = html! {
         input type="hidden" name="plan" value=(cx.app.sealer.seal(Purpose::Plan, plan, cx.now_ms + REVIEW_MS));
         label.check { input type="checkbox" name="immediate" checked[is_unused]; "Send it to all edges at once, without a staged rollout" }

@@ -13,6 +13,7 @@ use crate::access::Right;
 use crate::context::{Context, Page};
 use crate::form::{self, Field};
 use crate::pages::managers::Managers;
+use crate::params::Params;
 use crate::ui;
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
@@ -73,7 +74,7 @@ fn form(cx: &Context<'_>, target: &Target, spec: &Value) -> Markup {
     let field = |field: &Field| {
         let example = section.examples.1.iter().find(|(path, _)| *path == field.path).map(|(_, example)| *example);
         let is_set = !field.path.split('.').fold(spec, |value, name| &value[name]).is_null();
-        form::render(field, (spec, &cx.form), managers.file_of(&field.path).filter(|_| is_set), example)
+        form::render(field, (spec, entered(cx, target)), managers.file_of(&field.path).filter(|_| is_set), example)
     };
     html! {
         form.card method="post" action=(target.link(cx, "/plan")) {
@@ -100,12 +101,18 @@ fn form(cx: &Context<'_>, target: &Target, spec: &Value) -> Markup {
     }
 }
 
+/// What was sent, or for a new experiment what its link suggests. No other link can fill a form, which could hide an address in it.
+fn entered<'a>(cx: &'a Context<'_>, target: &Target) -> &'a Params {
+    let is_suggested = target.section.kind == "experiment" && target.name.is_empty() && !cx.form.has("revision");
+    if is_suggested { &cx.query } else { &cx.form }
+}
+
 fn name_field(cx: &Context<'_>, target: &Target) -> Markup {
     let is_vendor = target.section.provider == Some(ProviderKind::Vendor);
     html! {
         div.field {
             (ui::field("Name (required)", html! {
-                input name="name" value=[cx.form.get("name")] required maxlength="200" placeholder=(target.section.examples.0) list=[is_vendor.then_some("built-in")] autocomplete="off";
+                input name="name" value=[cx.form.get("name").or(entered(cx, target).get("suggested"))] required maxlength="200" placeholder=(target.section.examples.0) list=[is_vendor.then_some("built-in")] autocomplete="off";
             }))
             small { @if is_vendor { "That of a built-in provider, or one of your own. " } "It cannot be changed later." }
             @if is_vendor { datalist #built-in { @for (slug, name) in built_in() { option value=(slug) { (name) } } } }

@@ -3,7 +3,8 @@
 use serde_json::Value;
 use tidegate_spec::process::console::Binding;
 use tidegate_spec::resource::{
-    Class, Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, ModelConfig, OrganisationConfig, ProviderConfig, WorkspaceConfig,
+    Class, Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, ModelConfig, OrganisationConfig, PoolConfig,
+    ProviderConfig, WorkspaceConfig,
 };
 use tidegate_spec::schema::of;
 
@@ -116,6 +117,30 @@ pub(super) const SECTIONS: &[Section] = &[
         ..OTHER
     },
     Section {
+        name: "experiments",
+        title: "Experiments",
+        noun: "experiment",
+        about: "A split sends a share of a model's conversations to a candidate. With `shadow`, the candidate gets only copies.",
+        kind: "experiment",
+        file_key: "experiments",
+        schema: of::<ExperimentConfig>,
+        first: &["model", "candidate", "share", "workspaces", "provider"],
+        examples: ("smaller-model", &[("share", "0.1"), ("shadow.until", "2027-01-31")]),
+        ..OTHER
+    },
+    Section {
+        name: "pools",
+        title: "Pools",
+        noun: "pool",
+        about: "The rate limit of a vendor account. Regions, priority classes and workspaces share it, and stay within it together.",
+        kind: "pool",
+        file_key: "pools",
+        schema: of::<PoolConfig>,
+        first: &["providers", "models", "requests_per_minute", "tokens_per_minute", "shares"],
+        examples: ("claude", &[("requests_per_minute", "4000")]),
+        ..OTHER
+    },
+    Section {
         name: "guardrails",
         title: "Guardrails",
         noun: "guardrail",
@@ -145,6 +170,16 @@ pub(super) const SECTIONS: &[Section] = &[
         provider: Some(ProviderKind::Service(&["mcp"])),
         first: &["base_url", "allow_private_addresses", "allow_plain_http"],
         examples: ("tickets", &[("base_url", "https://mcp.example.com/mcp")]),
+        ..PROVIDER
+    },
+    Section {
+        name: "pass-through",
+        title: "Pass-through",
+        noun: "pass-through provider",
+        about: "Paths of a vendor that granted keys call at `/pass-through/NAME`. A grant needs `secret-admin`.",
+        provider: Some(ProviderKind::Service(&["pass-through"])),
+        first: &["base_url", "pass_through.workspace", "pass_through.keys", "pass_through.routes"],
+        examples: ("vector-stores", &[("base_url", "https://api.openai.com/v1")]),
         ..PROVIDER
     },
     Section {
@@ -260,8 +295,13 @@ impl Section {
             position(field).is_some()
                 || match self.provider {
                     None => true,
-                    Some(ProviderKind::Vendor) => !["credentials", "service", "server"].contains(&setting),
-                    Some(ProviderKind::OwnServer) => !["credentials", "service", "identity", "deployments"].contains(&setting),
+                    Some(ProviderKind::Vendor) => {
+                        !["credentials", "service", "server", "pass_through", "token_exchange"].contains(&setting)
+                    }
+                    Some(ProviderKind::OwnServer) => {
+                        !["credentials", "service", "identity", "deployments", "pass_through", "token_exchange"].contains(&setting)
+                    }
+                    Some(ProviderKind::Service(["mcp"])) if setting == "token_exchange" => true,
                     Some(ProviderKind::Service(_)) => OF_SERVICES.contains(&setting),
                 }
         });

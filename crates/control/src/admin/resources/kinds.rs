@@ -58,6 +58,8 @@ kinds! {
     Issuer: resource::IssuerConfig, "an issuer of JWTs", "issuers of JWTs";
     Organisation: resource::OrganisationConfig, "an organization", "organizations";
     Workspace: resource::WorkspaceConfig, "a workspace", "workspaces";
+    Experiment: resource::ExperimentConfig, "an experiment", "experiments";
+    Pool: resource::PoolConfig, "a capacity pool", "capacity pools";
     RoleBinding: Binding, "a role binding of the console", "role bindings of the console";
 }
 

@@ -1,6 +1,6 @@
 //! The gRPC service that other control nodes call.
 
-use tidegate_proto::v1::{FleetExchange, FleetExchanged, RegionDigest, RegionDigested, fleet_server};
+use tidegate_proto::v1::{FleetExchange, FleetExchanged, QualityReport, RegionDigest, RegionDigested, fleet_server};
 use tidegate_runtime::mesh::{Peer, Role};
 use tonic::{Request, Response, Status};
 
@@ -36,6 +36,15 @@ impl fleet_server::Fleet for FleetService {
             self.inner.signals.unjudged.notify_one();
         }
         Ok(Response::new(response))
+    }
+
+    async fn quality(&self, request: Request<QualityReport>) -> Result<Response<RegionDigested>, Status> {
+        from_control(&request)?;
+        let accepted = (self.inner.peers.leader)() == Leader::Here;
+        if accepted {
+            self.inner.take_quality(&request.get_ref().json);
+        }
+        Ok(Response::new(RegionDigested { accepted }))
     }
 
     async fn digest(&self, request: Request<RegionDigest>) -> Result<Response<RegionDigested>, Status> {

@@ -87,7 +87,7 @@ impl Inner {
         self.signals.judged.notify_one();
     }
 
-    fn announce(&self, changed: bool) {
+    pub(super) fn announce(&self, changed: bool) {
         if changed {
             self.changes.send_modify(|version| *version += 1);
         }

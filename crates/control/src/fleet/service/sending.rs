@@ -97,6 +97,7 @@ impl Inner {
     /// Writes what waits to the log, if this node leads and the pace allows it. Returns how long to wait before the next call, unless more comes in.
     pub(super) async fn propose(&self) -> Duration {
         if (self.peers.leader)() != Leader::Here {
+            self.quality.lock().forget_analysis();
             self.batcher.lock().clear();
             return DIGEST_EVERY;
         }

@@ -24,7 +24,7 @@ fn quiet() -> ReportCell {
 fn tell_leader(agreed: &mut Health, fleet: &mut Fleet, now: Timestamp) {
     if let Some(digested) = fleet.digest(agreed, UNIX_MS, now) {
         let cells = tidegate_proto::v1::RegionCells { region: digested.digest.region, cells: digested.digest.cells };
-        agreed.apply(tidegate_proto::v1::HealthBatch { regions: vec![cells], shares: Vec::new() }, UNIX_MS);
+        agreed.apply(tidegate_proto::v1::HealthBatch { regions: vec![cells], shares: Vec::new(), quality: Vec::new() }, UNIX_MS);
     }
 }
 
@@ -70,7 +70,7 @@ fn a_node_that_started_repeats_its_neighbours_course_and_not_its_own_first_impre
         ..Default::default()
     }];
     let said = tidegate_proto::v1::RegionCells { region: "us".into(), cells };
-    agreed.apply(tidegate_proto::v1::HealthBatch { regions: vec![said], shares: Vec::new() }, UNIX_MS);
+    agreed.apply(tidegate_proto::v1::HealthBatch { regions: vec![said], shares: Vec::new(), quality: Vec::new() }, UNIX_MS);
     let mut new = started(2, at(20_000));
     new.tick(&agreed, at(20_250));
     let mut cursor = ViewCursor::default();

@@ -21,7 +21,10 @@ fn step(fleet: &mut Fleet, agreed: &Health, millis: u64) {
 
 fn publish(fleet: &mut Fleet, region: &str, agreed: &mut Health, millis: u64) {
     let cells = fleet.digest(agreed, UNIX_MS + millis, at(millis)).unwrap().digest.cells;
-    agreed.apply(HealthBatch { regions: vec![RegionCells { region: region.into(), cells }], shares: Vec::new() }, UNIX_MS + millis);
+    agreed.apply(
+        HealthBatch { regions: vec![RegionCells { region: region.into(), cells }], shares: Vec::new(), quality: Vec::new() },
+        UNIX_MS + millis,
+    );
 }
 
 /// A region of 3 edges, at which 5 models of the pool fail like this, and then 2 probes.

@@ -8,12 +8,12 @@ const ENDPOINT: EndpointId = EndpointId(7);
 fn share(node_id: u64, seq: u64, minute: u64, ok: u64, failed: u64) -> HealthBatch {
     let counts = vec![UptimeCount { endpoint: ENDPOINT.0, ok, failed, ..UptimeCount::default() }];
     let share = UptimeShare { region: "eu".into(), node_id, seq, minute, counts };
-    HealthBatch { regions: Vec::new(), shares: vec![share] }
+    HealthBatch { regions: Vec::new(), shares: vec![share], quality: Vec::new() }
 }
 
 fn cells(region: &str, success_permille: u32) -> HealthBatch {
     let cell = HealthCell { endpoint: ENDPOINT.0, success_permille, ..HealthCell::default() };
-    HealthBatch { regions: vec![RegionCells { region: region.into(), cells: vec![cell] }], shares: Vec::new() }
+    HealthBatch { regions: vec![RegionCells { region: region.into(), cells: vec![cell] }], shares: Vec::new(), quality: Vec::new() }
 }
 
 #[test]
@@ -44,7 +44,11 @@ fn windows_see_their_own_stretch() {
 
 fn seconds(node_id: u64, seq: u64, minute: u64, up_seconds: u64, down_seconds: u64) -> HealthBatch {
     let counts = vec![UptimeCount { endpoint: ENDPOINT.0, up_seconds, down_seconds, ..UptimeCount::default() }];
-    HealthBatch { regions: Vec::new(), shares: vec![UptimeShare { region: "eu".into(), node_id, seq, minute, counts }] }
+    HealthBatch {
+        regions: Vec::new(),
+        shares: vec![UptimeShare { region: "eu".into(), node_id, seq, minute, counts }],
+        quality: Vec::new(),
+    }
 }
 
 #[test]

@@ -121,6 +121,16 @@ impl Keys {
         self.by_id[shard_of(hash)].find(hash, |caller| *caller.public_id == *id)
     }
 
+    /// The key of this id if it may be used now, for work that it has begun earlier. The empty id is that of anonymous callers.
+    pub(crate) fn usable(&self, id: &str, unix_now: u64) -> Result<Arc<Caller>, AuthFailure> {
+        match if id.is_empty() { self.anonymous.as_ref() } else { self.by_id(id) } {
+            None => Err(AuthFailure::Unknown),
+            Some(caller) if caller.disabled => Err(AuthFailure::Disabled),
+            Some(caller) if caller.expires_at != 0 && caller.expires_at <= unix_now => Err(AuthFailure::Expired),
+            Some(caller) => Ok(Arc::clone(caller)),
+        }
+    }
+
     /// Every key, in no order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Caller>> {
         self.by_id.iter().flat_map(|shard| shard.iter())
@@ -131,7 +141,7 @@ impl Keys {
         self.by_id.iter().map(|shard| shard.len()).sum()
     }
 
-    /// Finds the caller of a request. The key may stand in `Authorization: Bearer`, `x-api-key` or `x-goog-api-key`, as SDKs differ.
+    /// Finds the caller of a request. The key may stand in `Authorization: Bearer`, `x-api-key`, `x-goog-api-key` or `api-key`, as SDKs differ.
     pub(crate) fn authenticate(&self, fields: &Fields, unix_now: u64) -> Result<Arc<Caller>, AuthFailure> {
         let Some(key) = key_of(fields) else {
             return self.anonymous.clone().ok_or(AuthFailure::Missing);

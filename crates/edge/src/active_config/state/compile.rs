@@ -55,7 +55,9 @@ impl RoutingState {
         let identities = providers.iter().filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
         let servers = providers.into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
         let issuers = Issuers::of(&config.issuers, previous.and_then(|previous| previous.issuers.as_ref()));
-        Ok(Self {
+        let state = Self {
+            experiments: Vec::new(),
+            pools: Vec::new(),
             services,
             issuers,
             config,
@@ -72,7 +74,10 @@ impl RoutingState {
             presets,
             default_parameters,
             bare_names,
-        })
+        };
+        let experiments =
+            state.config.policies.experiments.iter().filter_map(|config| super::ActiveExperiment::of(config, &state)).collect();
+        Ok(Self { experiments, pools: super::pools::compile(&state, previous), ..state })
     }
 }
 

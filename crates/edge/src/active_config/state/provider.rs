@@ -9,6 +9,7 @@ use tidegate_wire::ProviderInfo;
 
 use super::RoutingState;
 use crate::active_config::discovery::Server;
+use crate::active_config::token_exchange::Exchanger;
 use crate::config::ProviderConfig;
 use crate::net::upstream::Origin;
 
@@ -19,7 +20,11 @@ pub(crate) struct Provider {
     pub(crate) origin: Arc<Origin>,
     pub(crate) identity: Option<Arc<Identity>>,
     pub(crate) server: Option<Box<Server>>,
+    /// Set for an MCP server that gets each caller's identity.
+    pub(crate) exchanger: Option<Box<Exchanger>>,
     pub(crate) propagate_trace: bool,
+    /// The price of its own batches in percent, if they are used.
+    pub(crate) batch_price: Option<u32>,
     /// Headers that every request to this provider carries.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
     /// The region whose prices apply because of the provider's address.
@@ -69,7 +74,9 @@ impl Provider {
             origin,
             identity,
             server,
+            exchanger: config.token_exchange.as_ref().map(|exchange| Exchanger::of(config, exchange).map(Box::new)).transpose()?,
             propagate_trace: config.propagate_trace,
+            batch_price: config.native_batches.map(|native| native.price_percent),
             price_region: price_region(&config.info).map(Into::into),
             needs_version: AtomicBool::new(false),
             logged_connect_error: AtomicBool::new(false),

@@ -11,6 +11,7 @@ use tidegate_wire::{Call, Dialect, Quirks};
 use super::provider::Provider;
 use super::texts::Texts;
 use crate::active_config::sample::Sample;
+use crate::capacity::Limits;
 use crate::config::{EndpointConfig, Prior};
 use crate::metrics::{EndpointMetrics, Metrics};
 
@@ -23,6 +24,8 @@ pub(crate) struct Target {
     pub(crate) quirks: Arc<Quirks>,
     /// The path of the first request, and its URI under the provider's base. Nearly all requests have the same path.
     pub(crate) usual_uri: OnceLock<(String, Uri)>,
+    /// Set if an account here is in a pool, or has ever been throttled.
+    pub(crate) limits: OnceLock<Box<Limits>>,
     pub(crate) model: Arc<str>,
     pub(crate) name: Arc<str>,
     pub(crate) prices: PriceTable,
@@ -64,6 +67,7 @@ impl Target {
             region: compiled.region.clone(),
             implicit_caching: endpoint.implicit_caching,
             usual_uri: OnceLock::new(),
+            limits: OnceLock::new(),
             tool_sample: Sample::default(),
             tier: endpoint.tier,
             max_input: endpoint.max_input.unwrap_or(endpoint.context_length),

@@ -63,6 +63,11 @@ pub(super) fn admitted<'a>(reading: &Reading<'a>) -> Result<Vec<(ModelIndex, &'a
     Ok(admitted_by(reading, &Filter::of(&reading.query)?))
 }
 
+/// The same, whatever a model's output is.
+pub(super) fn of_any_output<'a>(reading: &Reading<'a>) -> Result<Vec<(ModelIndex, &'a ModelFacts)>, EdgeError> {
+    Ok(admitted_by(reading, &Filter { outputs: vec!["all".to_owned()], ..Filter::of(&reading.query)? }))
+}
+
 fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &'a ModelFacts)> {
     let state = reading.state;
     let now = reading.shared.clock.unix_seconds();

@@ -4,20 +4,22 @@ use tidegate_http::Head;
 use tidegate_runtime::paths::decoded;
 use tidegate_wire::{Api, Framing, InPath};
 
-use super::{Query, below};
+use super::Query;
 use crate::active_config::auth::GOOGLES_KEY;
 
 /// The version that Google's SDKs ask below. They add it to a base address that may have one already.
 pub(crate) const GOOGLES_VERSION: &str = "/v1beta";
 
-/// The API of a request, if it can be told.
-pub(super) fn api_of(head: &Head) -> Option<Api> {
+/// What the `AzureOpenAI` clients put before a path, with and without `api-version`.
+pub(super) const AZURE: [&str; 2] = ["/openai/v1", "/openai"];
+
+/// The API of a request, if it can be told. `below` is its path without the version.
+pub(super) fn api_of(head: &Head, below: Option<&str>) -> Option<Api> {
     let path = head.path();
-    let below = below(path);
     if let Some((api, _)) = below.and_then(Api::at) {
         return Some(api);
     }
-    if path.starts_with(GOOGLES_VERSION) {
+    if path.starts_with(GOOGLES_VERSION) || path.starts_with("/v1/publishers/") {
         return Some(Api::Gemini);
     }
     let below = below.filter(|below| below.starts_with("/models"))?;
@@ -40,10 +42,13 @@ pub(super) fn take_key(head: &mut Head) {
 
 /// What else the path of Google's API says. The model is what its `{…}` segments matched.
 pub(super) fn in_path(segments: &[&str], stream: bool, query: Query<'_>) -> InPath {
-    let model = segments.iter().map(|segment| decoded(segment)).collect::<Vec<_>>().join("/");
     let framing = if query.get("alt").as_deref() == Some("sse") { Framing::Events } else { Framing::Array };
-    InPath { model, stream, framing: if stream { framing } else { Framing::default() } }
+    InPath { model: model_in(segments), stream, framing: if stream { framing } else { Framing::default() } }
+}
+
+pub(super) fn model_in(segments: &[&str]) -> String {
+    segments.iter().map(|segment| decoded(segment)).collect::<Vec<_>>().join("/")
 }
 
 /// What can be asked of a model.
-const METHODS: [&str; 3] = [":generateContent", ":streamGenerateContent", ":countTokens"];
+const METHODS: [&str; 5] = [":embedContent", ":batchEmbedContents", ":generateContent", ":streamGenerateContent", ":countTokens"];

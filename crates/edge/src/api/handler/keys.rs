@@ -19,14 +19,12 @@ use tidegate_routing::Timestamp;
 use super::account::key::Used;
 use super::{Query, json_response};
 use crate::active_config::auth::{AuthFailure, key_of};
-use crate::config::Limits;
 use crate::error::EdgeError;
-use crate::net::coding::Coding;
 use crate::net::reply::Reply;
 use crate::net::request::ConnectionInfo;
 use crate::net::request::Request;
 use crate::pipeline::authentication::authenticate;
-use crate::pipeline::intake::read_body;
+use crate::pipeline::intake::read_small_body;
 use crate::shared::Shared;
 
 /// Passes what a management key asks on to the control plane, and responds in OpenRouter's shape.
@@ -45,17 +43,7 @@ pub(super) async fn respond(
     }
     let query = Query(head.query());
     let body = match operation {
-        ManageOperation::Create | ManageOperation::Edit => {
-            let limits = Limits { body_bytes: LARGEST_BODY.min(shared.config.limits.body_bytes), ..shared.config.limits.clone() };
-            // These bodies are small and rare, so their buffers are not kept.
-            let body = read_body(body, &limits, &Arc::default()).await?;
-            let coding = head.fields.get("content-encoding").and_then(Coding::of);
-            let body = match coding {
-                Some(coding) => Box::pin(coding.decode(body, limits.body_bytes)).await?,
-                None => body,
-            };
-            with_seconds(&body)?
-        }
+        ManageOperation::Create | ManageOperation::Edit => with_seconds(&read_small_body(body, &head.fields, LARGEST_BODY, shared).await?)?,
         ManageOperation::List | ManageOperation::Get | ManageOperation::Delete | ManageOperation::Unspecified => String::new(),
     };
     let asked = ManageRequest {

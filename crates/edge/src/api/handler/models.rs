@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tidegate_ledger::UnixMillis;
 use tidegate_routing::{ModelIndex, ParameterSet};
-use tidegate_wire::Api;
+use tidegate_wire::{Api, Task};
 
 use super::catalog::{Shown, by_listed_name, display_name, shown_as};
 use super::{Reading, catalog, json_response};
@@ -17,7 +17,15 @@ pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let response = match reading.api {
         Api::Gemini => googles_list(reading)?,
         Api::Messages => anthropics_list(reading)?,
-        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => {
+        Api::Chat
+        | Api::Responses
+        | Api::Completions
+        | Api::Embeddings
+        | Api::Rerank
+        | Api::Mcp
+        | Api::PassThrough
+        | Api::Realtime
+        | Api::Media(_) => {
             return catalog::models(reading);
         }
     };
@@ -29,7 +37,15 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let show = match reading.api {
         Api::Gemini => googles,
         Api::Messages => anthropics,
-        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => {
+        Api::Chat
+        | Api::Responses
+        | Api::Completions
+        | Api::Embeddings
+        | Api::Rerank
+        | Api::Mcp
+        | Api::PassThrough
+        | Api::Realtime
+        | Api::Media(_) => {
             return catalog::model(reading);
         }
     };
@@ -68,14 +84,18 @@ fn googles(reading: &Reading<'_>, (index, model, name): Shown<'_>) -> Value {
     let endpoints = || state.snapshot.endpoints_of(index).iter().map(|endpoint| state.endpoint(*endpoint));
     let reasons = ParameterSet::from_name("reasoning");
     json!({
-        "name": format!("models/{name}"),
-        "displayName": display_name(model, name),
-        "description": model.config.description,
-        "inputTokenLimit": max_input(state, index),
-        "outputTokenLimit": endpoints().filter_map(|endpoint| endpoint.max_output).max(),
-        "supportedGenerationMethods": ["generateContent", "countTokens"],
-        "thinking": endpoints().any(|endpoint| reasons.is_some_and(|reasons| endpoint.parameters.contains(reasons))),
-    })
+           "name": format!("models/{name}"),
+           "displayName": display_name(model, name),
+           "description": model.config.description,
+           "inputTokenLimit": max_input(state, index),
+           "outputTokenLimit": endpoints().filter_map(|endpoint| endpoint.max_output).max(),
+           "supportedGenerationMethods": match model.task {
+    Task::Embed => &["embedContent"][..],
+    Task::Realtime => &["bidiGenerateContent"],
+    _ => &["generateContent", "countTokens"],
+    },
+           "thinking": endpoints().any(|endpoint| reasons.is_some_and(|reasons| endpoint.parameters.contains(reasons))),
+       })
 }
 
 fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {

@@ -1,15 +1,23 @@
-//! Reads and deletes stored responses.
+//! Reads, cancels and deletes stored responses.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::StatusCode;
 use serde_json::json;
 use tidegate_json::Json;
 use tidegate_json::scan::Checked;
 use tidegate_wire::RequestError;
+use tokio::time::Instant;
 
 use super::{Reading, json_response};
 use crate::error::EdgeError;
-use crate::net::reply::Reply;
+use crate::net::body::EdgeBody;
+use crate::net::reply::{Content, Reply};
 use crate::pipeline::authentication::authenticate_for_models;
-use crate::pipeline::stored::{Conversations, missing};
+use crate::pipeline::stored::background::{EventLog, State};
+use crate::pipeline::stored::{Conversations, missing, unavailable};
+use crate::shared::Shared;
 
 /// What is asked of a stored response.
 #[derive(Clone, Copy)]
@@ -17,9 +25,10 @@ pub(super) enum Stored {
     Get,
     Delete,
     InputItems,
+    Cancel,
 }
 
-pub(super) async fn respond(asked: Stored, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
+pub(super) async fn respond(asked: Stored, shared: &Arc<Shared>, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let caller = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
     let account = caller.charged(&reading.state.owners).map_err(EdgeError::Auth)?;
     if !account.rules.as_ref().is_some_and(|rules| rules.store_responses) {
@@ -28,21 +37,59 @@ pub(super) async fn respond(asked: Stored, reading: &Reading<'_>) -> Result<Repl
         return Err(RequestError::invalid("response_id", message).into());
     }
     let (conversations, id) = (Conversations::of(reading.shared, &caller, &account), reading.segments.first().copied().unwrap_or_default());
-    let record = conversations.record(id).await?.ok_or_else(|| missing("response_id", "response", id, 404))?;
-    match asked {
-        Stored::Get if reading.query.get("stream").is_some_and(|stream| stream == "true") => {
-            Err(EdgeError::BadParameter { name: "stream", reason: "the events of a response are not stored" })
+    let (log, gone) = (conversations.event_log(id), || missing("response_id", "response", id, 404));
+    let is_streamed = reading.query.get("stream").is_some_and(|stream| stream.eq_ignore_ascii_case("true"));
+    match (asked, log.state(shared).await.map_err(unavailable)?) {
+        (Stored::Get, Some(_)) if is_streamed => {
+            let after = reading.query.get("starting_after").map(|after| after.parse::<u32>()).transpose();
+            let after = after.map_err(|_| EdgeError::BadParameter { name: "starting_after", reason: "it must be a sequence number" })?;
+            let events = log.follow(Arc::clone(shared), after.map_or(0, |after| u64::from(after) + 1));
+            Ok(Reply { body: EdgeBody::of_chunks(events), ..Reply::whole(StatusCode::OK, Content::Events, "") })
         }
-        Stored::Get => Ok(Reply::json(record.response.get().to_owned())),
-        Stored::Delete => {
-            conversations.delete(id, &record).await?;
+        (Stored::Get, Some(state)) => Ok(Reply::json(state.response.get().to_owned())),
+        (Stored::Cancel, Some(state)) => Ok(Reply::json(cancel(shared, log, state).await?.response.get().to_owned())),
+        (Stored::Delete, background) => {
+            let is_known = background.is_some();
+            if let Some(state) = background {
+                log.delete(shared, &cancel(shared, log, state).await?).await.map_err(unavailable)?;
+            }
+            match conversations.record(id).await? {
+                Some(record) => conversations.delete(id, &record).await?,
+                None if is_known => {}
+                None => return Err(gone()),
+            }
             Ok(json_response(&json!({ "id": id, "object": "response", "deleted": true })))
         }
-        Stored::InputItems => {
-            input_items(&conversations.input(&record).await?.ok_or_else(|| missing("response_id", "response", id, 404))?, reading)
+        (Stored::Get | Stored::Cancel | Stored::InputItems, _) => {
+            let record = conversations.record(id).await?.ok_or_else(gone)?;
+            match asked {
+                Stored::InputItems => input_items(&conversations.input(&record).await?.ok_or_else(gone)?, reading),
+                Stored::Cancel => Err(RequestError::invalid("response_id", "this response has ended, so it cannot be cancelled").into()),
+                _ if is_streamed => Err(EdgeError::BadParameter {
+                    name: "stream",
+                    reason: "events are stored only with `background: true`, and not for long",
+                }),
+                _ => Ok(Reply::json(record.response.get().to_owned())),
+            }
         }
     }
 }
+
+/// Ends a background response if it still runs, and returns its last state. Its edge may be another one.
+async fn cancel(shared: &Shared, log: EventLog, mut state: State) -> Result<State, EdgeError> {
+    let given_up = Instant::now() + 2 * EventLog::LOST_AFTER;
+    if state.alive_at.is_some() {
+        log.request_cancel(shared).await.map_err(unavailable)?;
+    }
+    while state.alive_at.is_some() {
+        tokio::time::sleep(CANCEL_POLL).await;
+        let newer = log.state(shared).await.map_err(unavailable)?.filter(|_| Instant::now() < given_up);
+        state = newer.ok_or_else(|| unavailable("a background response does not end".to_owned()))?;
+    }
+    Ok(state)
+}
+
+const CANCEL_POLL: Duration = Duration::from_millis(100);
 
 /// A page of `input`, which is a JSON list. Only the items of the page are copied.
 fn input_items(input: &str, reading: &Reading<'_>) -> Result<Reply, EdgeError> {

@@ -16,25 +16,49 @@ pub(super) fn is_method(below: &str) -> bool {
     below.starts_with("/models/") && below.rsplit('/').next().is_some_and(|last| last.contains(':'))
 }
 
+#[cfg(test)]
+pub(super) fn hints() -> impl Iterator<Item = &'static str> {
+    KNOWN.iter().map(|(_, way_out)| *way_out)
+}
+
 /// The first row with the path counts.
-const KNOWN: [(&[&str], &str); 11] = [
+const KNOWN: &[(&[&str], &str)] = &[
     (&["/complete"], "Send the prompt as a message of the user to POST /v1/chat/completions."),
     (
         &["/responses", "/chat/completions", "/conversations", "/threads", "/assistants"],
         "This gateway keeps no conversations: send the whole conversation with each request.",
     ),
     (
-        &["/files", "/uploads", "/containers", "/vector_stores", "/skills"],
-        "This gateway keeps no files: send them within the request, as data or by address.",
+        &["/uploads", "/containers", "/skills"],
+        "Send files within the request, as data or by address. The input of a batch goes to POST /v1/files.",
     ),
-    (&["/batches", "/messages/batches"], "This gateway takes no batches: send the requests one by one."),
-    (&["/images", "/audio"], "It has /images/generations, /images/edits, /audio/speech, /audio/transcriptions and /audio/translations."),
+    (
+        &["/images", "/audio"],
+        "It has /v1/images/generations, /v1/images/edits, /v1/audio/speech, /v1/audio/transcriptions and /v1/audio/translations.",
+    ),
     (&["/videos"], "Ask a provider of this kind of model itself, or a model that answers with media by POST /v1/chat/completions."),
-    (&["/realtime", "/fine_tuning", "/evals"], "Only the provider itself has this."),
+    (
+        &["/realtime", "/live"],
+        "Voice sessions use the WebSocket at /v1/realtime. Browsers get a token from POST /v1/realtime/client_secrets.",
+    ),
+    (&["/vector_stores", "/fine_tuning", "/evals", "/ocr"], "Only the provider itself has this. An operator can grant it by pass-through."),
+    (
+        &["/api/pull", "/api/push", "/api/create", "/api/copy", "/api/delete", "/api/blobs"],
+        "An operator configures the models of a gateway. GET /api/tags lists them.",
+    ),
+    (
+        &["/projects", "/v1beta1/projects"],
+        "Give Google's SDK the gateway's key as `api_key`, and no project or location: the key's policy says where data may go.",
+    ),
+    (&["/ws"], "Gemini Live is served in the form of the Gemini API: create Google's client without `vertexai`."),
     (&["/v1beta/openai"], "OpenAI's APIs are spoken below /v1: make that the base address of your client."),
-    (&["/v1beta/files"], "This gateway keeps no files: send them within the request, as `inlineData` or by address."),
+    (&["/v1beta/files"], "Send files within the request, as `inlineData` or by address."),
     (&["/v1beta/cachedContents"], "This gateway keeps no caches: send the whole prompt, whose beginning providers keep by themselves."),
-    (&["/v1beta"], "Of Google's API this gateway has models, generateContent, streamGenerateContent and countTokens."),
+    (&["/v1alpha/auth_tokens", "/v1beta/auth_tokens"], "Get a token from POST /v1/realtime/client_secrets, and use it as the API key."),
+    (
+        &["/v1beta", "/v1beta1", "/publishers"],
+        "Of Google's API this gateway has models, generateContent, streamGenerateContent, countTokens, embeddings and Live.",
+    ),
 ];
 
 #[cfg(test)]
@@ -46,9 +70,9 @@ mod tests {
         for path in [
             "/images/variations",
             "/responses/resp_1",
-            "/files",
+            "/threads",
             "/v1beta/files",
-            "/models/a/b:embedContent",
+            "/models/a/b:generateAnswer",
             "/chat/completions/chatcmpl-1",
         ] {
             assert!(way_out(path).is_some(), "{path}");

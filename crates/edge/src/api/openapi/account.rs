@@ -12,6 +12,17 @@ pub(crate) const GENERATION: Operation = Operation {
     ..Operation::DEFAULT
 };
 
+pub(crate) const FEEDBACK: Operation = Operation {
+    id: "submitGenerationFeedback",
+    summary: "Give feedback on a generation",
+    description: "A complaint, a named score, or both, from the key that made the generation. It counts in the report of the generation's split. \
+        A repeat replaces the earlier value.",
+    request: Some("Feedback"),
+    response: "FeedbackAnswer",
+    errors: &[400, 401, 403, 404, 413, 429, 503],
+    ..Operation::DEFAULT
+};
+
 pub(crate) const KEY: Operation = Operation {
     id: "getCurrentKey",
     summary: "Describe the calling key",

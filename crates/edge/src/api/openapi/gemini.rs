@@ -1,7 +1,7 @@
 //! The operations of Google's Gemini API.
 
 use super::catalog::{MODEL, MODEL_OF_AUTHOR, MODELS};
-use super::generation::{CHAT, COUNT_TOKENS};
+use super::generation::{CHAT, COUNT_TOKENS, EMBEDDINGS};
 use super::operation::Operation;
 
 pub(crate) const GENERATE_CONTENT: Operation = Operation {
@@ -41,6 +41,27 @@ pub(crate) const COUNT_CONTENT: Operation = Operation {
 };
 
 pub(crate) const COUNT_CONTENT_OF_AUTHOR: Operation = Operation { id: "countContentTokensOfAuthor", description: SLASH, ..COUNT_CONTENT };
+
+pub(crate) const EMBED_CONTENT: Operation = Operation {
+    id: "embedContent",
+    summary: "Embed a text as Google does",
+    description: "Google's API for embeddings, for every embedding model.",
+    request: Some("EmbedContentRequest"),
+    response: "Object",
+    error: "GoogleError",
+    ..EMBEDDINGS
+};
+
+pub(crate) const EMBED_CONTENT_OF_AUTHOR: Operation = Operation { id: "embedContentOfAuthor", description: SLASH, ..EMBED_CONTENT };
+
+pub(crate) const BATCH_EMBED: Operation = Operation {
+    id: "batchEmbedContents",
+    summary: "Embed texts as Google does",
+    request: Some("BatchEmbedContentsRequest"),
+    ..EMBED_CONTENT
+};
+
+pub(crate) const BATCH_EMBED_OF_AUTHOR: Operation = Operation { id: "batchEmbedContentsOfAuthor", description: SLASH, ..BATCH_EMBED };
 
 pub(crate) const GOOGLES_MODELS: Operation = Operation {
     id: "listGooglesModels",

@@ -8,7 +8,14 @@ pub(crate) const CHAT: Operation = Operation {
     description: "Answers with JSON, or with server-sent events when `stream` is true. The last event before `[DONE]` carries `usage` with \
                   the exact cost. Lines that begin with a colon are comments and keep the connection alive. Fields that are not listed are \
                   passed on to the provider untouched.",
-    parameters: &["X-Tidegate-Metadata", "X-OpenRouter-Metadata", "x-tidegate-ratelimit", "x-session-id", "x-tidegate-tags"],
+    parameters: &[
+        "X-Tidegate-Metadata",
+        "X-OpenRouter-Metadata",
+        "x-tidegate-ratelimit",
+        "x-session-id",
+        "x-tidegate-tags",
+        "x-tidegate-priority",
+    ],
     request: Some("ChatRequest"),
     response: "ChatCompletion",
     streams: true,
@@ -19,8 +26,8 @@ pub(crate) const CHAT: Operation = Operation {
 pub(crate) const RESPONSES: Operation = Operation {
     id: "createResponse",
     summary: "Create a response",
-    description: "OpenAI's Responses API, for every model. `store` and `previous_response_id` need `rules.store_responses`, and `background` is \
-                  rejected. The events of a stream are OpenAI's; the last one carries `usage` with the exact cost.",
+    description: "OpenAI's Responses API, for every model. `store`, `previous_response_id` and `background` need `rules.store_responses`. \
+                  The events of a stream are OpenAI's; the last one carries `usage` with the exact cost.",
     request: Some("ResponsesRequest"),
     response: "Response",
     error: "ResponsesError",
@@ -30,11 +37,19 @@ pub(crate) const RESPONSES: Operation = Operation {
 pub(crate) const GET_RESPONSE: Operation = Operation {
     id: "getResponse",
     summary: "Read a stored response",
-    description: "Requires `rules.store_responses`. A key reads only its own responses, in the region that stored them.",
+    description: "Requires `rules.store_responses`. A key reads only its own responses, in the region that stored them. \
+                  `stream=true` and `starting_after` resume the events of a background response.",
     response: "Response",
     errors: &[400, 401, 403, 404, 429, 503],
     error: "ResponsesError",
     ..Operation::DEFAULT
+};
+
+pub(crate) const CANCEL_RESPONSE: Operation = Operation {
+    id: "cancelResponse",
+    summary: "Cancel a background response",
+    description: "What it has generated so far is charged.",
+    ..GET_RESPONSE
 };
 
 pub(crate) const DELETE_RESPONSE: Operation = Operation {
@@ -164,3 +179,16 @@ pub(crate) const MODERATIONS: Operation = Operation {
     streams: false,
     ..CHAT
 };
+
+pub(crate) const COMPACT: Operation = Operation {
+    id: "compactConversation",
+    summary: "Compact a conversation",
+    description: "Returns the user's messages and one `compaction` item, which replace the conversation in later requests. It works with every model.",
+    request: Some("ConversationRequest"),
+    response: "Object",
+    streams: false,
+    ..RESPONSES
+};
+
+pub(crate) const INPUT_TOKENS: Operation =
+    Operation { id: "countInputTokens", request: Some("ConversationRequest"), response: "Object", error: RESPONSES.error, ..COUNT_TOKENS };

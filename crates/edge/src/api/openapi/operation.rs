@@ -35,8 +35,17 @@ pub(super) enum Media {
     JsonOrText,
     Audio,
     Markdown,
+    /// Lines of JSON.
+    File,
     /// JSON, server-sent events, or no body.
     Mcp,
+    /// JSON, or one JSON object per line.
+    JsonLines,
+    /// AWS's binary event stream.
+    AwsEvents,
+    /// Frames, after status 101.
+    WebSocket,
+    Any,
 }
 
 impl Operation {
@@ -95,6 +104,11 @@ impl Operation {
             Media::Json | Media::Mcp => json!({ "application/json": response }),
             Media::JsonOrText => json!({ "application/json": response, "text/plain": text, "text/vtt": text }),
             Media::Audio => json!({ "audio/*": response }),
+            Media::File => json!({ "application/octet-stream": response, "application/x-jsonl": response }),
+            Media::JsonLines => json!({ "application/json": response, "application/x-ndjson": text }),
+            Media::AwsEvents => json!({ "application/vnd.amazon.eventstream": response }),
+            Media::WebSocket => json!({}),
+            Media::Any => json!({ "*/*": response }),
             Media::Markdown => json!({ "text/markdown": response }),
         };
         if self.streams || self.media == Media::Mcp {
@@ -141,6 +155,7 @@ fn reason(status: u16) -> &'static str {
         413 => "The request body is too large.",
         415 => "The request body is compressed with something other than `gzip` or `zstd`.",
         422 => "The provider understood the request and cannot process it.",
+        426 => "This path needs a WebSocket.",
         429 => "Too many requests; see `Retry-After`.",
         502 => "The provider returned an invalid response or is down.",
         503 => "Nobody can serve this now; see `Retry-After`.",

@@ -1,6 +1,6 @@
 //! The health of endpoints as this edge sees it, in the shape in which a control node reports a region.
 
-use tidegate_admin::read::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow};
+use tidegate_admin::read::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, QualityTable, RefusalRow};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::Override;
 use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, RegionVerdict, Timestamp};
@@ -34,9 +34,21 @@ pub(super) fn health(shared: &Shared) -> Health {
         leader_time_ms: 0,
         credentials_out: credentials_out.collect(),
         refusals: refusals.collect(),
+        quality: quality_table(shared, &state),
         rows,
     };
     Health { table, overrides: state.config.overrides.iter().map(override_entry).collect() }
+}
+
+/// The findings that this edge acts on, and its own samples. An edge of a mesh leaves the history of findings to its control nodes.
+pub(in crate::api) fn quality_table(shared: &Shared, state: &RoutingState) -> QualityTable {
+    let (steering, own) = (shared.quality.steering(), shared.quality.own());
+    let ended = own.findings().filter(|finding| finding.ended_ms.is_some() && shared.config.control.is_none());
+    let names = |id| {
+        let target = state.target(state.endpoint_by_id(id)?);
+        Some((target.name.to_string(), target.provider.info.slug.to_string()))
+    };
+    QualityTable::of(steering.directives.findings.iter().chain(ended), own.valid_responses(), names)
 }
 
 fn row(shared: &Shared, state: &RoutingState, index: EndpointIndex, now: Timestamp) -> HealthRow {

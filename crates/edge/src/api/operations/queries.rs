@@ -25,6 +25,8 @@ pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
         Ok(EdgeQuery::Discovered) => encode(Ok(discovered(&source.shared.state.load()))),
         Ok(EdgeQuery::Failed(query)) => encode(Ok(source.failed_requests(query))),
         Ok(EdgeQuery::Limits(keys)) => encode(source.limits_of(keys).await),
+        Ok(EdgeQuery::Capacity) => encode(Ok(source.capacity().await)),
+        Ok(EdgeQuery::Batches) => encode(Box::pin(source.batches()).await),
         Ok(EdgeQuery::Activity) => encode(Ok(source.activity())),
         Ok(EdgeQuery::TestConnection(slug)) => encode(Ok(Box::pin(connection::test(&source.shared, &slug)).await)),
         // A query of a newer version. An empty result counts as no response.

@@ -24,7 +24,8 @@ use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::pipeline;
 use crate::pipeline::admit::Permit;
-use crate::pipeline::attempt::{AttemptInput, UpstreamResponse};
+use crate::pipeline::attempt::UpstreamResponse;
+use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::generation::{Admission, Generation};
 use crate::pipeline::intake::InFlight;
@@ -99,8 +100,10 @@ impl Paid {
     pub(super) fn ask(&mut self, workers: &Workers, state: &Arc<RoutingState>, endpoint: EndpointIndex, payer: &Arc<Caller>) -> bool {
         let Some((worker, runtime)) = workers.any().filter(|_| self.running.len() < MOST_AT_ONCE) else { return false };
         // An image is too expensive for a probe, audio needs a voice or a recording, and a tool has effects.
-        let has_no_probe =
-            matches!(state.model(state.endpoint(endpoint).model()).task, Task::Draw | Task::Speak | Task::Transcribe | Task::Tools);
+        let has_no_probe = matches!(
+            state.model(state.endpoint(endpoint).model()).task,
+            Task::Draw | Task::Speak | Task::Transcribe | Task::Tools | Task::Realtime
+        );
         if has_no_probe || state.may_use_callers_account(endpoint) {
             return false;
         }
@@ -131,7 +134,8 @@ pub(crate) fn payer(settings: &Settings, quota: &QuotaConfig) -> Option<Caller> 
     let parts = if quota.is_shared() { 1 } else { quota.edges.max(1) };
     // Checked to be no more than a million dollars.
     let micro_dollars = (settings.probe_spend_per_day * 1e6).round() as u64 / u64::from(parts);
-    (micro_dollars > 0).then(|| Caller::probing(Limit::new(Scope::Key, Dimension::Spend(Window::Day), micro_dollars)))
+    (micro_dollars > 0)
+        .then(|| Caller::of_gateway(tidegate_ledger::PROBES_KEY, Limit::new(Scope::Key, Dimension::Spend(Window::Day), micro_dollars)))
 }
 
 /// Asks an endpoint for one word. Returns how the attempt ended, if there was one.
@@ -154,7 +158,7 @@ async fn request(
         Task::Embed => (Api::Embeddings, json!({ "model": slug, "input": "OK" })),
         Task::Rerank => (Api::Rerank, json!({ "model": slug, "query": "OK", "documents": ["OK"] })),
         Task::Moderate => (Api::Media(Media::Moderation), json!({ "model": slug, "input": "OK" })),
-        Task::Draw | Task::Speak | Task::Transcribe | Task::Tools => return Ok(None),
+        Task::Draw | Task::Speak | Task::Transcribe | Task::Tools | Task::Realtime => return Ok(None),
     };
     let arrived = pipeline::arrive(shared, api);
     let body = bytes::Bytes::from(body.to_string());
@@ -189,7 +193,8 @@ async fn request(
         user: None,
         preset: None,
         request_bytes: bytes,
-        is_probe: true,
+        is_internal: true,
+        is_recorded: false,
         retention: Retention::Anywhere,
         live: Live::default(),
         state,

@@ -27,6 +27,8 @@ pub(super) struct Reports {
     pub(super) refusals: Vec<FieldRefusal>,
     /// Whether every control node pools evidence. Otherwise the nodes of a region would disagree.
     pub(super) sends_evidence: bool,
+    /// The report of quality that the next report takes along.
+    pub(super) quality: bytes::Bytes,
 }
 
 impl Reports {
@@ -41,6 +43,7 @@ impl Reports {
             reported_open: HashMap::new(),
             refusals: Vec::new(),
             sends_evidence: false,
+            quality: bytes::Bytes::new(),
         }
     }
 
@@ -52,7 +55,7 @@ impl Reports {
         let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
         let cells: Vec<ReportCell> = (0..count).map(EndpointIndex::new).filter_map(|index| self.cell_of(state, index, now)).collect();
         let evidence = if self.sends_evidence { state.health.take_evidence(&state.snapshot, now) } else { Vec::new() };
-        if cells.is_empty() && evidence.is_empty() && self.sent.is_some_and(|sent| now.since(sent) < HEARTBEAT) {
+        if cells.is_empty() && evidence.is_empty() && self.quality.is_empty() && self.sent.is_some_and(|sent| now.since(sent) < HEARTBEAT) {
             return None;
         }
         self.seq += 1;
@@ -75,6 +78,7 @@ impl Reports {
                 })
                 .collect(),
             refusals: self.refusals.clone(),
+            quality: std::mem::take(&mut self.quality),
             evidence: evidence.iter().map(|report| ScopeEvidence::of(report, now)).collect(),
         };
         self.unacknowledged.push_back((self.from, report.clone()));

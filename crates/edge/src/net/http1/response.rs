@@ -25,7 +25,7 @@ pub(super) enum Frame {
 impl Frame {
     pub(super) fn of(reply: &Reply, options: &ConnectionOptions) -> Self {
         match &reply.body.kind {
-            _ if reply.status == StatusCode::NO_CONTENT => Self::None,
+            _ if matches!(reply.status, StatusCode::NO_CONTENT | StatusCode::SWITCHING_PROTOCOLS) => Self::None,
             Kind::Full(bytes) => Self::Length(bytes.len()),
             Kind::Stream(_) if options.old => Self::Close,
             Kind::Stream(_) => Self::Chunks,

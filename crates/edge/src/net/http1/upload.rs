@@ -27,6 +27,8 @@ struct State {
     received: Vec<u8>,
     /// Set when the body is wanted: the most bytes that are accepted.
     most: Option<usize>,
+    /// Reading pauses while so many bytes have not been taken.
+    piece: usize,
     end: Option<Result<(), Unread>>,
 }
 
@@ -47,7 +49,7 @@ pub(crate) enum Unread {
 
 impl Upload {
     pub(super) fn new(rest: Rest, received: Vec<u8>) -> Self {
-        Self(Mutex::new(State { rest, received, most: None, end: None }))
+        Self(Mutex::new(State { rest, received, most: None, piece: usize::MAX, end: None }))
     }
 
     /// The length of the body, if the head has it.
@@ -76,6 +78,16 @@ impl Upload {
         state.received = buffer;
     }
 
+    /// Takes the next piece of a body of any length, once that has `piece` bytes or is the last. After the last one, it is empty.
+    pub(crate) fn next_piece(&self, piece: usize) -> Progress {
+        let mut state = self.0.lock();
+        (state.most, state.piece) = (Some(usize::MAX), piece);
+        match state.end {
+            None if state.received.len() < piece => Progress::Coming(state.received.len()),
+            end => Progress::Ended(end.unwrap_or(Ok(())).map(|()| std::mem::take(&mut state.received))),
+        }
+    }
+
     /// How far the body is. The whole body is given only once.
     pub(crate) fn progress(&self) -> Progress {
         let mut state = self.0.lock();
@@ -88,7 +100,7 @@ impl Upload {
     /// Whether the connection is to read the body now.
     pub(super) fn is_wanted(&self) -> bool {
         let state = self.0.lock();
-        state.most.is_some() && state.end.is_none()
+        state.most.is_some() && state.end.is_none() && state.received.len() < state.piece
     }
 
     /// Whether the body was read to its end, and the next request begins right behind it.
@@ -101,12 +113,12 @@ impl Upload {
         state.end == Some(Ok(())) && exact
     }
 
-    /// Reads on. Ready when the body has ended, also when that was with an error.
+    /// Reads on. Ready when a piece is complete or the body has ended, also when that was with an error.
     pub(super) fn poll_read<S: AsyncRead + Unpin>(&self, stream: &mut S, context: &mut Context<'_>) -> Poll<()> {
         let mut state = self.0.lock();
         let state = &mut *state;
         let most = state.most.unwrap_or_default();
-        while state.end.is_none() {
+        while state.end.is_none() && state.received.len() < state.piece {
             let read = match &mut state.rest {
                 Rest::Bytes(0) => {
                     state.end = Some(Ok(()));
@@ -115,7 +127,7 @@ impl Upload {
                 Rest::Bytes(left) => {
                     let wanted = usize::try_from(*left).unwrap_or(usize::MAX);
                     if state.received.len() == state.received.capacity() {
-                        state.received.reserve(wanted.min(RESERVE));
+                        state.received.reserve(wanted.min(RESERVE).min(state.piece));
                     }
                     // Read directly into its final buffer, and no bytes of what follows the body.
                     let read = ready!(poll_read_buf(Pin::new(&mut *stream), context, &mut (&mut state.received).limit(wanted)));

@@ -17,6 +17,7 @@ use super::origin::Origin;
 use crate::config::UpstreamHttp;
 use crate::net::shortage::Shortage;
 use crate::net::tls_stream::TlsStream;
+use crate::net::upgrade::Io;
 
 /// A fresh connection, ready for its first request.
 pub(super) enum Connected {
@@ -82,6 +83,20 @@ pub(super) async fn connect(origin: &Origin, tasks: &Tasks) -> Result<Connected,
         Ok(result) => result,
         Err(_) => Err(fail(ConnectStage::Tcp, format!("no connection within {:?}", origin.connect_timeout))),
     }
+}
+
+/// Opens a connection that is in no pool and offers only HTTP/1.1.
+pub(crate) async fn connect_for_upgrade(origin: &Origin) -> Result<Box<dyn Io>, ConnectError> {
+    let work = async {
+        let tcp = tcp(origin).await?;
+        let Some((config, name)) = &origin.tls else { return Ok(Box::new(tcp) as Box<dyn Io>) };
+        let mut config = rustls::ClientConfig::clone(config);
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        let tls = TlsStream::connect(Arc::new(config), name.clone(), tcp).await;
+        Ok(Box::new(tls.map_err(|error| fail(origin, ConnectStage::Tls, error.to_string()))?))
+    };
+    let timed_out = |_| Err(fail(origin, ConnectStage::Tcp, format!("no connection within {:?}", origin.connect_timeout)));
+    tokio::time::timeout(origin.connect_timeout, work).await.unwrap_or_else(timed_out)
 }
 
 async fn tcp(origin: &Origin) -> Result<TcpStream, ConnectError> {

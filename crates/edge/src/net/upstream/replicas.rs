@@ -1,25 +1,24 @@
 //! The replicas of an inference server: which one takes a request, and the queue in front of them when all are full.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use tidegate_capacity::{FairQueue, Flow, Ticket};
 use tidegate_routing::{ReplicaHealth, Timestamp};
 use tidegate_runtime::Clock;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 
 use super::Origin;
 use crate::config::ServerConfig;
 
 /// All threads share it, and it outlasts a reload.
+#[derive(Default)]
 pub(crate) struct Replicas {
     pub(crate) all: ArcSwap<Vec<Arc<Replica>>>,
-    queued: AtomicU32,
-    /// Its permit is the head of the queue. Tokio hands permits out in order.
-    head: Semaphore,
-    /// A replica may have room now.
-    pub(crate) changed: Notify,
+    /// Only its head looks for a replica.
+    queue: Mutex<FairQueue<Arc<Notify>>>,
 }
 
 pub(crate) struct Replica {
@@ -72,19 +71,14 @@ fn hash_of(bytes: &[u8]) -> u64 {
 /// A few more requests in a batch cost less than reading a long prompt again.
 const IMBALANCE: u32 = 4;
 
-impl Default for Replicas {
-    fn default() -> Self {
-        Self { all: ArcSwap::default(), queued: AtomicU32::new(0), head: Semaphore::new(1), changed: Notify::new() }
-    }
-}
-
 impl Replicas {
-    /// Waits for a replica with room. `None` if the queue is full or its timeout has passed.
+    /// Waits for a replica with room. `waiter` gives the flow and cost of the request. `None` if the queue is full or its timeout has passed.
     pub(crate) async fn lease(
         self: &Arc<Self>,
         config: &ServerConfig,
         model: &str,
         conversation: Option<u64>,
+        waiter: impl FnOnce() -> (Flow, f64),
         clock: &Clock,
     ) -> Option<Lease> {
         if self.queued() == 0
@@ -92,24 +86,41 @@ impl Replicas {
         {
             return Some(lease);
         }
-        self.queued.fetch_update(Relaxed, Relaxed, |queued| (queued < config.queue_length).then_some(queued + 1)).ok()?;
-        let _queued = Queued(self);
+        let ((flow, cost), woken) = (waiter(), Arc::new(Notify::new()));
+        let queued = {
+            let mut queue = self.queue.lock();
+            if queue.len() >= config.queue_length as usize {
+                let victim = queue.victim_for(flow)?;
+                queue.remove(victim)?.notify_one();
+            }
+            Queued(self, queue.push(flow, 1.0, cost, Arc::clone(&woken)))
+        };
+        let turn = || {
+            let mut queue = self.queue.lock();
+            queue.get(queued.1)?;
+            let lease =
+                (queue.head() == Some(queued.1)).then(|| self.take(config, model, conversation, Timestamp(clock.micros()))).flatten();
+            Some(lease.inspect(|_| drop(queue.serve(queued.1))))
+        };
         let waiting = async {
-            let _head = self.head.acquire().await;
             loop {
-                // Registered before the attempt, so that no release is missed.
-                let changed = pin!(self.changed.notified());
-                match self.take(config, model, conversation, Timestamp(clock.micros())) {
-                    Some(lease) => return lease,
-                    None => changed.await,
+                match turn()? {
+                    Some(lease) => return Some(lease),
+                    None => woken.notified().await,
                 }
             }
         };
-        tokio::time::timeout(config.queue_timeout, waiting).await.ok()
+        tokio::time::timeout(config.queue_timeout, waiting).await.ok()?
     }
 
     pub(crate) fn queued(&self) -> u32 {
-        self.queued.load(Relaxed)
+        u32::try_from(self.queue.lock().len()).unwrap_or(u32::MAX)
+    }
+
+    /// A replica may have room now.
+    pub(crate) fn wake_head(&self) {
+        let queue = self.queue.lock();
+        queue.head().and_then(|head| queue.get(head)).into_iter().for_each(|woken| woken.notify_one());
     }
 
     /// Whether requests that wait at this replica should go to another one: it has overdue attempts, and unlike another one it fails its health check.
@@ -160,18 +171,19 @@ impl Replica {
     }
 }
 
-struct Queued<'a>(&'a Replicas);
+struct Queued<'a>(&'a Replicas, Ticket);
 
 impl Drop for Queued<'_> {
     fn drop(&mut self) {
-        self.0.queued.fetch_sub(1, Relaxed);
+        self.0.queue.lock().remove(self.1);
+        self.0.wake_head();
     }
 }
 
 impl Drop for Lease {
     fn drop(&mut self) {
         self.replica.active.fetch_sub(1, Relaxed);
-        self.of.changed.notify_waiters();
+        self.of.wake_head();
     }
 }
 

@@ -34,7 +34,8 @@ pub(super) async fn send(
         let full = || failed(AttemptEnd::OverLimit, seen(FailureKind::RateLimited, "every replica is full"));
         let (context, clock) = (&prepared.context, &worker.shared.clock);
         context.live.place(prepared.attempt.number, Placement::Queued);
-        let lease = replicas.lease(&server.config, &target.upstream_model, prepared.conversation, clock).await.ok_or_else(full)?;
+        let waiter = || (context.flow(), (context.request_bytes + RESPONSE_BYTES) as f64);
+        let lease = replicas.lease(&server.config, &target.upstream_model, prepared.conversation, waiter, clock).await.ok_or_else(full)?;
         let (health, at) = (Arc::clone(&lease.replica.health), Timestamp(clock.micros()));
         health.chosen(context.state.snapshot.settings(), at);
         context.live.place(prepared.attempt.number, Placement::Replica { health, at });
@@ -64,3 +65,5 @@ pub(super) async fn send(
 
 /// As often as the health of replicas can change.
 const RECHECK: Duration = Duration::from_secs(1);
+/// A usual response keeps a slot as long as a prompt of this size does.
+const RESPONSE_BYTES: usize = 16 << 10;

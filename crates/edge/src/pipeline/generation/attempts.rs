@@ -30,23 +30,46 @@ pub(super) struct Current {
 impl Generation {
     /// Asks the plan for the next attempt and takes it up.
     pub(crate) fn next(&mut self) -> Option<Next> {
-        let now = self.now();
-        let next = self.plan.as_mut()?.next(&self.context.state.snapshot, &self.context.state.health, now);
+        let next = self.propose()?;
         if let Next::Attempt(plan) = &next {
-            if let Some(last) = self.attempts.last() {
-                self.worker.shared.metrics.retry(last.end.label());
-            }
-            self.context.live.serving(plan.endpoint, plan.credential);
-            self.current = Some(Current {
-                plan: *plan,
-                sent: now,
-                first_token: None,
-                trace: self.admission.trace.attempt(),
-                held: None,
-                changes: None,
-            });
+            self.take_up(plan);
         }
         Some(next)
+    }
+
+    /// Only asks.
+    #[inline]
+    pub(crate) fn propose(&mut self) -> Option<Next> {
+        let now = self.now();
+        Some(self.plan.as_mut()?.next(&self.context.state.snapshot, &self.context.state.health, now))
+    }
+
+    /// Makes a proposed attempt the one in progress.
+    #[inline]
+    pub(crate) fn take_up(&mut self, plan: &AttemptPlan) {
+        if let Some(last) = self.attempts.last() {
+            self.worker.shared.metrics.retry(last.end.label());
+        }
+        self.context.live.serving(plan.endpoint, plan.credential);
+        let trace = self.admission.trace.attempt();
+        self.current = Some(Current { plan: *plan, sent: plan.started, first_token: None, trace, held: None, changes: None });
+    }
+
+    /// Notes that a session which `plan` opened has served it from its start until now. Health has heard of that attempt already.
+    pub(crate) fn served_by(&mut self, plan: AttemptPlan) {
+        let (sent, now) = (self.times.received, self.committed());
+        (self.times.sent, self.times.first_response_at) = (Some(sent), Some(now));
+        self.attempts.push(AttemptNote {
+            plan: AttemptPlan { number: 1, started: sent, ..plan },
+            end: AttemptEnd::Success,
+            status: Some(200),
+            latency: now - sent,
+            sent,
+            duration: now - sent,
+            trace: self.admission.trace.attempt(),
+            upstream_id: None,
+            changes: None,
+        });
     }
 
     /// How long the attempt in progress may take before it is hedged, if the caller wants that.

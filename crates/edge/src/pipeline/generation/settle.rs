@@ -36,7 +36,7 @@ impl Generation {
     #[cold]
     pub(crate) fn count_failure(&self, error: &EdgeError, fault: &Fault) {
         let context = &self.context;
-        if !context.is_probe && !self.settled {
+        if !context.is_internal && !self.settled {
             let request = Failed {
                 id: &context.arrived.id,
                 caller: Some(&context.caller),
@@ -59,17 +59,20 @@ impl Generation {
             return;
         }
         self.remember_conversation(end, &bill.usage);
-        if let Some(review) = &self.admission.review {
-            if let Some(target) = self.target()
-                && end.ending == Ending::Completed
-                && !matches!(facts.finish_reason, Some(FinishReason::Error | FinishReason::ContentFilter))
-            {
-                review.completed.get_or_init(|| Completed { cost: bill.charge.total, model: Arc::clone(&target.model) });
-            }
-            if review.can_reject {
-                self.unrecorded = Some(Box::new((end, facts.clone(), bill.clone(), now)));
-                return;
-            }
+        if let Some(review) = &self.admission.review
+            && let Some(target) = self.target()
+            && end.ending == Ending::Completed
+            && !matches!(facts.finish_reason, Some(FinishReason::Error | FinishReason::ContentFilter))
+        {
+            review.completed.get_or_init(|| Completed { cost: bill.charge.total, model: Arc::clone(&target.model) });
+        }
+        let can_be_rejected = self.admission.review.as_ref().is_some_and(|review| review.can_reject);
+        if end.ending != Ending::Completed {
+            self.deferred = None;
+        }
+        if can_be_rejected || self.deferred.is_some() {
+            self.unrecorded = Some(Box::new((end, facts.clone(), bill.clone(), now)));
+            return;
         }
         self.record(end, facts, bill, now);
     }
@@ -83,22 +86,31 @@ impl Generation {
     /// Drops a settled generation, but not before its review is over.
     #[inline]
     pub(crate) fn await_review(self: Box<Self>) {
-        if let Some(review) = self.pending_review() {
+        if self.deferred.is_some() {
+            self.hand_over();
+        } else if let Some(review) = self.pending_review() {
             review.hold(self);
         }
     }
 
     fn record(&mut self, end: End, facts: &Facts, bill: &Bill, now: Timestamp) {
         let elapsed = now - self.times.received;
-        if !self.context.is_probe {
+        if !self.context.is_internal {
             self.count(end, elapsed);
         }
         self.count_use(bill, elapsed);
         if self.worker.shared.access_log.is_on() {
             self.worker.shared.access_log.line(|line| access_line::generation(line, self, end, facts, bill, elapsed));
         }
-        trace::export(self, end, facts, bill, elapsed);
+        let span = trace::export_attempts(self, end, facts, bill, elapsed);
+        match self.observed.take() {
+            Some(observed) => self.conclude(*observed, (end, facts, bill), span, now),
+            None => span.into_iter().for_each(|span| self.worker.shared.telemetry.record(span)),
+        }
         let plan = self.plan.take();
+        if let Some(passes) = self.passes.take() {
+            self.settle_passes(*passes, bill);
+        }
         if bill.usage.completion_tokens > 0 {
             self.worker.shared.quotas.record_output(self.context.caller.salt, self.context.model, bill.usage.completion_tokens);
         }
@@ -121,7 +133,7 @@ impl Generation {
             self.worker.shared.content.store(*captured, &finished);
         }
         let shared = &self.worker.shared;
-        if !self.context.is_probe {
+        if !self.context.is_internal {
             shared.detours.count(&finished, || shared.clock.unix_millis());
         }
         if account.rules.as_ref().is_some_and(|rules| rules.spend_alert.is_some()) {
@@ -188,7 +200,7 @@ impl Generation {
             if bill.itemization.cost_mismatch {
                 self.worker.shared.metrics.cost_mismatch(&target.provider.info.slug, &target.model);
             }
-            if self.context.is_probe {
+            if self.context.is_internal && *self.context.caller.name == *tidegate_ledger::PROBES_KEY {
                 self.worker.shared.metrics.probe_cost(&target.provider.info.slug, micros);
             }
         }
@@ -228,7 +240,7 @@ impl Drop for Generation {
             self.settle(End { ending: Ending::Cancelled, status: 499, error_type: "cancelled" }, &facts, &bill);
         }
         if let Some(unrecorded) = self.unrecorded.take() {
-            let (end, facts, bill, now) = *unrecorded;
+            let (end, facts, bill, now) = if self.deferred.is_some() { self.without_charge(*unrecorded) } else { *unrecorded };
             let rejection = self.admission.review.as_ref().and_then(|review| review.rejection.get().copied());
             self.record(rejection.unwrap_or(end), &facts, &bill, now);
         }

@@ -7,10 +7,12 @@ use tidegate_wire::Call;
 
 use super::{Attempting, Begun, Granted, ModelRequest};
 use crate::error::{EdgeError, FailedAttempts};
-use crate::health::tool_calls::is_sampled;
-use crate::pipeline::attempt::{self, AttemptInput, Committed, UpstreamResponse};
+use crate::pipeline::attempt::{self, Committed, UpstreamResponse};
+use crate::pipeline::attempt_input::AttemptInput;
+use crate::pipeline::capacity;
 use crate::pipeline::generation::Generation;
 use crate::pipeline::model_name::slugs;
+use crate::pipeline::sampling::Sampling;
 
 /// Opens the request's generation and returns its attempts, which run when they are polled.
 #[inline]
@@ -25,7 +27,18 @@ pub(crate) fn start(request: ModelRequest<'_>, granted: Granted, plan: Box<Plan>
 pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptInput>) -> Result<Committed, (Box<Generation>, EdgeError)> {
     let mut failures = FailedAttempts::new();
     loop {
-        let plan = match if failures.is_final { None } else { generation.next() } {
+        let mut next = if failures.is_final { None } else { generation.propose() };
+        if let Some(proposed) = next.filter(|next| !capacity::is_unlimited(&generation, next)) {
+            // Boxed: most requests meet no limit, and every request's future would carry its state.
+            next = match Box::pin(capacity::admit(&mut generation, &ask.call, proposed)).await {
+                Ok(next) => Some(next),
+                Err(full) => {
+                    let error = failures.without_capacity(full, requested(&generation));
+                    return Err((generation, error));
+                }
+            };
+        }
+        let plan = match next {
             Some(Next::Attempt(plan)) => plan,
             exhausted => {
                 let first = generation.decision().and_then(|decision| decision.models.first());
@@ -34,10 +47,17 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptIn
                 return Err((generation, error));
             }
         };
+        generation.take_up(&plan);
         match attempt::run(&mut generation, &ask, plan, &mut failures).await {
             Ok(response) => {
-                if ask.call.has_tools() && calls_are_sampled(&generation, &ask.call, &response) {
-                    generation.sample(&ask.call);
+                if generation.has_passes() {
+                    generation.accepted(match &response {
+                        UpstreamResponse::Stream(stream) => stream.rate,
+                        UpstreamResponse::Complete(complete) => complete.1.rate,
+                    });
+                }
+                if let Some(sampling) = sampling(&generation, &ask.call, &response).filter(|sampling| sampling.is_any()) {
+                    generation.sample(&ask, sampling);
                 }
                 return Ok(Committed { generation, response });
             }
@@ -52,14 +72,15 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptIn
     }
 }
 
-/// Whether the tool calls of a response will be validated. For a stream, this was decided before its first event.
-fn calls_are_sampled(generation: &Generation, call: &Call, response: &UpstreamResponse) -> bool {
-    match response {
-        UpstreamResponse::Stream(stream) => stream.sampled,
+/// For a stream, this was decided before its first event.
+fn sampling(generation: &Generation, call: &Call, response: &UpstreamResponse) -> Option<Sampling> {
+    Some(match response {
+        UpstreamResponse::Stream(stream) => stream.sampling,
         UpstreamResponse::Complete(complete) => {
-            complete.0.facts().tool_calls > 0 && generation.target().is_some_and(|target| is_sampled(call, target, generation.now()))
+            let (known, now) = ((generation.conversation(), complete.0.facts().tool_calls > 0), generation.times().first_response_at?);
+            Sampling::of(&generation.worker.shared, (&generation.context, call), generation.target()?, known, now)
         }
-    }
+    })
 }
 
 /// Every model that the caller accepts, in order.

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use http::{HeaderName, HeaderValue, StatusCode};
 use tidegate_guardrails::{Direction, StreamFilter};
 use tidegate_ledger::Ending;
-use tidegate_wire::{Api, Framing, Stamp};
+use tidegate_wire::{Api, Compaction, ErrorType, Framing, NoSummary, Stamp};
 use tokio::time::Instant;
 
 use super::cache::Fill;
@@ -26,13 +26,15 @@ use crate::worker::Worker;
 /// What the phases want done with a response.
 pub(crate) struct ResponseFilter {
     worker: Arc<Worker>,
-    id: Arc<str>,
+    pub(super) id: Arc<str>,
     api: Api,
     framing: Framing,
     headers: Vec<(HeaderName, HeaderValue)>,
     pub(super) cache: Option<Fill>,
     pub(super) guard: Option<Box<Guard>>,
     pub(super) store: Option<Pending>,
+    /// Set if the response is a summary that the client gets as a compaction item.
+    pub(super) compaction: Option<Compaction>,
     reviewer: Option<Reviewer>,
     /// The response's `x-tidegate-changed`.
     changed: Option<String>,
@@ -54,7 +56,19 @@ struct Filtering {
 impl ResponseFilter {
     pub(super) fn new(worker: &Arc<Worker>, arrived: &Arrived) -> Self {
         let (worker, id, api, framing) = (Arc::clone(worker), Arc::clone(&arrived.id), arrived.api, arrived.path.framing);
-        Self { worker, id, api, framing, headers: Vec::new(), cache: None, guard: None, store: None, reviewer: None, changed: None }
+        Self {
+            worker,
+            id,
+            api,
+            framing,
+            headers: Vec::new(),
+            cache: None,
+            guard: None,
+            store: None,
+            compaction: None,
+            reviewer: None,
+            changed: None,
+        }
     }
 
     pub(super) fn storing(self, pending: Pending) -> Self {
@@ -99,7 +113,9 @@ impl ResponseFilter {
 
     pub(crate) async fn apply(mut self: Box<Self>, reply: Reply) -> Reply {
         let mut reply = self.add_headers(reply);
-        if reply.status != StatusCode::OK || (self.cache.is_none() && self.guard.is_none() && self.store.is_none()) {
+        if reply.status != StatusCode::OK
+            || (self.cache.is_none() && self.guard.is_none() && self.store.is_none() && self.compaction.is_none())
+        {
             return reply;
         }
         self.changed = reply.headers.get(CHANGED).and_then(|value| value.to_str().ok()).map(str::to_owned);
@@ -136,12 +152,20 @@ impl ResponseFilter {
             guard.check_response(&mut texts).await?;
             body = texts.finish();
         }
+        if self.compaction.is_some() {
+            body = offload_if_large(body.len(), move || Compaction::response(body)).await.map_err(no_summary)?;
+        }
         self.accept(false).await;
         Ok(match &self.store {
             Some(pending) => pending.finish(&self.worker.shared, &self.id, body).await,
             None => (body, true),
         })
     }
+}
+
+fn no_summary(_: NoSummary) -> EdgeError {
+    let message = "The model wrote no summary, so the conversation was not compacted. Try again, or use another model.".to_owned();
+    EdgeError::Policy { error_type: ErrorType::ProviderUnavailable, reason: "no_summary", message }
 }
 
 impl Filtering {
@@ -199,6 +223,9 @@ impl Filtering {
                 guarded = guard.filter(&mut self.events, None, &mut ready).await;
             }
             chunk = ready.freeze();
+        }
+        if let Some(compaction) = &mut self.filter.compaction {
+            chunk = compaction.events(&chunk).map_err(no_summary)?;
         }
         if is_last && guarded.is_ok() {
             self.filter.accept(true).await;

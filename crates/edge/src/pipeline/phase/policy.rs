@@ -1,9 +1,10 @@
 //! Phase `policy`: applies the configuration and the effective policy to a call, and decides which models and providers may serve it.
 //!
-//! A function of the call, the policy and the configuration. Only a class of models also looks at health.
+//! A function of the call, the policy and the configuration. Only classes and experiments also look at health.
 
 mod class;
 mod data;
+mod experiment;
 mod paid;
 
 use http::HeaderValue;
@@ -29,19 +30,29 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
     if !state.config.policies.fallbacks.is_empty() && call.api().task() == Task::Converse {
         add_fallbacks(&mut request.models, policy, state);
     }
+    if !state.experiments.is_empty() {
+        experiment::enroll(request);
+    }
+    let ModelRequest { call, policy, state, .. } = request;
     if let Some(asked) = call.paid_options() {
         paid::check(asked, policy, state)?;
     }
-    if policy.restrictions.deny_premium_tiers {
-        let tags = paid::premium_endpoints(&request.models, state);
-        if !tags.is_empty() {
-            policy.narrow(Preferences { ignore: tags, ..Preferences::default() });
-        }
-    }
+    deny_premium_tiers(policy, &request.models, state);
     if let Some(wanted) = call.for_routers() {
         policy.narrow(Preferences { only: vec![routers(state, &request.models, wanted)?], ..Preferences::default() });
     }
     Ok(())
+}
+
+/// Keeps a policy that denies them away from the premium endpoints of these models.
+#[inline]
+pub(super) fn deny_premium_tiers(policy: &mut EffectivePolicy, models: &[ModelIndex], state: &RoutingState) {
+    if policy.restrictions.deny_premium_tiers {
+        let tags = paid::premium_endpoints(models, state);
+        if !tags.is_empty() {
+            policy.narrow(Preferences { ignore: tags, ..Preferences::default() });
+        }
+    }
 }
 
 /// The call's unknown fields as a header value, or an error if the configuration refuses them.

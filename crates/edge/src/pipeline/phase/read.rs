@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use tidegate_wire::{Api, Call, MediaCall, Task};
+use tidegate_routing::EndpointIndex;
+use tidegate_wire::{Api, Call, Compaction, Dialect, MediaCall, Task};
 
 use super::ModelRequest;
 use super::filter::ResponseFilter;
@@ -11,10 +12,10 @@ use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::net::offload::{LARGE_DOCUMENT, offload, offload_if_large};
-use crate::net::request::{ConnectionInfo, Request};
+use crate::net::request::Request;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::model_name::ModelName;
-use crate::pipeline::receive::{Received, receive};
+use crate::pipeline::receive::{Received, Sender, receive};
 use crate::pipeline::stored::Conversations;
 use crate::worker::Worker;
 
@@ -29,13 +30,13 @@ pub(crate) enum Purpose {
 /// Rejects a request that is not received, or whose body is invalid.
 pub(crate) async fn run<'a>(
     worker: &'a Arc<Worker>,
-    connection: &ConnectionInfo,
+    sender: Sender<'_>,
     (arrived, http): (Arrived, Request),
     purpose: Purpose,
 ) -> Result<ModelRequest<'a>, EdgeError> {
     let (shared, limits) = (&worker.shared, &worker.shared.config.limits);
-    let Received { state, caller, account, head, hints, body, request_bytes, received, complete, timeout, place } =
-        receive(worker, connection, arrived.api, http).await.map_err(|not_received| {
+    let Received { state, caller, account, head, mut hints, body, request_bytes, received, complete, mut timeout, place } =
+        receive(worker, sender, arrived.api, http).await.map_err(|not_received| {
             let (error, caller) = *not_received;
             shared.rejected(&arrived, caller.as_deref(), None, &error);
             error
@@ -44,13 +45,14 @@ pub(crate) async fn run<'a>(
         shared.rejected(&arrived, Some(&caller), None, &error);
         error
     };
-    let (bytes, filter) = if arrived.api == Api::Responses && account.rules.as_ref().is_some_and(|rules| rules.store_responses) {
+    let (bytes, mut filter) = if arrived.api == Api::Responses && account.rules.as_ref().is_some_and(|rules| rules.store_responses) {
         let (bytes, pending) = Box::pin(Conversations::of(shared, &caller, &account).expand(body)).await.map_err(rejected)?;
         (bytes, pending.map(|pending| Box::new(ResponseFilter::new(worker, &arrived).storing(pending))))
     } else {
         (body, None)
     };
-    let call = match arrived.api {
+    let stored = filter.as_mut().and_then(|filter| filter.store.as_mut()).map(|pending| (pending, bytes.clone()));
+    let mut call = match arrived.api {
         api if purpose == Purpose::CountTokens => {
             let limits = limits.read_limits();
             Box::pin(offload_if_large(bytes.len(), move || api.read_prompt(bytes, &limits))).await
@@ -67,12 +69,32 @@ pub(crate) async fn run<'a>(
         }
         api => api.read_at(&arrived.path, bytes, &limits.read_limits()),
     };
-    let call = call.map_err(|error| rejected(error.into()))?;
+    // The reader rejects `background`, so no other request pays for looking.
+    if let (Some((pending, bytes)), Sender::Client(_)) = (stored, sender)
+        && call.as_ref().is_err_and(|error| error.param.as_deref() == Some("background"))
+    {
+        call = Box::pin(pending.read_background(shared, bytes)).await;
+        timeout = hints.timeout(shared.config.storage.background_timeout);
+        hints.cache.get_or_insert_default().wanted = Some("false".to_owned());
+    }
+    let mut call = call.map_err(|error| rejected(error.into()))?;
+    if !arrived.path.model.is_empty() && arrived.api != Api::Gemini {
+        let (model, size) = (arrived.path.model.clone(), call.as_sent().len());
+        call = Box::pin(offload_if_large(size, move || call.with_model(&model))).await.map_err(|error| rejected(error.into()))?;
+    }
+    if call.has_compaction_trigger() && !compacts_by_itself(&call, &state) {
+        call =
+            Box::pin(offload_if_large(call.as_sent().len(), move || call.for_summary())).await.map_err(|error| rejected(error.into()))?;
+        filter.get_or_insert_with(|| Box::new(ResponseFilter::new(worker, &arrived))).compaction = Some(Compaction::default());
+    }
     let requested = hints.metadata_field.and_then(|_| requested(&call));
     let (call, preset) = if purpose == Purpose::Generate { with_preset(call, &state).map_err(rejected)? } else { (call, None) };
     let call = if purpose == Purpose::Generate { with_default_parameters(call, &state).map_err(rejected)? } else { call };
     let mut policy = EffectivePolicy::of(&account);
     call.provider().map(|provider| policy.narrow_by_json(provider)).transpose().map_err(rejected)?;
+    if let Some(options) = &arrived.bedrock {
+        policy.narrow_by_bedrock(options);
+    }
     Ok(ModelRequest {
         timeout,
         worker,
@@ -95,11 +117,25 @@ pub(crate) async fn run<'a>(
         models: SmallVec::new(),
         variant_sort: None,
         unknown: None,
+        part: None,
+        deferral: if let Sender::Batch(line) = sender { Some(Arc::clone(&line.deferral)) } else { None },
         hit: None,
         limit_headers: None,
         conversation: None,
         session_named: false,
     })
+}
+
+/// Whether OpenAI gets the request as it was sent, whichever endpoint serves it. Its own compaction keeps more than a summary does.
+fn compacts_by_itself(call: &Call, state: &RoutingState) -> bool {
+    let name =
+        call.model().map(ModelName::parse).filter(|name| name.preset.is_none() && call.preset().is_none() && call.models().is_empty());
+    let model = name.and_then(|name| state.named(name.slug).filter(|_| state.default_parameters(|| Some(name.slug)).is_none()));
+    let is_openais = |endpoint: &EndpointIndex| {
+        let target = state.target(*endpoint);
+        target.provider.info.is_of_openai() && target.quirks.custom_tools && target.dialect_for(call) == Dialect::OpenaiResponses
+    };
+    model.is_some_and(|model| state.snapshot.endpoints_of(model).iter().all(is_openais))
 }
 
 /// The model as the caller names it, before aliases, variants and presets are looked up; `None` when it is left to the configuration.

@@ -29,7 +29,7 @@ pub(crate) async fn without_usage(request: &ModelRequest<'_>) -> Result<Reservat
 }
 
 #[inline]
-fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a> {
+pub(super) fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a> {
     let ModelRequest { state, caller, account, call, models, arrived, timeout, .. } = request;
     Demand { state, caller, account, call, models, prompt_tokens: call.prompt_tokens_estimate(), id: &arrived.id, timeout: *timeout, round }
 }
@@ -55,6 +55,8 @@ async fn with_other_models(request: &mut ModelRequest<'_>, mut refused: Box<Refu
                 let limit = &full[0].limit;
                 request.note(format!("the {} limit {} has no room for {asked}: {next} takes its place", limit.scope, limit.dimension));
                 request.worker.shared.metrics.policy("limit_fallback", asked, next);
+                // The caller's limit is no fault of a variant.
+                request.part = None;
                 request.filter().header("x-tidegate-fallback", &format!("limit={}; from={asked}; to={next}", limit.dimension));
                 return Ok(held);
             }

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
+use tidegate_quality::{Action, Check};
 use tidegate_routing::{
-    Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, TierChoice,
+    Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality, TierChoice,
 };
-use tidegate_wire::{Call, RequestError, RequiredFeatures, Task};
+use tidegate_wire::{BedrockGuardrail, Call, RequestError, RequiredFeatures, Task};
 
 use super::ModelRequest;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::pipeline::explain;
+use crate::pipeline::inspection::CACHED_TOKENS;
 use crate::pipeline::model_name::slugs;
 use crate::spend::invoice::missing_price;
 
@@ -49,6 +51,9 @@ fn intent(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
     if defaults.refuse_unpriced {
         refusing.extend(unpriced(request)?);
     }
+    if let Some(guardrail) = &request.policy.bedrock_guardrail {
+        refusing.insert_many(0, without_guardrail(request, guardrail)?);
+    }
     Ok(Intent {
         models: models.clone(),
         variant_sort: *variant_sort,
@@ -56,6 +61,7 @@ fn intent(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         needs: needs_of(call),
         only_nearly: RequiredFeatures::of(call).map(|asked| only_nearly(state, models, asked)).unwrap_or_default(),
         refusing,
+        poor: if worker.shared.quality.moves_traffic() { poor_quality(request) } else { Vec::new() },
         // Set even before an endpoint is known: later requests must use the account whose prompt cache the first one warms.
         affinity: request.conversation.map(|key| Affinity { key, endpoint: sticky_endpoint(key), placement: placement(key) }),
         probed: None,
@@ -67,6 +73,33 @@ fn intent(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         max_attempts: defaults.max_attempts,
         eligible_tiers: TierChoice::resolve(call.service_tier(), *variant_sort),
     })
+}
+
+/// What the findings about the endpoints mean for this request.
+#[cold]
+fn poor_quality(request: &ModelRequest<'_>) -> Vec<PoorQuality> {
+    let ModelRequest { worker, state, call, models, account, .. } = request;
+    let (settings, steering, mut all) = (state.snapshot.settings(), worker.shared.quality.steering(), Vec::new());
+    let most = (100.0 - 100.0 * settings.quality_trickle).round() as u8;
+    let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
+    for endpoint in endpoints.filter(|_| settings.quality_checks && most > 0 && call.api().task() == Task::Converse) {
+        let (target, mut poor) = (state.target(endpoint), PoorQuality { endpoint, gives_up: 0, misses_cache: false });
+        let mut cause = None;
+        for finding in steering.findings(target.id, account.tenant, Check::of(call)) {
+            match finding.action() {
+                Some(Action::Demote) => poor.gives_up = most,
+                Some(Action::Compare) if poor.gives_up == 0 => poor.gives_up = most.min(50),
+                Some(Action::Reprice) if u64::from(call.prompt_tokens_estimate()) >= CACHED_TOKENS => poor.misses_cache = true,
+                Some(Action::Compare | Action::Reprice | Action::Alert) | None => continue,
+            }
+            cause = Some(finding);
+        }
+        if let Some(finding) = cause {
+            request.note(format!("quality of {}: {}", target.name, finding.describe()));
+            all.push(poor);
+        }
+    }
+    all
 }
 
 /// The endpoints that have no price for something that the call asks for. An error if that is all of them.
@@ -83,6 +116,24 @@ fn unpriced(request: &ModelRequest<'_>) -> Result<Vec<(EndpointIndex, &'static s
         return Err(RequestError::invalid(*field, message).into());
     }
     Ok(missing.into_iter().map(|(endpoint, (field, _))| (endpoint, field)).collect())
+}
+
+/// The endpoints that cannot apply the request's Bedrock guardrail. An error if that is all of them.
+#[cold]
+fn without_guardrail(request: &ModelRequest<'_>, guardrail: &BedrockGuardrail) -> Result<Vec<(EndpointIndex, &'static str)>, EdgeError> {
+    let ModelRequest { state, models, .. } = request;
+    let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
+    let (fitting, others): (Vec<_>, Vec<_>) =
+        endpoints.partition(|one| guardrail.fits(state.target(*one).quirks.cloud_api, &state.target(*one).provider.info));
+    if fitting.is_empty() {
+        let model = models.first().map_or("", |model| &state.model(*model).slug);
+        let message = format!(
+            "the request has a Bedrock guardrail, and no endpoint of `{model}` can apply it: that takes Bedrock's Converse or InvokeModel, \
+             at a provider without another guardrail of its own. If you asked for another model, a spent budget has replaced it"
+        );
+        return Err(RequestError::invalid(BedrockGuardrail::FIELD, message).into());
+    }
+    Ok(others.into_iter().map(|endpoint| (endpoint, BedrockGuardrail::FIELD)).collect())
 }
 
 /// What a call needs of an endpoint.

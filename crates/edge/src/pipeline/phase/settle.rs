@@ -16,7 +16,6 @@ use super::cache::Hit;
 use super::{Granted, ModelRequest};
 use crate::error::{EdgeError, FailedAttempts};
 use crate::health::failure::AttemptDetails;
-use crate::health::tool_calls::ResponseToolCalls;
 use crate::net::deadline::before;
 use crate::net::reply::{Content, Reply};
 use crate::pipeline::attempt::{Committed, UpstreamResponse};
@@ -129,13 +128,13 @@ fn finish(generation: &mut Generation, mut completion: Completion, details: Atte
     let metadata = field.map(|_| explain::metadata(generation, None));
     let closing = Closing { cost: Some(cost.as_cost()), metadata: metadata.as_deref(), metadata_field: field.unwrap_or_default() };
     let (bytes, facts) = completion.write(&closing);
-    generation.judge(&facts, || Some(ResponseToolCalls::Within(bytes.clone())));
     complete(generation, &bytes, &facts, &bill);
     bytes
 }
 
 /// Settles a generation whose whole response is about to be sent.
-fn complete(generation: &mut Generation, body: &[u8], facts: &Facts, bill: &Bill) {
+fn complete(generation: &mut Generation, body: &Bytes, facts: &Facts, bill: &Bill) {
+    generation.keep_body(body);
     generation.delivered(facts, body);
     let committed = generation.committed();
     generation.worker.shared.metrics.response_bytes.inc_by(body.len() as u64);

@@ -77,7 +77,7 @@ impl Listed {
     }
 }
 
-pub(super) fn parse<T: serde::de::DeserializeOwned>(value: &RawValue, name: &str, expected: &str) -> Result<T, RequestError> {
+pub(crate) fn parse<T: serde::de::DeserializeOwned>(value: &RawValue, name: &str, expected: &str) -> Result<T, RequestError> {
     tidegate_json::from_str(value.get()).map_err(|_| RequestError::invalid(name, format!("`{name}` must be {expected}")))
 }
 

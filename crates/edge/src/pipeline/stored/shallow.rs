@@ -10,7 +10,7 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
 /// The fields of an object that are not null. `None` if `json` is no object, or has more fields than a request may have.
-pub(super) fn fields(json: &[u8]) -> Option<BTreeMap<String, &RawValue>> {
+pub(crate) fn fields(json: &[u8]) -> Option<BTreeMap<String, &RawValue>> {
     struct Fields;
     impl<'de> Visitor<'de> for Fields {
         type Value = BTreeMap<String, &'de RawValue>;

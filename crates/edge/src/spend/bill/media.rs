@@ -77,7 +77,7 @@ pub(crate) fn billed_unit(task: Task, work: &MediaWork, seconds: u64, prices: &P
         Task::Draw => (Metered::OUTPUT_IMAGES, work.images),
         Task::Speak => (Metered::INPUT_CHARACTERS, work.characters),
         Task::Transcribe => (Metered::INPUT_SECONDS, seconds),
-        Task::Moderate | Task::Converse | Task::Embed | Task::Rerank | Task::Tools => return None,
+        Task::Moderate | Task::Converse | Task::Embed | Task::Rerank | Task::Tools | Task::Realtime => return None,
     };
     let has_other_price = prices.charges_tokens() || prices.request.picodollars() > 0;
     (prices.has_unit(unit) || !has_other_price).then_some((unit, quantity))

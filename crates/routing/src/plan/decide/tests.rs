@@ -57,6 +57,30 @@ fn an_ejected_endpoint_gets_little_even_in_a_panic() {
 }
 
 #[test]
+fn a_poor_endpoint_keeps_a_trickle_unless_nothing_better_is_as_wanted() {
+    type Change = fn(&mut [Considered], &mut Scene<'_>);
+    let table: [(&str, Change, std::ops::Range<usize>); 6] = [
+        ("beside a good one", |_, _| {}, 20..80),
+        ("the conversation's own", |all, scene| scene.sticky = Some(all[0].endpoint), 60..140),
+        ("the last one", |all, _| all[1].gate = Gate::Tried, 2_000..2_001),
+        ("first in an explicit order", |all, _| all[1].rank = 1 << 4, 2_000..2_001),
+        ("before a fallback model", |all, _| (all[1].model, all[1].rank) = (1, 1 << 20), 2_000..2_001),
+        ("beside another poor one", |all, _| all[1].poor = 95, 900..1_100),
+    ];
+    let settings = Settings::default();
+    for (name, change, expected) in table {
+        let hits = (0..2_000).filter(|seed| {
+            let (mut all, mut scene) = (gated(&[Gate::Open, Gate::Open]), scene(&settings, *seed));
+            all[0].poor = 95;
+            change(&mut all, &mut scene);
+            decide(&scene, &mut all).pick.is_some_and(|(at, _)| at == 0)
+        });
+        let hits = hits.count();
+        assert!(expected.contains(&hits), "{name}: {hits}");
+    }
+}
+
+#[test]
 fn a_half_open_endpoint_is_probed_at_once_if_somebody_can_catch_the_fall() {
     let settings = Settings::default();
     let pick = |scene: &Scene<'_>, gates: &[Gate]| decide(scene, &mut gated(gates)).pick.map(|(_, pick)| pick);

@@ -46,7 +46,7 @@ pub struct Objects {
 
 impl Validator<'_> {
     /// `None` is a reported problem.
-    pub(super) fn objects(&mut self, raw: &Objects, place: Place<'_>) -> Option<ObjectsConfig> {
+    pub(crate) fn objects(&mut self, raw: &Objects, place: Place<'_>) -> Option<ObjectsConfig> {
         let plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_'));
         if raw.bucket.is_empty() || !plain(&raw.bucket) {
             self.error(place.get("bucket"), format!("`{}` is not a bucket's name", raw.bucket), "letters, digits, `-` and `.`");
@@ -61,7 +61,9 @@ impl Validator<'_> {
             match address.as_ref().and_then(http::Uri::scheme_str) {
                 Some("https") => {}
                 Some("http") if raw.allow_plain_http == Some(true) => {}
-                Some("http") => self.error(place, "records would be sent in plain text", "use `https://`, or say `allow_plain_http: true`"),
+                Some("http") => {
+                    self.error(place, "requests would be sent in plain text", "use `https://`, or say `allow_plain_http: true`")
+                }
                 _ => {
                     self.error(place, format!("`{endpoint}` is not the address of a store"), "write it like `https://minio.internal:9000`")
                 }

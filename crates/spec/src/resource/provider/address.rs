@@ -10,8 +10,7 @@ use crate::validator::Validator;
 
 impl Validator<'_> {
     /// Checks an address; `None` is a reported error.
-    pub(super) fn base_url(&mut self, raw: &ProviderConfig, url: &str, place: Place<'_>) -> Option<Host> {
-        let place = place.get("base_url");
+    pub(super) fn address(&mut self, raw: &ProviderConfig, url: &str, place: Place<'_>) -> Option<Host> {
         if let Some(start) = url.find('{') {
             let end = url[start..].find('}').map_or(url.len(), |end| start + end + 1);
             let message = format!("the address has a placeholder: `{}`", &url[start..end]);

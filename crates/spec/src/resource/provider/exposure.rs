@@ -10,6 +10,7 @@ use tidegate_proto::{Kind, Problem};
 use tidegate_wire::AuthScheme;
 
 use super::cloud::identity::Identity;
+use super::pass_through::{PassThrough, PassThroughRoute};
 use super::server::ServerConfig;
 use super::settings::{ProviderConfig, ProviderTls};
 use crate::permissive;
@@ -24,7 +25,7 @@ pub struct Inspection {
     pub destination: Destination,
     /// The names of the sealed credentials that it uses.
     pub sealed: BTreeSet<String>,
-    /// The secrets of an edge's host that it uses, as they are called in messages.
+    /// The secrets of an edge's host or of its clients that it sends, as they are called in messages.
     pub host_secrets: BTreeSet<String>,
     /// The files that it makes an edge read but not send.
     pub files: BTreeSet<String>,
@@ -45,6 +46,8 @@ pub fn inspect(kind: Kind, body: &[u8]) -> Inspection {
         | Kind::Endpoint
         | Kind::Preset
         | Kind::Class
+        | Kind::Experiment
+        | Kind::Pool
         | Kind::Guardrail
         | Kind::Organisation
         | Kind::Workspace
@@ -67,7 +70,15 @@ fn of_provider(raw: &ProviderConfig) -> Inspection {
         }
     }
     found.host_secrets.extend(raw.identity_spec.as_ref().map(|_| "the token of a cloud identity".to_owned()));
+    found.host_secrets.extend(raw.pass_through.as_ref().map(|_| "pass-through requests".to_owned()));
+    found.host_secrets.extend(raw.token_exchange.as_ref().map(|_| "the tokens of callers".to_owned()));
     found
+}
+
+/// All of it but the prices.
+fn grant(PassThrough { workspace, keys, routes }: &PassThrough) -> Value {
+    let routes: Vec<Value> = routes.iter().map(|PassThroughRoute { methods, path, price: _ }| json!([methods, path])).collect();
+    json!([workspace, keys.iter().collect::<BTreeSet<_>>(), routes])
 }
 
 /// Everything that decides where a provider's secrets go, or who can read them on the way.
@@ -97,6 +108,9 @@ fn destination(raw: &ProviderConfig) -> Destination {
         service,
         identity_spec: identity,
         headers,
+        // Who uses the account directly, and where callers' tokens go.
+        pass_through,
+        token_exchange,
         // These have no say.
         credentials: _,
         name: _,
@@ -108,6 +122,7 @@ fn destination(raw: &ProviderConfig) -> Destination {
         idle_connections: _,
         idle_timeout: _,
         propagate_trace: _,
+        native_batches: _,
         cancels_billing: _,
         rate_limits: _,
         quirks: _,
@@ -160,6 +175,8 @@ fn destination(raw: &ProviderConfig) -> Destination {
         ("auth", json!(auth)),
         ("service", json!(service)),
         ("headers", json!(headers.0)),
+        ("pass_through", json!(pass_through.as_ref().map(grant))),
+        ("token_exchange", json!(token_exchange)),
     ];
     if let Some(Identity { kind, access_key_id, assume_role, external_id, tenant_id, client_id }) = identity {
         settings.extend([

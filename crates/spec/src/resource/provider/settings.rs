@@ -12,7 +12,9 @@ use tidegate_wire::{AuthScheme, Corrections, Dialect, ProviderInfo, RateLimitSch
 
 use super::cloud::identity::{Deployment, Identity};
 use super::credential::{Credential, CredentialConfig};
+use super::pass_through::PassThrough;
 use super::server::ServerConfig;
+use super::token_exchange::TokenExchange;
 use crate::value::{As, Convert, Date, Each, Named, text};
 
 /// A provider and its connection settings.
@@ -44,6 +46,11 @@ pub struct ProviderConfig {
     pub server: Option<ServerConfig>,
     /// Makes it a service at `base_url` that serves no models. Credentials are then optional.
     pub service: Option<ServiceKind>,
+    /// For `service: pass-through`: who may call which paths below `base_url`. A change needs `secret-admin`, except that of a price.
+    pub pass_through: Option<PassThrough>,
+    /// For `service: mcp`: exchange each caller's token for one that the server accepts (RFC 8693). The provider's credential is then the
+    /// client secret, and the server never gets it. A change needs `secret-admin`.
+    pub token_exchange: Option<TokenExchange>,
     /// Day on which the prices of its endpoints were last checked, for an alert about old ones. Default: the catalog's date, if it has endpoints there.
     #[serde(with = "As::<Option<Date>>")]
     pub prices_updated: Option<u64>,
@@ -85,6 +92,9 @@ pub struct ProviderConfig {
     pub idle_timeout: Duration,
     /// Send W3C `traceparent` to this provider.
     pub propagate_trace: bool,
+    /// Send the lines of batches to this provider's own batch API, which is OpenAI's or Anthropic's. It is cheaper, can take 24 hours, and
+    /// stores the requests at the provider meanwhile. `{}` turns it on.
+    pub native_batches: Option<NativeBatches>,
     /// The provider stops billing when a stream is cancelled. Default: what is known of the built-in provider.
     pub cancels_billing: Option<bool>,
     /// Format of the provider's rate-limit headers. Default: inherited, else `none`.
@@ -139,7 +149,7 @@ pub struct ServiceConfig {
 
 /// The protocol of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub enum ServiceKind {
     /// LiteLLM's generic guardrail API. The credential is sent as `x-api-key`.
     Guardrail,
@@ -149,6 +159,20 @@ pub enum ServiceKind {
     Webhook,
     /// A remote MCP server with Streamable HTTP. Its tools are served at `/mcp`.
     Mcp,
+    /// A vendor's API that the gateway does not model. The routes under `pass_through` are relayed at `/pass-through/NAME`.
+    PassThrough,
+}
+
+impl ServiceKind {
+    /// The author of the model that stands for such a service, if requests are routed to it.
+    #[must_use]
+    pub fn author(self) -> Option<&'static str> {
+        match self {
+            Self::Mcp => Some("mcp"),
+            Self::PassThrough => Some("pass-through"),
+            Self::Guardrail | Self::Presidio | Self::Webhook => None,
+        }
+    }
 }
 
 /// CAs of a provider.
@@ -237,4 +261,13 @@ impl JsonSchema for Auth {
 
 pub(super) fn unknown_vendor(slug: &str) -> ProviderInfo {
     ProviderInfo::new(slug, slug, "", Dialect::OpenaiChat)
+}
+
+/// A provider's own batch API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, SmartDefault, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct NativeBatches {
+    /// What it charges, in percent of the endpoint's prices.
+    #[default(50)]
+    pub price_percent: u32,
 }

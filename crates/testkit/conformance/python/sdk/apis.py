@@ -106,7 +106,9 @@ def responses_exchange(request=None, item=TEXT_ITEM, event=None):
 
 
 def responses_input(item):
-    """A call is followed by its output, and an output follows its call."""
+    """A call is followed by its output, and an output follows its call. A trigger of compaction must be the last item."""
+    if item.get("type") == "compaction_trigger":
+        return responses_exchange({"input": [USER, item]})
     pairs = {
         "function_call": ({"name": "tide", "arguments": "{}"}, {"output": "noon"}),
         "custom_tool_call": ({"name": "tide", "input": "Brest"}, {"output": "noon"}),

@@ -125,7 +125,9 @@ def test_models_are_listed(client: openai.OpenAI, edge):
 
 
 @pytest.mark.parametrize("how", [{"extra_body": {"provider": {"sort": "price"}}}, {"variant": ":floor"}])
-def test_the_cheapest_provider_is_taken_when_asked(client: openai.OpenAI, model: str, how: dict):
+def test_the_cheapest_provider_is_taken_when_asked(own_edge, how: dict):
+    # Health and the conversation's endpoint come before the price, and the shared edge has learned both from earlier tests.
+    client, model = openai.OpenAI(base_url=own_edge.v1, api_key=own_edge.key), own_edge.models[0]
     prices = {
         endpoint["provider_name"]: Decimal(endpoint["pricing"]["completion"])
         for endpoint in client.get(f"/models/{model}/endpoints", cast_to=object)["data"]["endpoints"]

@@ -159,9 +159,11 @@ async fn errors_are_those_of_google() {
     assert_eq!((error.status, &error.json()["error"]["status"]), (400, &json!("INVALID_ARGUMENT")), "{}", error.text());
     assert_eq!(error.json()["error"]["details"][0]["fieldViolations"][0]["field"], "contents[0].role");
     assert_eq!(mesh.post("/v1beta/models/nobody:generateContent", &ask("hello")).await.json()["error"]["code"], 400);
-    for (path, way_out) in
-        [("/v1beta/files", "inlineData"), ("/v1beta/models/m:embedContent", "generateContent"), ("/v1beta/openai/chat/completions", "/v1")]
-    {
+    for (path, way_out) in [
+        ("/v1beta/files", "inlineData"),
+        ("/v1beta/models/m:generateAnswer", "generateContent"),
+        ("/v1beta/openai/chat/completions", "/v1"),
+    ] {
         let response = mesh.post(path, &ask("hello")).await;
         let message = response.json()["error"]["message"].as_str().unwrap_or_default().to_owned();
         assert!(response.status == 400 && message.contains(way_out), "{path}: {}", response.text());

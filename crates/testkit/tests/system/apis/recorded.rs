@@ -44,7 +44,7 @@ const EXPECTED: &[(&str, &str, Expected)] = &[
     ("POST", "/conversations", Elsewhere("keeps no conversations")),
     ("GET", "/files", Elsewhere("keeps no files")),
     ("POST", "/files", Elsewhere("keeps no files")),
-    ("GET", "/vector_stores", Elsewhere("keeps no files")),
+    ("GET", "/vector_stores", Elsewhere("within the request")),
     ("GET", "/batches", Elsewhere("one by one")),
     ("POST", "/batches", Elsewhere("one by one")),
     // These recordings name a chat model or none, and do not have their uploads.

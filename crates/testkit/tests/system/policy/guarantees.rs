@@ -10,6 +10,8 @@ mod upstream;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::Method;
 use serde_json::{Value, json};
 use tidegate_runtime::api_key::format_digest;
@@ -55,8 +57,10 @@ async fn every_guarantee_holds_on_every_route_with_all_features_on() {
 }
 
 async fn check_all(has_all_features: bool) {
-    let variants: Vec<Variant> =
-        tidegate_edge::routes().flat_map(|(method, path)| routes::of(&method, &path).unwrap_or_default()).collect();
+    let variants: Vec<Variant> = tidegate_edge::routes()
+        .flat_map(|(method, path)| routes::of(&method, &path).unwrap_or_default())
+        .filter(|variant| !(has_all_features && variant.is_closed_by_guardrails))
+        .collect();
     let (world, upstream) = (World::new(), Upstream::start());
     let gateway = world.edge(config(&upstream, variants.len(), has_all_features)).await;
     until(async || gateway.key("ann").get("/v1/models").await.text().contains("own/own").then_some(())).await;
@@ -108,6 +112,11 @@ fn config(upstream: &Upstream, variants: usize, has_all_features: bool) -> Value
     }
     for number in 0..variants {
         key(&format!("limited-{number}"), "acme", json!({ "limits": [{ "requests_per_minute": 1, "burst": 1 }] }));
+    }
+    let granted: Vec<String> = file["keys"].as_object().unwrap().keys().cloned().chain(["ann".to_owned()]).collect();
+    for workspace in ["lab", "acme", "eu", "zdr", "models"] {
+        let grant = json!({ "workspace": workspace, "keys": granted, "routes": [{ "methods": ["POST"], "path": "/ocr", "price": 0 }] });
+        file["providers"][format!("raw-{workspace}")] = json!({ "service": "pass-through", "base_url": url("raw"), "pass_through": grant });
     }
     let mut endpoints = Vec::new();
     for (name, dialect, output) in routes::MODELS {
@@ -196,11 +205,11 @@ impl Cell<'_> {
 
     /// The client does not get the secret, the record says why, and the cache does not keep the response.
     async fn blocked(&self, said: Said) -> Result<(), String> {
-        if !self.served("ann", said.clone()).await?.text().contains(SECRET) {
+        if !has_secret(&self.served("ann", said.clone()).await?) {
             return Err("a key without the guardrail does not get the text either".to_owned());
         }
         let response = self.send("out", &self.text, said).await.response;
-        if response.text().contains(SECRET) {
+        if has_secret(&response) {
             return Err("the client got the text".to_owned());
         }
         let record = self.record("out", &response).await?;
@@ -223,9 +232,23 @@ impl Cell<'_> {
         self.upstream.prepare(said);
         let (content_type, body) = self.variant.body(text);
         let caller: Caller = self.gateway.key(key).with_header("content-type", content_type);
-        let response = caller.send(Method::POST, &self.variant.path, body.into()).await;
+        let workspace = if key == "ann" {
+            "lab"
+        } else if key.starts_with("limited") {
+            "acme"
+        } else {
+            key
+        };
+        let response = caller.send(Method::POST, &self.variant.path.replace("{workspace}", workspace), body.into()).await;
         Exchange { response, reached_provider: self.upstream.has_seen(text, false), reached_service: self.upstream.has_seen(text, true) }
     }
+}
+
+/// Also in base64, as InvokeModel's chunks and compaction items have it.
+fn has_secret(response: &TestResponse) -> bool {
+    let text = response.text();
+    let decoded = text.split(['"', '|']).filter_map(|word| STANDARD.decode(word).or_else(|_| URL_SAFE_NO_PAD.decode(word)).ok());
+    text.contains(SECRET) || decoded.into_iter().any(|bytes| String::from_utf8_lossy(&bytes).contains(SECRET))
 }
 
 /// `TIDEGATE_UPDATE_GOLDEN=1` writes it.

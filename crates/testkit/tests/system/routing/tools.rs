@@ -1,11 +1,10 @@
-//! Tests that invalid tool calls are detected, counted and avoided.
+//! Tests that invalid tool calls are detected and counted.
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::{BadCall, Fault};
-use tidegate_testkit::Mesh;
 use tidegate_wire::Dialect;
 
-use super::{CHAT, costs, explained, plain, served_by, shares, topology};
+use super::{CHAT, explained, plain, served_by, topology};
 
 const JUDGED: &str = "tidegate_edge_tool_answers_total";
 
@@ -24,47 +23,26 @@ fn calling_with(field: &str, value: &Value) -> Value {
     request
 }
 
-/// Sends requests with tools until so many responses of everybody were judged.
-async fn judged(mesh: &Mesh, slugs: [&str; 4], responses: f64) {
-    let all = async {
-        while slugs.iter().any(|slug| mesh.metric(JUDGED, &[("provider", slug)]) < responses) {
-            served_by(mesh, &calling()).await;
-        }
-    };
-    tokio::time::timeout(std::time::Duration::from_secs(20), all).await.expect("everybody is asked, and judged");
-}
-
 #[tokio::test]
-async fn who_breaks_tool_calls_loses_requests_with_tools_unless_the_caller_sorts() {
-    let slugs = ["a", "b", "c", "broken"];
-    let known = |t: &mut tidegate_testkit::Topology| {
-        t.settings.exacto_tool_requests = 5;
-        // Speeds of simulations differ by chance.
-        t.settings.exacto_requests = u32::MAX;
-    };
-    let mesh = topology().with(known).provider("a", |_| {}).provider("b", |_| {}).provider("c", |_| {}).provider("broken", costs("0.9"));
+async fn the_share_of_valid_calls_is_shown_for_each_endpoint() {
+    let mesh = topology()
+        .with(|t| (t.settings.exacto_tool_requests, t.settings.exacto_endpoints) = (5, 3))
+        .provider("a", |_| {})
+        .provider("broken", |_| {})
+        .provider("c", |_| {});
     let mesh = mesh.change_model("m", |model| model.aliases = vec!["house/m".to_owned()]).start().await;
     mesh.sim("broken").set_fault(Some(Fault::BadCalls(BadCall::InvalidJson)));
-    judged(&mesh, slugs, 5.0).await;
-
-    assert_eq!(shares(&mesh, slugs, 40, calling).await[3], 0);
-    assert!(shares(&mesh, slugs, 200, plain).await[3] > 0, "what breaks calls may still write");
-    assert_eq!(shares(&mesh, slugs, 10, || calling_with("model", &json!("m:floor"))).await[3], 10);
-    assert_eq!(shares(&mesh, slugs, 10, || calling_with("provider", &json!({ "sort": "price" }))).await[3], 10);
-    assert_eq!(shares(&mesh, slugs, 10, || calling_with("provider", &json!({ "order": ["broken"] }))).await[3], 10);
-
+    while ["a", "broken"].iter().any(|slug| mesh.metric(JUDGED, &[("provider", slug)]) < 6.0) {
+        served_by(&mesh, &calling()).await;
+    }
     let response = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &calling()).await;
     let metadata = &response.json()["tidegate_metadata"];
-    assert_eq!(
-        (&metadata["mode"], &metadata["endpoints"]["available"][3]["valid_tool_calls"]),
-        (&json!("exacto"), &json!(0.0)),
-        "{metadata}"
-    );
+    let available = metadata["endpoints"]["available"].as_array().expect("endpoints");
+    assert!(metadata["mode"] == "exacto" && available.iter().any(|endpoint| endpoint["valid_tool_calls"] == 0.0), "{metadata}");
     let explained = explained(&mesh, &response).await;
-    assert_eq!(explained["reproducible"], true);
     assert!(explained["text"].as_str().is_some_and(|text| text.contains("0.0 % valid tool calls")), "{explained}");
     let endpoints = mesh.get("/v1/models/house/m/endpoints").await.json()["data"]["endpoints"].clone();
-    assert_eq!((&endpoints[0]["valid_tool_calls"], &endpoints[3]["valid_tool_calls"]), (&json!(100.0), &json!(0.0)));
+    assert_eq!((&endpoints[0]["valid_tool_calls"], &endpoints[1]["valid_tool_calls"]), (&json!(100.0), &json!(0.0)));
 }
 
 #[tokio::test]

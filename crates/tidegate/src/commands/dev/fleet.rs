@@ -1,7 +1,7 @@
 //! The simulated providers of `tidegate dev`, and the resources that describe them.
 //!
 //! Five vendors host the same models at different prices, speeds and reliabilities. One of them goes down and comes back like the
-//! tide, so that failing over can be watched without breaking anything.
+//! tide, so that failing over can be watched without breaking anything. For a while, it also responds with broken tool calls.
 
 mod models;
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 use tidegate_ledger::Rate;
-use tidegate_provider_sim::{Fault, FaultRule, PromptCacheSpec, Schedule, Sim, SimHandle, SimSpec, Timing};
+use tidegate_provider_sim::{BadCall, Fault, FaultRule, PromptCacheSpec, Schedule, Sim, SimHandle, SimSpec, Timing};
 use tidegate_routing::{ParameterSet, Quantization};
 use tidegate_wire::Dialect;
 
@@ -35,7 +35,7 @@ pub(super) struct Vendor {
     tokens_per_second: f64,
     /// Share of requests that fail by themselves.
     flaky: f64,
-    /// Goes down on a schedule.
+    /// Goes down on a schedule, and breaks tool calls on another.
     tidal: bool,
     quantization: Quantization,
     trains: bool,
@@ -61,7 +61,7 @@ pub(super) static VENDORS: [Vendor; 5] = [
         slug: "kelpforge",
         name: "Kelpforge",
         dialect: Dialect::OpenaiChat,
-        about: "the cheapest, and down for 8 s every 30 s",
+        about: "the cheapest, down for 8 s every 30 s, and at times breaks tool calls",
         first_token: Duration::from_millis(250),
         tokens_per_second: 90.0,
         flaky: 0.02,
@@ -163,6 +163,11 @@ impl Vendor {
         }
         if self.flaky > 0.0 {
             faults.push(FaultRule::always(Fault::Status { status: 500, retry_after: None }).with_ratio(self.flaky));
+        }
+        if self.tidal {
+            let schedule =
+                Schedule::Every { period: Duration::from_secs(1_200), down: Duration::from_secs(240), phase: Duration::from_secs(60) };
+            faults.push(FaultRule::always(Fault::BadCalls(BadCall::SchemaMismatch)).with_schedule(schedule));
         }
         faults
     }

@@ -11,14 +11,24 @@ use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
 pub(super) struct Traffic(Tasks);
 
 impl Traffic {
-    /// Calls the default model with `key`. A few more requests call the other models as the demo's tenants, whose keys are in their order.
+    /// Calls the default model with `key`. The demo's tenants, whose keys are in their order, call it with a tool, and the other models without.
     pub(super) fn start(edge: SocketAddr, key: &str, tenant_keys: Vec<String>, per_second: f64) -> Self {
         let (traffic, key) = (Self(Tasks::new()), key.to_owned());
-        traffic.repeat(edge, per_second, move |_| Call { key: key.clone(), app: "demo traffic", model: super::DEFAULT_MODEL });
+        traffic.repeat(edge, per_second, move |_| Call {
+            key: key.clone(),
+            app: "demo traffic",
+            model: super::DEFAULT_MODEL,
+            has_tool: false,
+        });
+        let agent_keys = tenant_keys.clone();
+        traffic.repeat(edge, per_second.min(AGENT_RATE), move |_| {
+            let tenant = fastrand::usize(..TENANTS.len());
+            Call { key: agent_keys[tenant].clone(), app: TENANTS[tenant].app, model: super::DEFAULT_MODEL, has_tool: true }
+        });
         let models: Vec<&str> = super::fleet::slugs().filter(|model| *model != super::DEFAULT_MODEL).collect();
         traffic.repeat(edge, per_second.min(TENANT_RATE), move |number| {
             let (tenant, model) = (fastrand::usize(..TENANTS.len()), models[number as usize % models.len()]);
-            Call { key: tenant_keys[tenant].clone(), app: TENANTS[tenant].app, model }
+            Call { key: tenant_keys[tenant].clone(), app: TENANTS[tenant].app, model, has_tool: false }
         });
         traffic
     }
@@ -66,15 +76,21 @@ struct Call {
     key: String,
     app: &'static str,
     model: &'static str,
+    has_tool: bool,
 }
 
-async fn one(client: &HttpClient, edge: SocketAddr, Call { key, app, model }: &Call, number: u64) -> anyhow::Result<()> {
-    let body = serde_json::json!({
+async fn one(client: &HttpClient, edge: SocketAddr, Call { key, app, model, has_tool }: &Call, number: u64) -> anyhow::Result<()> {
+    let mut body = serde_json::json!({
         "model": model,
         "stream": number.is_multiple_of(2),
         "max_tokens": 60,
         "messages": [{ "role": "user", "content": format!("How high is the tide? ({number})") }],
     });
+    if *has_tool {
+        let parameters = serde_json::json!({ "type": "object", "properties": { "port": { "type": "string" } }, "required": ["port"] });
+        body["tools"] = serde_json::json!([{ "type": "function", "function": { "name": "tide_table", "parameters": parameters } }]);
+        body["tool_choice"] = "required".into();
+    }
     let request = http::Request::post(format!("http://{edge}/v1/chat/completions"))
         .header("authorization", format!("Bearer {key}"))
         .header("x-title", *app)
@@ -89,3 +105,5 @@ const LIMITS: Limits = Limits { timeout: Duration::from_secs(600), max_response_
 const MOST_AT_ONCE: usize = 48;
 /// Requests per second: enough to keep the state of most endpoints known.
 const TENANT_RATE: f64 = 4.0;
+/// Requests with a tool per second: enough to find broken tool calls within about a minute.
+const AGENT_RATE: f64 = 2.0;

@@ -43,6 +43,7 @@ impl Changes {
             ("generations", old.edge.generations_kept != new.edge.generations_kept || old.edge.generations_ttl != new.edge.generations_ttl),
             ("control", differ(&old.edge.control, &new.edge.control) || old.process.control != new.process.control),
             ("ledger", differ(&old.edge.ledger, &new.edge.ledger)),
+            ("files", differ(&old.edge.files, &new.edge.files)),
             ("storage", differ(&old.edge.storage, &new.edge.storage)),
             ("quota", differ(&old.edge.quota, &new.edge.quota)),
             ("log.format", old.process.log.format != new.process.log.format),

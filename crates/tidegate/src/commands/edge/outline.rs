@@ -23,7 +23,7 @@ pub(super) struct Outline {
 /// The part that a reload replaces.
 pub(super) struct MeshOutline {
     /// Sections of named entries.
-    pub(super) sections: [(&'static str, EntryDigests); 11],
+    pub(super) sections: [(&'static str, EntryDigests); 13],
     /// Sections that are one value each.
     pub(super) whole: [(&'static str, Hash); 4],
     /// The keys that are served, by the digest of each.
@@ -96,6 +96,8 @@ impl MeshOutline {
                 ("services", services.map(|provider| (provider.info.slug.as_str().into(), meaning_of(provider))).collect()),
                 ("guardrails", named(&mesh.policies.guardrails, |guardrail| &guardrail.name)),
                 ("classes", named(&mesh.policies.classes, |(name, _)| name)),
+                ("pools", named(&mesh.policies.pools, |(name, _)| name)),
+                ("experiments", named(&mesh.policies.experiments, |experiment| &experiment.name)),
                 ("issuers", named(&mesh.issuers, |issuer| &issuer.name)),
                 ("presets", named(&mesh.presets, |preset| &preset.slug)),
             ],

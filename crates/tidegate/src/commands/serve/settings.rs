@@ -59,6 +59,7 @@ fn defaults(directory: &LockedDataDir) -> anyhow::Result<Value> {
     Ok(json!({
         "console": { "url": DERIVED_URL, "session_key": reference(Secret::SessionKey) },
         "ledger": { "directory": directory.subdirectory("ledger")? },
+        "files": { "directory": directory.subdirectory("files")? },
         "storage": { "directory": directory.subdirectory("responses")?, "secret": reference(Secret::Storage) },
     }))
 }

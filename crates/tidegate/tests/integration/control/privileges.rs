@@ -311,6 +311,34 @@ async fn wanting(secret: &str) -> Canned {
 }
 
 #[tokio::test]
+async fn only_a_secret_admin_grants_pass_through_or_sets_a_token_exchange() {
+    let (vendor, cluster) = (wanting("vendor-secret").await, Cluster::start(A).await);
+    let owners = [upsert("organisation", "acme", json!({})), upsert("workspace", "lab", json!({ "organisation": "acme" }))];
+    cluster.ok(OPERATOR, "/apply", json!({ "upserts": owners, "immediate": true })).await;
+    let key = cluster.ok(KEYS, "/keys", json!({ "name": "indexer", "workspace": "lab" })).await;
+    let change =
+        |name: &str, more: Value| json!({ "upserts": [upsert("provider", name, with(at(vendor.url()), &more))], "immediate": true });
+    let stored = |name: &str| json!({ "secrets": [with(secret("main", "vendor-secret"), &json!({ "provider": name }))] });
+    let grant = |keys: Value| {
+        let grant = json!({ "workspace": "lab", "keys": keys, "routes": [{ "methods": ["POST"], "path": "/ocr" }] });
+        change("ocr", json!({ "service": "pass-through", "pass_through": grant }))
+    };
+    cluster.ok(SECRETS, "/apply", with(grant(json!([])), &stored("ocr"))).await;
+    let (edge, _) = cluster.edge(json!({})).await;
+    let client = Caller::new(edge.listener).with_key(key["key"].as_str().unwrap());
+    let status = async || client.post("/pass-through/ocr/ocr", &json!({})).await.status;
+    until("the denial", async || status().await == 403).await;
+
+    cluster.lacks(KEYS, "secret-admin", "/apply", grant(json!([key["id"]]))).await;
+    cluster.ok(SECRETS, "/apply", grant(json!([key["id"]]))).await;
+    until("the grant", async || status().await == 200).await;
+
+    let exchange = |url| change("wiki", json!({ "service": "mcp", "token_exchange": { "url": url, "client_id": "gateway" } }));
+    cluster.ok(SECRETS, "/apply", with(exchange(A), &stored("wiki"))).await;
+    cluster.lacks(KEYS, "secret-admin", "/apply", exchange(B)).await;
+}
+
+#[tokio::test]
 async fn an_edge_follows_a_moved_secret_and_says_what_its_own_file_lacks() {
     let (first, second, third) = (wanting("first-secret").await, wanting("first-secret").await, wanting("file-secret").await);
     let cluster = Cluster::start(first.url()).await;

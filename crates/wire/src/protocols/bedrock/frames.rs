@@ -43,6 +43,21 @@ impl Frames {
     }
 }
 
+/// Appends a frame whose headers are short texts.
+pub(crate) fn write_frame(headers: [(&str, &str); 3], payload: &[u8], out: &mut Vec<u8>) {
+    let (start, header_bytes) = (out.len(), headers.iter().map(|(name, value)| name.len() + value.len() + 4).sum::<usize>());
+    let add_checksum = |out: &mut Vec<u8>| out.extend((checksum(CrcAlgorithm::Crc32IsoHdlc, &out[start..]) as u32).to_be_bytes());
+    out.extend([PRELUDE + header_bytes + payload.len() + 4, header_bytes].into_iter().flat_map(|length| (length as u32).to_be_bytes()));
+    add_checksum(out);
+    for (name, value) in headers {
+        for part in [&[name.len() as u8], name.as_bytes(), &[7, 0, value.len() as u8], value.as_bytes()] {
+            out.extend_from_slice(part);
+        }
+    }
+    out.extend_from_slice(payload);
+    add_checksum(out);
+}
+
 fn malformed(what: &str) -> Failure {
     Failure::seen(FailureKind::Malformed, format!("a frame of the provider's event stream {what}"))
 }
@@ -129,6 +144,15 @@ pub(super) mod tests {
         for cut in 0..stream.len() {
             assert_eq!(read(&[&stream[..cut], &stream[cut..]]).unwrap(), ["chunk||{}", "|throttlingException|"], "{cut}");
         }
+    }
+
+    #[test]
+    fn written_frames_are_read_back() {
+        let mut stream = Vec::new();
+        for payload in ["{}", "[1]"] {
+            write_frame([(":event-type", "chunk"), (":content-type", "a"), (":message-type", "event")], payload.as_bytes(), &mut stream);
+        }
+        assert_eq!(read(&[&stream]).unwrap(), ["chunk||{}", "chunk||[1]"]);
     }
 
     #[test]

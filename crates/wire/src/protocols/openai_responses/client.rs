@@ -3,6 +3,7 @@
 //! An upstream that speaks the same API gets the caller's bytes, and the caller gets its events ([`forward`]). For every other upstream, the
 //! request is rewritten as a chat completion ([`request`]), and the response is written as items and events ([`stream`]).
 
+pub(crate) mod compaction;
 mod error;
 mod facts;
 mod forward;
@@ -16,6 +17,7 @@ pub(crate) mod visit;
 
 use tidegate_json::Json;
 
+pub use self::compaction::{Compaction, NoSummary};
 pub(crate) use self::{
     error::error,
     facts::{History, scan},

@@ -21,7 +21,12 @@ use crate::{
         error::RequestError,
         target::{Target, UpstreamRequest},
     },
-    protocols::{anthropic::client as messages, gemini::client as gemini, openai_chat::completions, openai_responses::client as responses},
+    protocols::{
+        anthropic::client as messages,
+        gemini::client as gemini,
+        openai_chat::completions,
+        openai_responses::client::{self as responses, compaction},
+    },
 };
 
 /// A conversation in the Messages, Responses, Gemini or legacy completions API.
@@ -59,7 +64,16 @@ impl NativeCall {
     pub(crate) fn read_responses(body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
         match responses::scan(&body, limits) {
             Some((scanned, history)) => Ok(Self::scanned(scanned, Protocol::Responses(history), limits)),
-            None => Self::translated(body, Protocol::Responses(responses::History::UNKNOWN), limits),
+            None => {
+                let found = compaction::find(&body)?;
+                let mut history = responses::History::UNKNOWN;
+                history.has_compaction_trigger = found.has_trigger;
+                match found.expanded {
+                    // The size of what the client has sent is checked already.
+                    Some(expanded) => Self::read_responses(expanded, &ReadLimits { max_body: usize::MAX, ..*limits }),
+                    None => Self::translated(body, Protocol::Responses(history), limits),
+                }
+            }
         }
     }
 
@@ -105,6 +119,17 @@ impl NativeCall {
     pub(super) fn sent_field(&self, name: &str) -> Option<&str> {
         let given = self.source.fields.iter().find(|field| field.kind != Kind::Null && field.key.is(&self.source.body, name));
         given.map(|field| field.value.text(&self.source.body))
+    }
+
+    /// See [`Call::has_compaction_trigger`].
+    pub(super) fn has_compaction_trigger(&self) -> bool {
+        matches!(&self.protocol, Protocol::Responses(history) if history.has_compaction_trigger)
+    }
+
+    /// See [`Call::for_summary`].
+    pub(super) fn for_summary(&self) -> Result<Call, RequestError> {
+        let request = compaction::summary_request(&self.source.body, self.facts().has_tools());
+        Self::read_responses(request, &ReadLimits { max_body: usize::MAX, ..self.limits })
     }
 
     /// What the path says, in an API where it says more than the API.
@@ -198,7 +223,9 @@ pub(super) fn translate_tools(api: Api, tools: &str) -> Option<String> {
         Api::Messages => messages::translate_tools,
         Api::Responses => responses::translate_tools,
         Api::Gemini => gemini::translate_tools,
-        Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Media(_) | Api::Mcp => return None,
+        Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Media(_) | Api::Mcp | Api::PassThrough | Api::Realtime => {
+            return None;
+        }
     };
     let mut object = BytesMut::new();
     let mut json = Json::new(&mut object);

@@ -59,6 +59,15 @@ impl Link {
                 self.health.heard(view, &Arc::clone(self.shared()));
                 return Ok(());
             }
+            Some(control_message::Body::QualityView(view)) => {
+                match tidegate_json::from_slice(&view.json) {
+                    Ok(directives) => {
+                        self.shared().quality.heard(directives, tidegate_routing::Timestamp(now), self.shared().clock.unix_millis())
+                    }
+                    Err(error) => tracing::debug!(%error, "the findings of the mesh cannot be read"),
+                }
+                return Ok(());
+            }
             // Shares come at their own times as well.
             Some(control_message::Body::Assign(assign)) => {
                 let shares = Arc::clone(self.shared().state.load().owners.shares());

@@ -17,7 +17,7 @@ use crate::storage::Name;
 
 pub(super) fn of(request: &ModelRequest<'_>) -> impl Future<Output = Name> + use<> {
     let ModelRequest { worker, state, caller, account, arrived, hints, call, models, policy, .. } = request;
-    let context = Context {
+    let mut context = Context {
         caller: caller.counted_as(),
         organization: account.organisation.as_deref(),
         workspace: account.workspace.as_deref(),
@@ -32,6 +32,7 @@ pub(super) fn of(request: &ModelRequest<'_>) -> impl Future<Output = Name> + use
         metadata_field: hints.metadata_field,
     }
     .encode();
+    context.extend(policy.bedrock_guardrail.iter().map(ToString::to_string));
     let (shared, beta, body) = (Arc::clone(&worker.shared), hints.anthropic_beta.clone(), call.as_sent().clone());
     offload_if_large(body.len(), move || {
         let beta = beta.as_ref().map(HeaderValue::as_bytes).unwrap_or_default();
@@ -39,7 +40,7 @@ pub(super) fn of(request: &ModelRequest<'_>) -> impl Future<Output = Name> + use
     })
 }
 
-/// The inputs of the key, apart from the body and the `anthropic-beta` header.
+/// The inputs of the key, apart from the body, the `anthropic-beta` header and a Bedrock guardrail.
 struct Context<'a> {
     /// The API key or the person.
     caller: &'a str,

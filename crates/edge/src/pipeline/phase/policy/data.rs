@@ -8,9 +8,17 @@ use crate::error::EdgeError;
 use crate::pipeline::phase::ModelRequest;
 use crate::pipeline::stored::not_stored;
 
-pub(super) fn check(ModelRequest { policy, call, state, filter, .. }: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
+pub(super) fn check(ModelRequest { policy, call, state, filter, deferral, .. }: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
     let preferences = policy.preferences();
+    if deferral.is_some() && call.stream() {
+        return Err(RequestError::invalid("stream", "a request in a batch cannot be streamed, also not by its preset").into());
+    }
     if preferences.zdr {
+        if deferral.is_some() {
+            return Err(
+                RequestError::invalid("provider", "a batch keeps its requests and results, so zero data retention cannot apply").into()
+            );
+        }
         if let Some(pending) = filter.as_mut().and_then(|filter| filter.store.as_mut()) {
             pending.forbid(ZDR)?;
         }

@@ -36,6 +36,10 @@ fn each_setting_of_the_destination_changes_its_digest_and_no_other_does() {
         json!({ "identity": { "type": "aws-keys" } }),
         json!({ "identity": { "type": "aws-pod-identity" } }),
     ];
+    let grant =
+        |key, path| json!({ "pass_through": { "workspace": "a", "keys": [key], "routes": [{ "methods": ["GET"], "path": path }] } });
+    moving.extend([grant("a", "/a"), grant("b", "/a"), grant("a", "/b")]);
+    moving.extend(["https://a.test", "https://b.test"].map(|url| json!({ "token_exchange": { "url": url, "client_id": "a" } })));
     let texts = ["inherits", "base_url", "region", "project", "resource", "chat_path", "embeddings_path", "rerank_path", "proxy"];
     moving.extend(texts.map(|name| json!({ name: "a" })));
     moving.extend(["access_key_id", "assume_role", "external_id", "tenant_id", "client_id"].map(identity));

@@ -30,32 +30,66 @@ pub(super) struct Variant {
     exemptions: Vec<(Guarantee, &'static str)>,
     /// Other dialects sign their reasoning, and signed reasoning cannot be edited.
     has_plain_reasoning: bool,
+    /// Keys with a guardrail cannot use it at all.
+    pub(super) is_closed_by_guardrails: bool,
 }
 
 const TEXT: &str = "$TEXT";
 
 /// The variants of a route that sends client data somewhere; otherwise why it does not.
 pub(super) fn of(method: &Method, path: &str) -> Result<Vec<Variant>, &'static str> {
-    use Guarantee::{Reasoning, Record, ResponseGuardrails, Retention};
+    use Guarantee::{Reasoning, Record, RequestGuardrails, ResponseGuardrails, Retention};
     let no_reasoning = (Reasoning, "Its response has no reasoning.");
     let no_text =
         [(ResponseGuardrails, "Its response has no generated text: only numbers, audio or the client's own documents."), no_reasoning];
     let one = |request: Value, exemptions: &[(Guarantee, &'static str)]| {
-        let (name, path) = (path.to_owned(), path.replace("{server}", "box"));
-        vec![Variant { name, path, request, exemptions: exemptions.to_vec(), has_plain_reasoning: false }]
+        let (name, path) =
+            (path.to_owned(), with_model(&path.replace("{server}", "box"), request["model"].as_str().unwrap_or("all/embeddings")));
+        vec![Variant { name, path, request, exemptions: exemptions.to_vec(), has_plain_reasoning: false, is_closed_by_guardrails: false }]
     };
+    let without_reasoning =
+        |variants: Vec<Variant>| variants.into_iter().map(|variant| Variant { exemptions: vec![no_reasoning], ..variant }).collect();
+    let thinking = json!({ "type": "enabled", "budget_tokens": 1_024 });
+    let content = json!({ "parts": [{ "text": TEXT }] });
     let messages = json!([{ "role": "user", "content": TEXT }]);
     let call = |name| json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": { "name": name, "arguments": { "a": TEXT } } });
-    Ok(match (method.as_str(), path.strip_prefix("/v1").unwrap_or(path)) {
+    let below = path.replace("/v1beta1/publishers/{author}/models/", "/models/{author}/").replace("/openai/deployments/{model}", "");
+    Ok(match (method.as_str(), below.strip_prefix("/v1").unwrap_or(&below)) {
         ("POST", "/chat/completions") => conversation(path, &json!({ "messages": messages })),
         ("POST", "/messages") => conversation(
             path,
             &json!({ "messages": messages, "max_tokens": 2_000, "thinking": { "type": "enabled", "budget_tokens": 1_024 } }),
         ),
         ("POST", "/responses") => conversation(path, &json!({ "input": TEXT, "reasoning": { "summary": "auto" } })),
-        ("POST", "/completions") => {
-            let variants = conversation(path, &json!({ "prompt": TEXT })).into_iter();
-            variants.map(|variant| Variant { exemptions: vec![no_reasoning], ..variant }).collect()
+        ("POST", "/completions") => without_reasoning(conversation(path, &json!({ "prompt": TEXT }))),
+        ("POST", "/responses/compact") => without_reasoning(conversation(path, &json!({ "input": TEXT }))),
+        ("POST", "/model/{model}/converse" | "/model/{model}/converse-stream") => {
+            let messages = json!([{ "role": "user", "content": [{ "text": TEXT }] }]);
+            conversation(path, &json!({ "messages": messages, "additionalModelRequestFields": { "thinking": thinking } }))
+        }
+        ("POST", "/model/{model}/invoke" | "/model/{model}/invoke-with-response-stream") => {
+            conversation(path, &json!({ "anthropic_version": "a", "messages": messages, "max_tokens": 2_000, "thinking": thinking }))
+        }
+        ("POST", "/api/chat") => conversation(path, &json!({ "messages": messages })),
+        ("POST", "/api/generate") => conversation(path, &json!({ "prompt": TEXT })),
+        ("POST", "/api/embed") => one(json!({ "model": "all/embeddings", "input": TEXT }), &no_text),
+        ("POST", "/api/embeddings") => one(json!({ "model": "all/embeddings", "prompt": TEXT }), &no_text),
+        ("POST", path) if path.ends_with(":embedContent") => one(json!({ "content": content }), &no_text),
+        ("POST", path) if path.ends_with(":batchEmbedContents") => one(json!({ "requests": [{ "content": content }] }), &no_text),
+        ("POST", path) if path.ends_with(":predict") => one(json!({ "instances": [{ "content": TEXT }] }), &no_text),
+        ("POST", "/pass-through/{provider}/{path}") => {
+            let closed = "The route is closed to keys with guardrails.";
+            let variants =
+                one(json!({ "document": TEXT }), &[(RequestGuardrails, closed), (ResponseGuardrails, closed), (Reasoning, closed)]);
+            let path = "/pass-through/raw-{workspace}/ocr".to_owned();
+            variants.into_iter().map(|variant| Variant { path: path.clone(), is_closed_by_guardrails: true, ..variant }).collect()
+        }
+        (_, "/pass-through/{provider}/{path}") => return Err("They are admitted like its `POST`."),
+        ("GET", "/responses") => return Err("Each message on this WebSocket is a request to `POST /v1/responses`."),
+        (_, path) if path.starts_with("/realtime") || path.starts_with("/ws/") => {
+            return Err(
+                "Voice sessions are closed to keys with guardrails. Allowed models, residency, retention and limits apply to each turn, and each turn has a record.",
+            );
         }
         (
             "POST",
@@ -67,6 +101,7 @@ pub(super) fn of(method: &Method, path: &str) -> Result<Vec<Variant>, &'static s
             let config = json!({ "thinkingConfig": { "includeThoughts": true } });
             conversation(path, &json!({ "contents": [{ "role": "user", "parts": [{ "text": TEXT }] }], "generationConfig": config }))
         }
+        ("POST", "/model/{model}/count-tokens") => return Err("It is a request to `POST /v1/messages/count_tokens`."),
         ("POST", "/messages/count_tokens") => {
             let own_server = (Retention, "Only your own inference servers are asked, and they count as retaining nothing.");
             let no_record = (Record, "It costs nothing, so it has only a line in the access log.");
@@ -86,16 +121,31 @@ pub(super) fn of(method: &Method, path: &str) -> Result<Vec<Variant>, &'static s
         ("GET" | "DELETE", "/mcp" | "/mcp/{server}") => {
             return Err("They have no body. Allow-lists, residency and retention apply, and guardrails read what the server sends.");
         }
-        ("POST", "/models/{model}:countTokens" | "/models/{author}/{slug}:countTokens") => {
+        ("POST", "/models/{model}:countTokens" | "/models/{author}/{slug}:countTokens" | "/responses/input_tokens") => {
             return Err("The edge estimates the count, and sends nothing. Limits apply.");
         }
-        ("GET" | "DELETE", "/responses/{response_id}" | "/responses/{response_id}/input_items") => {
-            return Err("They read or delete what the same key has stored. Guardrails have checked a response before it is stored.");
+        ("GET" | "DELETE", "/responses/{response_id}" | "/responses/{response_id}/input_items")
+        | ("POST", "/responses/{response_id}/cancel") => {
+            return Err(
+                "They read, cancel or delete what the same key has stored. Guardrails have checked a response before it is stored.",
+            );
+        }
+        (_, path) if ["/files", "/batches", "/messages/batches"].iter().any(|prefix| path.starts_with(prefix)) => {
+            return Err(
+                "Each line of a batch is a request to a route above. Nothing is stored under zero data retention, or outside the key's data region.",
+            );
+        }
+        ("POST", "/generation/feedback") => {
+            return Err("It calls no provider. Its comment goes only to the access log, and not under zero data retention.");
         }
         (_, "/keys" | "/keys/{hash}") => return Err("They manage keys at the control plane, and take no prompts."),
         (
-            "GET",
+            _,
             "/models"
+            | "/api/tags"
+            | "/api/show"
+            | "/api/ps"
+            | "/api/version"
             | "/models/count"
             | "/models/user"
             | "/models/{model}"
@@ -116,18 +166,24 @@ pub(super) fn of(method: &Method, path: &str) -> Result<Vec<Variant>, &'static s
 
 /// To a provider of each dialect, whole and streamed.
 fn conversation(path: &str, request: &Value) -> Vec<Variant> {
-    let in_path = path.contains(':');
-    let streams: &[bool] = if in_path { &[path.contains(":stream")] } else { &[false, true] };
+    let in_path = path.contains(':') || path.starts_with("/model/");
+    let streams: &[bool] = if in_path || path.ends_with("/compact") { &[path.contains("stream")] } else { &[false, true] };
     let each =
         MODELS.iter().filter(|(.., output)| *output == "text").flat_map(|(name, ..)| streams.iter().map(move |stream| (name, stream)));
     each.map(|(name, stream)| Variant {
         name: format!("{path} to {name}, stream: {stream}"),
-        path: path.replace("{author}/{slug}", &format!("all/{name}")).replace("{model}", &format!("all%2F{name}")) + "?alt=sse",
+        path: with_model(path, &format!("all/{name}")) + "?alt=sse",
         request: with(request.clone(), if in_path { json!({}) } else { json!({ "model": format!("all/{name}"), "stream": stream }) }),
         exemptions: Vec::new(),
         has_plain_reasoning: *name == "chat",
+        is_closed_by_guardrails: false,
     })
     .collect()
+}
+
+fn with_model(path: &str, model: &str) -> String {
+    let (author, slug) = model.split_once('/').unwrap();
+    path.replace("{author}", author).replace("{slug}", slug).replace("{model}", &format!("{author}%2F{slug}"))
 }
 
 impl Variant {

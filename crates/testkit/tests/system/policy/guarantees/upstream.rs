@@ -122,6 +122,7 @@ fn respond(path: &str, request: &Value, Said { text, reasoning }: &Said) -> Valu
             let whole = json!({ "candidates": [candidate], "usageMetadata": { "promptTokenCount": 1, "candidatesTokenCount": 1 } });
             either(whole.clone(), json!([whole]))
         }
+        "ocr" => json!({ "text": text }),
         "count_tokens" => json!({ "input_tokens": 1 }),
         "models" => json!({ "object": "list", "data": [{ "id": "own", "object": "model", "max_model_len": 100_000 }] }),
         "embeddings" => json!({ "data": [{ "index": 0, "embedding": [0.5] }], "usage": usage }),

@@ -106,7 +106,7 @@ pub(super) static MODELS: [Model; 24] = [
     model("northsea/dinghy", "Dinghy", [10, 40], 64, "bkd"),
     model("atoll/lagoon-pro", "Lagoon Pro", [500, 2_300], 1_000, "bsg").images().reasons(),
     model("atoll/coral", "Coral", [200, 1_040], 200, "bs").images(),
-    model("atoll/coral-flash", "Coral Flash", [80, 400], 200, "bsg").images(),
+    model("atoll/coral-flash", "Coral Flash", [80, 400], 200, "bsg").images().reasons(),
     model("atoll/summit", "Summit", [1_500, 7_500], 400, "bs").images().reasons(),
     model("fjord/narrow-8b", "Narrow 8B", [6, 12], 32, "bkd"),
     model("fjord/deep-70b", "Deep 70B", [60, 90], 128, "bkg"),

@@ -107,7 +107,7 @@ pub(super) fn write_system(raw: Checked<'_>, path: &At<'_>, json: &mut Json<'_>,
                 match block.text {
                     Some(text) => write_text(text, block.cache_control, json),
                     None if KNOWN_TYPES.contains(&&*block.kind) => return Err(invalid()),
-                    None => lost.note("messages"),
+                    None => leave_out(block, path, lost),
                 }
             }
             json.close_array();
@@ -115,6 +115,29 @@ pub(super) fn write_system(raw: Checked<'_>, path: &At<'_>, json: &mut Json<'_>,
     }
     json.close_object();
     Ok(())
+}
+
+/// A block that is not translated. The steps of Anthropic's own tools are left out, because the text after them says what was found. Without any
+/// other block, the request would mean something else.
+fn leave_out(block: &Block<'_>, path: &At<'_>, lost: &mut Untranslatable) {
+    let kind = &*block.kind;
+    // A compaction without content has failed, and changes nothing.
+    if kind.ends_with("_tool_use") || kind.ends_with("_tool_result") || matches!(kind, "tool_reference" | "fallback" | "compaction") {
+        lost.note("messages");
+    } else if lost.needed.is_none() {
+        lost.need(path.to_string(), &format!("only an endpoint of Anthropic's API takes this block of the type `{kind:.64}` here"));
+    }
+}
+
+impl<'a> Block<'a> {
+    /// The summary of a compacted conversation is a text like any other.
+    fn assistants_text(&self) -> Option<JsonStr<'a>> {
+        match &*self.kind {
+            "text" => self.text,
+            "compaction" => self.content.and_then(JsonStr::from_raw),
+            _ => None,
+        }
+    }
 }
 
 /// Writes one message.
@@ -204,13 +227,18 @@ impl Writer<'_, '_, '_> {
             return Ok(());
         }
         let blocks = blocks(self.message.part(content), path)?;
-        let texts: Vec<&Block<'_>> = blocks.iter().filter(|block| &*block.kind == "text" && block.text.is_some()).collect();
+        for (at, block) in blocks.iter().enumerate() {
+            if !matches!(&*block.kind, "text" | "thinking" | "redacted_thinking" | "tool_use") && block.assistants_text().is_none() {
+                leave_out(block, &At::Element(path, at), self.lost);
+            }
+        }
+        let texts: Vec<&Block<'_>> = blocks.iter().filter(|block| block.assistants_text().is_some()).collect();
         match texts.as_slice() {
             [] => self.json.string_at("content", ""),
             texts => {
                 self.json.array_at("content");
                 for block in texts {
-                    if let Some(text) = block.text {
+                    if let Some(text) = block.assistants_text() {
                         write_text(text, block.cache_control, self.json);
                     }
                 }
@@ -271,8 +299,7 @@ impl Writer<'_, '_, '_> {
                 let title = block.title.map(JsonStr::decode).unwrap_or_default();
                 self.tell(&format!("{title} ({}):\n{found}", source.get().trim_matches('"')), block);
             }
-            // Results of Anthropic's own tools.
-            _ => self.lost.note("messages"),
+            _ => leave_out(block, path, self.lost),
         }
         Ok(())
     }

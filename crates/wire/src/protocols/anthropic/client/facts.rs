@@ -300,7 +300,9 @@ impl<'a> Content<'a> {
                     let arguments = escaped_len(block.input.json().unwrap_or(b"{}")) + QUOTES;
                     prompt.call(block.id.string()?.len(), block.name.string()?.len(), arguments);
                 }
-                _ => {}
+                (b"text", None) => {}
+                (b"compaction", _) => return None,
+                _ => prompt.lose(),
             }
         }
         if has_text {

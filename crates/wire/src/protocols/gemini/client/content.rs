@@ -101,7 +101,7 @@ pub(super) fn write_system(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Unt
             if matches!(part.data, Data::Nothing) {
                 texts.extend(part.text);
             } else {
-                lost.note("systemInstruction");
+                lost.need(At::Element(&at, index).to_string(), "only an endpoint of Google's API takes more than text in the instructions");
             }
         }
     }
@@ -256,8 +256,10 @@ impl<'a> Messages<'_, '_, 'a> {
                         At::JsonField(&At::Element(at, number), "functionResponse").invalid("belongs to a content with the role `user`")
                     );
                 }
-                // Chat completions have no place for images that the model itself has made.
-                Data::Inline(_) | Data::File(_) => self.lost.note("contents"),
+                Data::Inline(_) | Data::File(_) => {
+                    let message = "only an endpoint of Google's API takes a file that the model has made. Send it as the user's";
+                    self.lost.need(At::Element(at, number).to_string(), message);
+                }
             }
             if let Some(signature) = part.signature.filter(|signature| !signature.is_empty() && signature.inner() != FOREIGN_CALL) {
                 let text = std::mem::take(&mut self.turn.thinking);
@@ -346,8 +348,12 @@ fn read_part<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untranslatable) -> Re
             "inlineData" => Data::Inline(value),
             "fileData" => Data::File(value),
             // Steps of tools that Google ran itself, and how precisely an image is to be read.
-            _ => {
+            "executableCode" | "codeExecutionResult" | "toolCall" | "toolResponse" | "mediaResolution" => {
                 lost.note("contents");
+                continue;
+            }
+            _ => {
+                lost.need(At::JsonField(at, &name).to_string(), "only an endpoint of Google's API knows this field of a part");
                 continue;
             }
         };

@@ -1,6 +1,6 @@
 //! Reads the routing facts from the client's own bytes, in the pass that checks them as JSON.
 //!
-//! This follows what [`super::input`] and [`super::tools`] write. It leaves to them: reasoning signed by another vendor, and tools that are
+//! This follows what [`super::input`] and [`super::tools`] write. It leaves to them: reasoning signed by another vendor, compaction, and tools that are
 //! defined in several lists.
 
 use std::ops::Range;
@@ -27,11 +27,13 @@ pub(crate) struct History {
     pub(super) may_have_reasoning: bool,
     /// Reasoning that is not encrypted, or is encrypted by another vendor.
     pub(super) may_have_unreadable_reasoning: bool,
+    /// Its last item asks for compaction. This is always known.
+    pub(crate) has_compaction_trigger: bool,
 }
 
 impl History {
     /// For a request that was not scanned.
-    pub(crate) const UNKNOWN: Self = Self { may_have_reasoning: true, may_have_unreadable_reasoning: true };
+    pub(crate) const UNKNOWN: Self = Self { may_have_reasoning: true, may_have_unreadable_reasoning: true, has_compaction_trigger: false };
 }
 
 /// Scans a request body; `None` if it must be translated to know its facts or its error.
@@ -53,7 +55,8 @@ pub(crate) fn scan(body: &Bytes, limits: &ReadLimits) -> Option<(Scanned, Histor
     });
     let mut settings = request::write(fields, &source, Scanned::buffer(), limits).ok()?;
     settings.lost.for_openai |= reader.has_custom_call;
-    let history = History { may_have_reasoning: reader.has_reasoning, may_have_unreadable_reasoning: reader.has_plain_reasoning };
+    let history =
+        History { may_have_reasoning: reader.has_reasoning, may_have_unreadable_reasoning: reader.has_plain_reasoning, ..History::UNKNOWN };
     Some((Scanned::new(source, settings, &reader.prompt, reader.tools, limits)?, history))
 }
 
@@ -206,7 +209,7 @@ impl<'a> Reader<'a> {
                 }
                 self.count_parts(&item.content)?;
             }
-            b"item_reference" => return None,
+            b"item_reference" | b"compaction" | b"compaction_summary" | b"compaction_trigger" => return None,
             _ => self.prompt.lose(),
         }
         Some(())
@@ -235,7 +238,9 @@ impl<'a> Reader<'a> {
             self.turn.parts.push((item.content.value, Slot::default()));
             return Some(());
         }
-        self.turn.parts.extend(self.parts[item.content.parts.clone()].iter().map(|part| (part.text, part.refusal)));
+        let parts = &self.parts[item.content.parts.clone()];
+        require(parts.iter().all(|part| part.text.is_given() || part.refusal.is_given()))?;
+        self.turn.parts.extend(parts.iter().map(|part| (part.text, part.refusal)));
         require(item.content.value.is_array())
     }
 

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use tidegate_json::{Json, JsonStr, Text, scan::Checked};
 
+use super::compaction::TRIGGER;
 use super::tools::{flat_name, named};
 use crate::{
     model::{at::At, call::Untranslatable, custom, error::RequestError, seal, unknown::Typed},
@@ -225,8 +226,13 @@ impl<'a> Messages<'_, '_, 'a> {
             "compaction" | "compaction_summary" => {
                 self.lost.need(format!("input[{index}]"), "only OpenAI can read a conversation that it has compacted");
             }
-            // Steps of tools that the vendor ran itself: the text after them says what was found.
-            _ => self.lost.note("input"),
+            TRIGGER => self.lost.need(format!("input[{index}]"), "only OpenAI compacts a conversation by itself"),
+            // The text after them says what was found.
+            kind if VENDORS_STEPS.contains(&kind) => self.lost.note("input"),
+            kind => {
+                let message = format!("only an endpoint of OpenAI's Responses API knows an item of the type `{kind:.64}`");
+                self.lost.need(format!("input[{index}]"), &message);
+            }
         }
         Ok(())
     }
@@ -237,7 +243,14 @@ impl<'a> Messages<'_, '_, 'a> {
             self.turn.has_begun = true;
             match JsonStr::from_raw(content) {
                 Some(text) => self.turn.parts.push(Part { text: Some(text), ..Part::default() }),
-                None => self.turn.parts.extend(parts(self.input.part(content), &path)?),
+                None => {
+                    let parts = parts(self.input.part(content), &path)?;
+                    if let Some(at) = parts.iter().position(|part| part.text.is_none() && part.refusal.is_none()) {
+                        let message = "only an endpoint of OpenAI's Responses API takes more than text in a message of the assistant";
+                        self.lost.need(At::Element(&path, at).to_string(), message);
+                    }
+                    self.turn.parts.extend(parts);
+                }
             }
             return Ok(());
         }
@@ -285,9 +298,8 @@ impl<'a> Messages<'_, '_, 'a> {
                 }
                 json.close_object();
             }
-            // Only OpenAI can read this part.
             (Some("encrypted_content"), _) => {
-                self.lost.note("input");
+                self.lost.need(path.to_string(), "only OpenAI can read a part that it has encrypted");
                 return Ok(());
             }
             (Some("input_image"), Part { file_id: Some(_), .. }) => {
@@ -353,7 +365,7 @@ impl<'a> Messages<'_, '_, 'a> {
                     let (kind, text) = match (part.text, part.refusal) {
                         (Some(text), _) => ("text", text),
                         (None, Some(refusal)) => ("refusal", refusal),
-                        // Chat completions have no place for images that the model itself has made.
+                        // The request is not sent with such a part.
                         (None, None) => continue,
                     };
                     json.open_object();
@@ -445,6 +457,8 @@ const KNOWN_ITEMS: [&str; 8] = [
     "additional_tools",
     "agent_message",
 ];
+/// The steps of tools that the vendor has run itself.
+const VENDORS_STEPS: [&str; 5] = ["web_search_call", "file_search_call", "code_interpreter_call", "mcp_list_tools", "mcp_call"];
 const KNOWN_PARTS: [&str; 7] = ["input_text", "output_text", "text", "refusal", "input_image", "input_file", "input_audio"];
 
 /// Begins a message from another agent. Its name follows.

@@ -199,7 +199,8 @@ fn stateless(name: &str) -> RequestError {
         "prompt" => "Send the text of the prompt in `instructions`",
         _ => "Send the whole conversation in `input` instead, with the items of earlier answers as they came",
     };
-    let setting = if matches!(name, "store" | "previous_response_id") { " for this API key (`rules.store_responses`)" } else { "" };
+    let setting =
+        if matches!(name, "store" | "previous_response_id" | "background") { " for this API key (`rules.store_responses`)" } else { "" };
     RequestError::invalid(name, format!("`{name}` cannot be used: this gateway keeps no responses{setting}. {way_out}."))
 }
 

@@ -76,7 +76,7 @@ fn for_gemini(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
         json.close_array();
         json.close_object();
         if let Some(purpose) = task {
-            json.string_at("taskType", purpose.to_google());
+            json.string_at("taskType", purpose);
         }
         if let Some(dimensions) = call.options.dimensions {
             json.key("outputDimensionality");
@@ -98,7 +98,7 @@ fn for_vertex(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
     for text in texts_of(call)? {
         json.open_object();
         json.raw_at("content", text.as_bytes());
-        json.optional_string_at("task_type", task.map(Purpose::to_google));
+        json.optional_string_at("task_type", task);
         json.close_object();
     }
     json.close_array();
@@ -111,8 +111,10 @@ fn for_vertex(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
     Ok(written(call, target, google_path(target.model, "predict"), body, task.is_some()))
 }
 
-fn google_task(call: &EmbeddingsCall, target: &Target<'_>) -> Option<Purpose> {
-    Purpose::parse(call.options.input_type.as_deref()?.trim_matches('"')).filter(|_| !rejects(target, INPUT_TYPE))
+fn google_task(call: &EmbeddingsCall, target: &Target<'_>) -> Option<&'static str> {
+    const ONLY_GOOGLES: [&str; 4] = ["SEMANTIC_SIMILARITY", "QUESTION_ANSWERING", "FACT_VERIFICATION", "CODE_RETRIEVAL_QUERY"];
+    let word = call.options.input_type.as_deref().filter(|_| !rejects(target, INPUT_TYPE))?.trim_matches('"');
+    Purpose::parse(word).map(Purpose::to_google).or_else(|| ONLY_GOOGLES.into_iter().find(|task| task.eq_ignore_ascii_case(word)))
 }
 
 /// Amazon Titan, which takes one text.

@@ -1,0 +1,113 @@
+//! The quality of responses in `GET /admin/v1/health`, and `GET /admin/v1/experiments`.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use tidegate_quality::{Action, Check, Defect, Estimate, ExperimentReport, Finding, ValidResponses};
+
+/// What inspected responses show: on a control node those of the mesh, on an edge its own.
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
+pub struct QualityTable {
+    /// The open ones, and then those that ended in the last 90 days, newest first.
+    pub findings: Vec<FindingRow>,
+    /// The endpoints with samples in the last day.
+    pub endpoints: Vec<ValidRow>,
+}
+
+/// An endpoint fails a check too often.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct FindingRow {
+    /// Its name.
+    pub endpoint: String,
+    /// Its provider.
+    pub provider: String,
+    /// What fails.
+    pub check: Check,
+    /// The most frequent defect of responses.
+    pub defect: Option<Defect>,
+    /// The workspace, or API key without one, that alone is affected. Null is everybody.
+    pub tenant: Option<String>,
+    /// What edges do about it.
+    pub action: Action,
+    /// The evidence, for people.
+    pub description: String,
+    /// The highest share of failures that the baseline makes plausible.
+    pub expected: f64,
+    /// Unix milliseconds.
+    pub since_ms: u64,
+    /// Null while it lasts.
+    pub ended_ms: Option<u64>,
+}
+
+/// The sampled responses of one endpoint.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct ValidRow {
+    /// Its name.
+    pub endpoint: String,
+    /// Its provider.
+    pub provider: String,
+    /// The counts.
+    #[serde(flatten)]
+    pub counts: ValidResponses,
+    /// The share of valid responses.
+    pub share: Estimate,
+    /// Null if none was valid.
+    pub cost_per_valid_usd: Option<f64>,
+}
+
+/// The reports of all experiments.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct ExperimentList {
+    /// `mesh`, or `edge` for only the requests of the edge that responds.
+    pub scope: &'static str,
+    /// By name.
+    pub experiments: Vec<ExperimentReport>,
+}
+
+impl QualityTable {
+    /// `names` gives the name and the provider of an endpoint. One that is no longer configured is left out.
+    pub fn of<'a>(
+        findings: impl Iterator<Item = &'a Finding>,
+        valid: impl Iterator<Item = (u64, ValidResponses)>,
+        names: impl Fn(u64) -> Option<(String, String)>,
+    ) -> Self {
+        let finding = |finding: &Finding| {
+            let (endpoint, provider) = names(finding.endpoint)?;
+            let Finding { check, defect, expected, since_ms, ended_ms, .. } = *finding;
+            let (tenant, action, description) = (finding.tenant.clone(), finding.action()?, finding.describe());
+            Some(FindingRow { endpoint, provider, check, defect, tenant, action, description, expected, since_ms, ended_ms })
+        };
+        let endpoint = |(id, counts): (u64, ValidResponses)| {
+            let (endpoint, provider) = names(id)?;
+            Some(ValidRow { endpoint, provider, counts, share: counts.share(), cost_per_valid_usd: counts.cost_per_valid() })
+        };
+        let mut table = Self { findings: findings.filter_map(finding).collect(), endpoints: valid.filter_map(endpoint).collect() };
+        table.findings.sort_by_key(|row| (row.ended_ms.is_some(), std::cmp::Reverse(row.since_ms)));
+        table.endpoints.sort_by(|a, b| (&a.provider, &a.endpoint).cmp(&(&b.provider, &b.endpoint)));
+        table
+    }
+
+    /// The gauge of open findings, which edges and control nodes both export.
+    pub fn gauge() -> prometheus::Result<prometheus::IntGaugeVec> {
+        let help = "Open findings about the quality of an endpoint, for all requests or for those of one tenant.";
+        prometheus::IntGaugeVec::new(
+            prometheus::Opts::new("tidegate_provider_quality_findings", help),
+            &["provider", "endpoint", "check", "action", "scope"],
+        )
+    }
+
+    /// Replaces the values of [`Self::gauge`].
+    pub fn fill(&self, gauge: &prometheus::IntGaugeVec) {
+        gauge.reset();
+        for row in self.findings.iter().filter(|row| row.ended_ms.is_none()) {
+            let scope = if row.tenant.is_some() { "tenant" } else { "all" };
+            gauge.with_label_values(&[&*row.provider, &row.endpoint, row.check.as_str(), row.action.as_str(), scope]).inc();
+        }
+    }
+
+    /// The counts of one endpoint.
+    #[must_use]
+    pub fn valid(&self, provider: &str, endpoint: &str) -> Option<ValidResponses> {
+        let at = self.endpoints.binary_search_by(|row| (&*row.provider, &*row.endpoint).cmp(&(provider, endpoint))).ok()?;
+        Some(self.endpoints[at].counts)
+    }
+}

@@ -1,0 +1,70 @@
+//! The Batches page: the progress and cost of the newest batches.
+
+use axum::response::Response;
+use maud::{Markup, html};
+use tidegate_admin::Result;
+use tidegate_admin::read::{BatchList, BatchSummary};
+
+use crate::context::{Context, Page};
+use crate::csv;
+use crate::ui::{self, charts, format};
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let data = cx.data.source.batches().await?;
+    let advice = "Clients create them with OpenAI's or Anthropic's SDK. The edges of a mesh need `files.objects` for that.";
+    let rows = || {
+        html! {
+            (ui::head(&["Batch", "Key", "Created", "Status", "(Progress)", "#Completed", "#Failed", "#Lines", "#Discounted", "#Cost"]))
+            tbody { @for batch in &data.batches { (row(batch)) } }
+        }
+    };
+    cx.respond(&data, Some(as_csv), || Page {
+        title: "Batches".into(),
+        note: "Up to 200 of each region, open ones first".into(),
+        controls: html! {},
+        body: html! {
+            section.card #live data-live {
+                @if !data.missing.is_empty() { p.note { "No list from " (format::list(&data.missing, 5)) "." } }
+                @if data.batches.is_empty() { (ui::empty("There are no batches", advice)) } @else { (ui::table("Batches", rows())) }
+            }
+        },
+        command: "tidegate batches".into(),
+    })
+}
+
+fn row(batch: &BatchSummary) -> Markup {
+    let class = match batch.status.as_str() {
+        "completed" => "ok",
+        "failed" | "expired" => "bad",
+        _ => "off",
+    };
+    html! {
+        tr {
+            th { (batch.id) small { (batch.endpoint) ", " (batch.region) } }
+            td { (batch.key) @if let Some(workspace) = &batch.workspace { small { (workspace) } } }
+            td { (format::time(batch.created_at * 1_000)) }
+            td { (ui::state(class, &batch.status.replace('_', " "))) @if let Some(reason) = &batch.reason { small { (reason.replace('_', " ")) } } }
+            td.wide-cell { (charts::meter(f64::from(batch.completed) / f64::from(batch.total.max(1)), "c0")) }
+            @for count in [batch.completed, batch.failed, batch.total, batch.native] { td.num { (format::grouped(count.into())) } }
+            td.num { (format::dollars(batch.cost_usd)) }
+        }
+    }
+}
+
+fn as_csv(data: &BatchList) -> String {
+    let rows = data.batches.iter().map(|batch| {
+        let BatchSummary { id, region, key, workspace, status, total, completed, failed, cost_usd, .. } = batch.clone();
+        [
+            id,
+            region,
+            key,
+            workspace.unwrap_or_default(),
+            status,
+            completed.to_string(),
+            failed.to_string(),
+            total.to_string(),
+            cost_usd.to_string(),
+        ]
+    });
+    csv::table(["batch", "region", "key", "workspace", "status", "completed", "failed", "lines", "cost_usd"], rows)
+}

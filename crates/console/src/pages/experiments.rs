@@ -1,0 +1,99 @@
+//! The Experiments page: the report of each split and shadow.
+
+use axum::response::Response;
+use maud::{Markup, html};
+use tidegate_admin::Result;
+use tidegate_admin::read::ExperimentList;
+use tidegate_quality::{Comparison, Estimate, ExperimentReport, Status, VariantSize, Verdict};
+
+use crate::access::Right;
+use crate::context::{Context, Page};
+use crate::csv;
+use crate::ui::{self, format};
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let data = cx.data.source.experiments()?;
+    let advice =
+        "Compare a cheaper model with the one you use, on your own traffic. Start from a model's page, or add `experiments` to your file.";
+    cx.respond(&data, Some(as_csv), || Page {
+        title: "Experiments".into(),
+        note: if data.scope == "edge" { "The requests of this edge".into() } else { String::new() },
+        controls: html! { @if cx.may(Right::Operate) { a.button href=(cx.link(EDITOR)) { "New experiment" } } },
+        body: html! {
+            div.stack #live data-live {
+                @if data.experiments.is_empty() { section.card { (ui::empty("No experiment is configured", advice)) } }
+                @for report in &data.experiments { (card(cx, report)) }
+            }
+        },
+        command: "tidegate experiments".into(),
+    })
+}
+
+/// A link to the filled form of a split, for those who may start one. Without `workspaces`, it suggests the viewer's, or all.
+pub(super) fn split_button(cx: &Context<'_>, model: &str, (candidate, provider): (&str, Option<&str>), workspaces: &[String]) -> Markup {
+    let workspaces = if workspaces.is_empty() { cx.scope.workspace.as_deref().unwrap_or("*").to_owned() } else { workspaces.join("\n") };
+    let words =
+        [candidate.rsplit('/').next(), provider].into_iter().flatten().flat_map(|name| name.split(|c: char| !c.is_ascii_alphanumeric()));
+    let name = std::iter::once("try").chain(words.filter(|word| !word.is_empty())).collect::<Vec<_>>().join("-").to_lowercase();
+    let link = cx.plain_link(EDITOR).with("suggested", name).with("spec.model", model).with("spec.candidate", candidate);
+    let link = link.with("spec.provider", provider.unwrap_or_default()).with("spec.workspaces", workspaces).with("spec.share", 0.1);
+    html! { @if cx.may(Right::Operate) { a.button href=(link) { "Try in a split" } } }
+}
+
+fn card(cx: &Context<'_>, report: &ExperimentReport) -> Markup {
+    let (class, status) = match report.status {
+        Status::Running => ("ok", "Running"),
+        Status::Stopped => ("bad", "Stopped"),
+        Status::Ended => ("off", "Ended"),
+    };
+    let variant = |role: &str, size: &VariantSize| {
+        html! { th.num { (role) ": " (size.model) small { (format::grouped(size.conversations)) " conversations, " (format::grouped(size.requests)) " requests" } } }
+    };
+    let rows = html! {
+        thead { tr { th { "Metric" } (variant("Baseline", &report.baseline)) (variant("Candidate", &report.candidate)) th.num { "Change" } th { "Candidate is" } } }
+        tbody { @for comparison in &report.comparisons { (row(comparison)) } }
+    };
+    html! {
+        section.card {
+            div.top {
+                h2 { (report.name) }
+                @if cx.may(Right::Operate) { a.button href=(cx.link(EDITOR).with("name", &report.name)) { "Change…" } }
+            }
+            p { (ui::state(class, status)) @if let Some(reason) = &report.reason { ": " (ui::message(reason)) } ". " (report.setup()) }
+            (ui::table(&format!("Report of {}", report.name), rows))
+            p { strong { (report.saving_text()) } }
+            p.note { "Under each value is its 95% confidence interval." @for note in report.notes() { " " (note) } }
+        }
+    }
+}
+
+fn row(comparison: &Comparison) -> Markup {
+    let class = match comparison.verdict {
+        Verdict::Better => "ok",
+        Verdict::Worse => "bad",
+        Verdict::NoClearDifference => "off",
+        Verdict::NotEnoughData => "none",
+    };
+    html! {
+        tr {
+            th { (comparison.label) }
+            @for text in comparison.texts() {
+                td.num { @if let Some((value, interval)) = text { (value) small { (interval) } } @else { (format::DASH) } }
+            }
+            td { (ui::state(class, comparison.verdict.label())) }
+        }
+    }
+}
+
+fn as_csv(data: &ExperimentList) -> String {
+    let rows = data.experiments.iter().flat_map(|report| report.comparisons.iter().map(move |one| (report, one)));
+    let rows = rows.flat_map(|(report, one)| {
+        [("baseline", one.baseline), ("candidate", one.candidate), ("change", one.change)].map(|(of, estimate)| {
+            let part = |part: fn(Estimate) -> f64| csv::optional(estimate.map(part));
+            [report.name.clone(), one.metric.clone(), of.to_owned(), part(|all| all.value), part(|all| all.low), part(|all| all.high)]
+        })
+    });
+    csv::table(["experiment", "metric", "of", "value", "low", "high"], rows)
+}
+
+const EDITOR: &str = "/settings/experiments/edit";

@@ -1,0 +1,137 @@
+//! Carries the edges' reports of quality to the leader, whose analysis goes into the health entries of the log. Every node reads it from there.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tidegate_admin::read::{ExperimentList, QualityTable};
+use tidegate_proto::v1::QualityReport;
+use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_quality::{Analysis, Experiment, Record, Report};
+use tidegate_routing::EndpointId;
+
+use super::clients::Clients;
+use super::{FleetService, Inner, Leader};
+use crate::fleet::ConfiguredFleet;
+use crate::state::{Health, State};
+
+/// What a node holds between two steps.
+#[derive(Default)]
+pub(super) struct Quality {
+    /// Not yet with the leader's analysis.
+    pending: Report,
+    /// While this node leads.
+    analysis: Option<Analysis>,
+    /// As of this revision.
+    experiments: (u64, Arc<[Experiment]>),
+    /// For edges, with the health that they were read from.
+    directives: (Health, Bytes),
+}
+
+impl FleetService {
+    /// What edges are to act on, as JSON. `None` without a leader, and below the feature level: edges then judge by themselves.
+    pub fn directives(&self) -> Option<Bytes> {
+        Some(self.inner.quality.lock().directives.1.clone())
+            .filter(|json| !json.is_empty() && (self.inner.peers.leader)() != Leader::Unknown)
+    }
+
+    /// The reports of all experiments, as of the log.
+    #[must_use]
+    pub fn experiments(&self) -> ExperimentList {
+        let (state, now_ms) = (self.inner.peers.published.load(), self.inner.clock.unix_millis());
+        let analysis = Analysis::restore(state.health().quality(), now_ms);
+        let configured = self.inner.quality.lock().experiments(&state);
+        ExperimentList { scope: "mesh", experiments: configured.iter().map(|experiment| analysis.report(experiment, now_ms)).collect() }
+    }
+}
+
+impl Quality {
+    /// This node no longer leads.
+    pub(super) fn forget_analysis(&mut self) {
+        self.analysis = None;
+    }
+
+    fn experiments(&mut self, state: &State) -> Arc<[Experiment]> {
+        if self.experiments.0 != state.revision() {
+            let all = state.newest().of_kind(Kind::Experiment);
+            let all = all.filter_map(|(id, resource)| tidegate_spec::replicated::experiment(id.name(), &resource.body));
+            self.experiments = (state.revision(), all.collect());
+        }
+        Arc::clone(&self.experiments.1)
+    }
+
+    /// Returns whether they have changed.
+    fn read_directives(&mut self, health: &Health) -> bool {
+        if health.has_quality_of(&self.directives.0) && !self.directives.1.is_empty() {
+            return false;
+        }
+        let directives = Analysis::restore(health.quality().filter(|(key, _)| Record::is_directive(key)), 0).directives();
+        let json = Bytes::from(serde_json::to_vec(&directives).unwrap_or_default());
+        std::mem::replace(&mut self.directives, (health.clone(), json)).1 != self.directives.1
+    }
+}
+
+impl Inner {
+    /// Takes the report of an edge, or those of another node's edges.
+    pub(super) fn take_quality(&self, json: &[u8]) {
+        match serde_json::from_slice(json) {
+            Ok(report) => self.quality.lock().pending.merge(report),
+            Err(error) => tracing::debug!(%error, "a report of quality cannot be read"),
+        }
+    }
+
+    /// One step of this node: it analyzes what has come if it leads, and otherwise passes that on.
+    pub(super) async fn share_quality(&self, clients: &mut Clients) {
+        let state = self.peers.published.load();
+        if state.feature_level() < FeatureLevel::V4 {
+            return;
+        }
+        let has_changed = self.quality.lock().read_directives(state.health());
+        self.announce(has_changed);
+        let address = match (self.peers.leader)() {
+            Leader::Here => return self.analyze(&state),
+            Leader::At(address) => address,
+            Leader::Unknown => return self.quality.lock().forget_analysis(),
+        };
+        let mut report = {
+            let mut quality = self.quality.lock();
+            quality.forget_analysis();
+            std::mem::take(&mut quality.pending)
+        };
+        if report.is_empty() {
+            return;
+        }
+        let json = serde_json::to_vec(&report).unwrap_or_default().into();
+        match clients.get(&address, &self.peers.dial).quality(QualityReport { json }).await {
+            Ok(response) if response.get_ref().accepted => {}
+            // It may have arrived, and would then count twice.
+            Err(status) if status.code() != tonic::Code::Unavailable => tracing::debug!(%address, %status, "send reports of quality"),
+            Ok(_) | Err(_) => {
+                let pending = &mut self.quality.lock().pending;
+                report.merge(std::mem::take(pending));
+                *pending = report;
+            }
+        }
+    }
+
+    fn analyze(&self, state: &State) {
+        let (mut quality, now_ms) = (self.quality.lock(), self.clock.unix_millis());
+        let (experiments, report) = (quality.experiments(state), std::mem::take(&mut quality.pending));
+        let analysis = quality.analysis.get_or_insert_with(|| Analysis::restore(state.health().quality(), now_ms));
+        let version = analysis.version();
+        analysis.take(&report, &experiments, now_ms);
+        if !analysis.tick(&experiments, now_ms) && analysis.version() == version {
+            return;
+        }
+        let changes = analysis.changes(state.health().quality().map(|(key, _)| key), now_ms);
+        if !changes.is_empty() {
+            self.batcher.lock().take_quality(changes);
+            self.signals.digested.notify_one();
+        }
+    }
+}
+
+pub(super) fn table(health: &Health, configured: &ConfiguredFleet) -> QualityTable {
+    let analysis = Analysis::restore(health.quality().filter(|(key, _)| !key.starts_with("progress/")), 0);
+    let names = |id| configured.get(EndpointId(id)).map(|endpoint| (endpoint.name.clone(), endpoint.provider.clone()));
+    QualityTable::of(analysis.findings(), analysis.valid_responses(), names)
+}

@@ -1,0 +1,196 @@
+//! The Responses API over WebSocket. The socket ends at the edge, and each `response.create` is an ordinary streamed request.
+
+mod memory;
+
+use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
+use http::StatusCode;
+use serde_json::json;
+use tidegate_http::Head;
+use tidegate_wire::{Api, RequestError, data_of_each};
+use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
+
+use self::memory::{Conversation, Create, Memory, ending, in_lane};
+use crate::active_config::auth::key_of;
+use crate::error::EdgeError;
+use crate::net::body::EdgeBody;
+use crate::net::offload::offload_if_large;
+use crate::net::reply::Reply;
+use crate::net::request::{ConnectionInfo, Request};
+use crate::net::websocket::Handshake;
+use crate::pipeline;
+use crate::pipeline::receive::Sender;
+use crate::pipeline::refusal::refusal;
+use crate::pipeline::session::{Closing, Credential, EXPIRED, Incoming, Session};
+use crate::worker::Worker;
+
+pub(super) fn open(worker: &Arc<Worker>, connection: &ConnectionInfo, request: Request) -> Result<Reply, EdgeError> {
+    let (handshake, credential) = (Handshake::of(&request)?, Credential::sent(key_of(&request.head.fields), connection));
+    credential.admit(worker, &request.head)?;
+    let body_bytes = worker.shared.config.limits.body_bytes;
+    let client = Arc::new(Client { worker: Arc::clone(worker), connection: *connection, credential, head: request.head });
+    Ok(handshake.accept(body_bytes, move |socket| async move {
+        let mut session = Session::new(Arc::clone(&client.worker), client.credential.clone(), socket);
+        let mut lanes =
+            Lanes { client, memory: Memory::new(body_bytes), waiting: VecDeque::new(), busy: HashSet::new(), turns: SelectAll::new() };
+        let Err(closing) = lanes.serve(&mut session).await;
+        drop(lanes);
+        session.close(closing, |error| Some(error_event(error))).await;
+    }))
+}
+
+struct Client {
+    worker: Arc<Worker>,
+    connection: ConnectionInfo,
+    credential: Credential,
+    /// Of the handshake. Its headers apply to every turn.
+    head: Box<Head>,
+}
+
+/// The turns of one lane, which `stream_id` names, run one after the other. Lanes run side by side.
+struct Lanes {
+    client: Arc<Client>,
+    memory: Memory,
+    waiting: VecDeque<Create>,
+    busy: HashSet<Option<String>>,
+    turns: SelectAll<BoxStream<'static, Output>>,
+}
+
+/// An event for the client.
+struct Output {
+    lane: Option<String>,
+    event: Bytes,
+    /// Set for the last event of a turn. After a response, it has that response's ID and conversation.
+    end: Option<Option<(String, Conversation)>>,
+}
+
+impl Lanes {
+    async fn serve(&mut self, session: &mut Session) -> Result<std::convert::Infallible, Closing> {
+        loop {
+            tokio::select! {
+                incoming = session.next() => match incoming? {
+                    Incoming::Frame(frame) => {
+                        if let Err((lane, error)) = self.take(frame).await {
+                            send(session, lane.as_deref(), error_event(&error).into()).await?;
+                        }
+                    }
+                    // The client connects again, and reaches another edge.
+                    Incoming::Tick if self.turns.is_empty() && self.client.worker.draining.is_announced() => return Err(Closing::Draining),
+                    Incoming::Tick => {}
+                },
+                Some(Output { lane, event, end }) = self.turns.next() => {
+                    send(session, lane.as_deref(), event).await?;
+                    if let Some(end) = end {
+                        self.busy.remove(&lane);
+                        end.into_iter().for_each(|(id, conversation)| self.memory.keep(lane.clone(), id, conversation));
+                    }
+                }
+            }
+            while let Some(create) = self.next_to_start() {
+                self.busy.insert(create.lane.clone());
+                let earlier = create.previous.as_deref().and_then(|id| self.memory.get(id));
+                self.turns.push(stream::once(turn(Arc::clone(&self.client), create, earlier)).flatten().boxed());
+            }
+        }
+    }
+
+    async fn take(&mut self, frame: Bytes) -> Result<(), (Option<String>, EdgeError)> {
+        let limits = &self.client.worker.shared.config.limits;
+        let create = offload_if_large(frame.len(), move || Create::read(frame)).await.map_err(|error| (None, error.into()))?;
+        if self.waiting.len() >= MOST_WAITING || self.waiting.iter().chain([&create]).map(Create::len).sum::<usize>() > limits.body_bytes {
+            let message = "too many requests wait on this connection. Wait for a response to end, or open another connection";
+            return Err((create.lane, RequestError::of(tidegate_wire::ErrorType::RateLimitExceeded, message).into()));
+        }
+        self.waiting.push_back(create);
+        Ok(())
+    }
+
+    fn next_to_start(&mut self) -> Option<Create> {
+        let at = self.waiting.iter().position(|create| self.busy.len() < MOST_RUNNING && !self.busy.contains(&create.lane))?;
+        self.waiting.remove(at)
+    }
+}
+
+async fn send(session: &mut Session, lane: Option<&str>, event: Bytes) -> Result<(), Closing> {
+    session.send(Message::Text(Utf8Bytes::try_from(in_lane(event, lane)).map_err(|_| Closing::Left)?)).await
+}
+
+async fn turn(client: Arc<Client>, create: Create, earlier: Option<Conversation>) -> BoxStream<'static, Output> {
+    let (Client { worker, connection, head, .. }, lane) = (&*client, create.lane.clone());
+    let shared = &worker.shared;
+    let only = |event: String| stream::iter([Output { lane: lane.clone(), event: event.into(), end: Some(None) }]).boxed();
+    let stores =
+        || client.credential.caller(shared).is_ok_and(|caller| caller.account().rules.as_ref().is_some_and(|rules| rules.store_responses));
+    if create.previous.is_some() && earlier.is_none() && !stores() {
+        return only(not_found_event());
+    }
+    let arrived = pipeline::arrive(shared, Api::Responses);
+    let (mut id, created_ms, generates) = (Arc::clone(&arrived.id), arrived.created_ms, create.generates);
+    let size = create.len() + earlier.as_ref().map_or(0, Conversation::len);
+    let (body, conversation) = offload_if_large(size, move || create.request(earlier)).await;
+    let source = if generates {
+        let call = pipeline::call(worker, Sender::Client(connection), (arrived, &mut id), Request::on_behalf_of(head, [], body));
+        let mut reply = Box::pin(call).await.unwrap_or_else(|error| refusal(shared, Some(Api::Responses), &error, &id, created_ms));
+        if reply.status != StatusCode::OK {
+            let body = reply.body.next_chunk().await.unwrap_or_default();
+            let retry_after = reply.headers.get("retry-after").and_then(|seconds| seconds.to_str().ok());
+            return only(wrapped(reply.status.as_u16(), &body, retry_after));
+        }
+        reply.body
+    } else {
+        EdgeBody::full(warm_up(&id, created_ms))
+    };
+    let chunks = stream::unfold(source, |mut source| async move { Some((source.next_chunk().await?, source)) });
+    let events = chunks.flat_map(|chunk| stream::iter(data_of_each(&chunk).flatten().collect::<Vec<_>>()));
+    let mut conversation = Some(conversation);
+    let output = move |event: Bytes| {
+        let end = ending(&event).map(|response| response.and_then(|(id, output)| Some((id, conversation.take()?.with(output)))));
+        Output { lane: lane.clone(), event, end }
+    };
+    events.filter(|event| std::future::ready(event.starts_with(b"{"))).map(output).boxed()
+}
+
+/// The events for `generate: false`, which only adds to the conversation.
+fn warm_up(id: &str, created_ms: u64) -> String {
+    let event = |(number, status): (u8, &str)| {
+        let usage = json!({
+            "input_tokens": 0, "input_tokens_details": { "cached_tokens": 0 },
+            "output_tokens": 0, "output_tokens_details": { "reasoning_tokens": 0 }, "total_tokens": 0,
+        });
+        let response =
+            json!({ "id": id, "object": "response", "created_at": created_ms / 1000, "status": status, "output": [], "usage": usage });
+        let kind = if number == 0 { "response.created" } else { "response.completed" };
+        format!("data: {}\n\n", json!({ "type": kind, "sequence_number": number, "response": response }))
+    };
+    [(0, "in_progress"), (1, "completed")].map(event).concat()
+}
+
+fn error_event(error: &EdgeError) -> String {
+    let fault = error.plain_fault(false);
+    match error {
+        EdgeError::Policy { reason: EXPIRED, message, .. } => coded(EXPIRED, message, None),
+        _ => wrapped(fault.status, &fault.with_body(|body| body.to_json(Api::Responses)), None),
+    }
+}
+
+fn not_found_event() -> String {
+    let message = "This connection does not have that response. Send the whole conversation in `input`, without `previous_response_id`.";
+    coded("previous_response_not_found", message, Some("previous_response_id"))
+}
+
+/// An error whose code tells clients how to go on.
+fn coded(code: &str, message: &str, param: Option<&str>) -> String {
+    json!({ "type": "error", "status": 400, "error": { "type": "invalid_request_error", "code": code, "message": message, "param": param } }).to_string()
+}
+
+/// The body of an HTTP error as an event.
+fn wrapped(status: u16, body: &[u8], retry_after: Option<&str>) -> String {
+    let headers = retry_after.map(|seconds| format!(r#""headers":{},"#, json!({ "retry-after": seconds }))).unwrap_or_default();
+    format!(r#"{{"type":"error","status":{status},{headers}{}"#, String::from_utf8_lossy(body.get(1..).unwrap_or_default()))
+}
+
+const MOST_RUNNING: usize = 16;
+const MOST_WAITING: usize = 16;

@@ -1,0 +1,171 @@
+//! Sends one line of a batch through the pipeline, and tries it again while that can help.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::Method;
+use tidegate_http::Head;
+use tidegate_routing::residency::is_within;
+use tidegate_wire::{Api, RequestError};
+use tokio::sync::{mpsc, watch};
+
+use super::output::Response;
+use super::record::{Batch, Progress, Stop};
+use crate::active_config::auth::{Account, AuthFailure, Caller};
+use crate::context::Arrived;
+use crate::error::EdgeError;
+use crate::net::body::Kind;
+use crate::net::reply::Reply;
+use crate::net::request::{Request, RequestBody};
+use crate::pipeline;
+use crate::pipeline::generation::{Deferral, Uncharged};
+use crate::pipeline::native::{self, Destination, Encoded};
+use crate::pipeline::receive::{BatchLine, Sender};
+use crate::shared::Shared;
+use crate::worker::Worker;
+
+/// What has come of one try.
+pub(super) enum Tried {
+    Final(Response),
+    /// A limit has no room. Waiting for it is what a batch is for.
+    Wait(Duration),
+    /// No provider has served it.
+    Unavailable(Response),
+    OverBudget,
+    Stop(Stop),
+}
+
+/// The batch's key as it is now. `None` while the edge cannot tell.
+pub(super) fn caller(shared: &Shared, batch: &Batch) -> Result<Option<Arc<Caller>>, Stop> {
+    let (now, found) = (shared.clock.micros(), shared.keys.load().usable(&batch.key, shared.clock.unix_seconds()));
+    let caller = match found.map(|caller| shared.contact.covers(&caller, now).map(|()| caller)) {
+        Ok(Ok(caller)) => caller,
+        Ok(Err(_)) => return Ok(None),
+        Err(AuthFailure::Unknown) if shared.contact.unknown(now) == AuthFailure::Undecided => return Ok(None),
+        Err(_) => return Err(Stop::Revoked),
+    };
+    let account = caller.charged(&shared.state.load().owners).map_err(|_| Stop::Revoked)?;
+    refusal(shared, &account).map_or(Ok(Some(caller)), |_| Err(Stop::Policy))
+}
+
+/// Why an account's data may not be in this edge's store of files.
+pub(crate) fn refusal(shared: &Shared, account: &Account) -> Option<RequestError> {
+    let (preferences, state) = (&account.restrictions.preferences, shared.state.load());
+    let here = shared.config.files.data_region.as_deref().unwrap_or(&shared.region);
+    let is_inside = |region: &str| {
+        let jurisdictions = state.config.defaults.jurisdictions.iter().filter(|(name, _)| name.eq_ignore_ascii_case(region));
+        is_within(here, region) || jurisdictions.flat_map(|(_, parts)| parts).any(|part| is_within(here, part))
+    };
+    let message = match preferences.data_regions.iter().find(|region| !is_inside(region)) {
+        _ if preferences.zdr => {
+            "zero data retention applies to this API key, and files and batches are stored. Send the requests one by one".to_owned()
+        }
+        Some(region) => {
+            format!("the data of this API key must stay in `{region}`, and this edge keeps files in `{here}`. Use an edge in that region")
+        }
+        None => return None,
+    };
+    Some(RequestError::of(tidegate_wire::ErrorType::PermissionDenied, message))
+}
+
+pub(super) async fn send(worker: &Arc<Worker>, batch: &Batch, body: Bytes, progress: watch::Receiver<Progress>) -> Tried {
+    let caller = match caller(&worker.shared, batch) {
+        Ok(Some(caller)) => caller,
+        Ok(None) => return Tried::Wait(UNDECIDED_WAIT),
+        Err(stop) => return Tried::Stop(stop),
+    };
+    let (runner, key, id_of_key, state) = (Arc::clone(worker), Arc::clone(&caller), batch.key.clone(), worker.shared.state.load_full());
+    let is_outdated = move || {
+        let has_same_key =
+            runner.shared.keys.load().usable(&id_of_key, runner.shared.clock.unix_seconds()).is_ok_and(|now| Arc::ptr_eq(&now, &key));
+        let has_same_policy = has_same_key && Arc::ptr_eq(&runner.shared.state.load(), &state);
+        !has_same_policy || progress.borrow().stop.is_some() || runner.draining.is_announced()
+    };
+    let ((line, mut generation), (arrived, request)) = (line_of(caller, is_outdated), request_of(worker, batch, body));
+    let (api, mut id) = (arrived.api, Arc::clone(&arrived.id));
+    let reply = Box::pin(pipeline::call(worker, Sender::Batch(&line), (arrived, &mut id), request)).await;
+    let (response, wait) = response_of(reply, api, &id, &mut generation);
+    match (response.status, wait) {
+        // A guardrail has rejected what a provider bills.
+        _ if response.uncharged.is_some() => Tried::Final(response),
+        (402, _) => Tried::OverBudget,
+        (429, Some(wait)) => Tried::Wait(wait),
+        (502..=504, _) => Tried::Unavailable(response),
+        _ => Tried::Final(response),
+    }
+}
+
+/// The line as a vendor's own batch would get it. `None` if it is to be sent like any other, which also reports what is wrong with it.
+pub(super) async fn encode(worker: &Arc<Worker>, batch: &Batch, body: &Bytes) -> Option<Encoded> {
+    for _ in 0..MOST_ENCODING_TRIES {
+        let (line, _) = line_of(caller(&worker.shared, batch).ok()??, || false);
+        match Box::pin(native::encode(worker, &line, request_of(worker, batch, body.clone()))).await {
+            Err(error) if matches!(error.plain_fault(false).status, 429 | 503) => tokio::time::sleep(Duration::from_secs(1)).await,
+            encoded => return encoded.ok()?,
+        }
+    }
+    None
+}
+
+/// The response to a line for which a vendor's batch has this `result`. `None` if it is to be tried again later.
+pub(super) async fn collect(
+    worker: &Arc<Worker>,
+    batch: &Batch,
+    body: Bytes,
+    destination: &Destination,
+    result: Bytes,
+) -> Option<Response> {
+    let ((line, mut generation), http) = (line_of(payer(&worker.shared, batch), || false), request_of(worker, batch, body));
+    let (api, id) = (http.0.api, Arc::clone(&http.0.id));
+    let reply = Box::pin(native::collect(worker, &line, http, destination, result)).await;
+    let (is_rejected, (response, _)) = (reply.is_err(), response_of(reply, api, &id, &mut generation));
+    if response.uncharged.is_none() && is_rejected && response.status >= 500 {
+        return None;
+    }
+    if response.uncharged.is_none() {
+        tracing::warn!(
+            batch = batch.id,
+            status = response.status,
+            "a provider bills a line that cannot be read, so the ledger lacks its cost"
+        );
+    }
+    Some(response)
+}
+
+/// Who is charged for what a vendor has done, whatever has become of the key.
+pub(super) fn payer(shared: &Shared, batch: &Batch) -> Arc<Caller> {
+    let former = |workspace| Arc::new(Caller::former(&batch.key, &batch.key_name, workspace));
+    let (key, owners) = (shared.keys.load().by_id(&batch.key).cloned(), Arc::clone(&shared.state.load().owners));
+    let in_workspace = std::iter::once_with(|| former(batch.workspace.as_deref()));
+    key.into_iter().chain(in_workspace).find(|caller| caller.charged(&owners).is_ok()).unwrap_or_else(|| former(None))
+}
+
+fn line_of(caller: Arc<Caller>, is_outdated: impl Fn() -> bool + Send + Sync + 'static) -> (BatchLine, mpsc::Receiver<Uncharged>) {
+    let (uncharged, generation) = mpsc::channel(1);
+    (BatchLine { caller, deferral: Arc::new(Deferral { uncharged, is_outdated: Box::new(is_outdated) }) }, generation)
+}
+
+fn request_of(worker: &Worker, batch: &Batch, body: Bytes) -> (Arrived, Request) {
+    let api = batch.endpoint.strip_prefix("/v1").and_then(Api::at).map(|(api, _)| api).unwrap_or_default();
+    let headers =
+        batch.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())).chain([("x-tidegate-priority", &b"batch"[..])]);
+    let head = Box::new(Head::of(Method::POST, &batch.endpoint, "", headers));
+    (pipeline::arrive(&worker.shared, api), Request { head, body: RequestBody::Whole(body) })
+}
+
+/// With its `Retry-After`.
+fn response_of(
+    reply: Result<Reply, EdgeError>,
+    api: Api,
+    id: &str,
+    generation: &mut mpsc::Receiver<Uncharged>,
+) -> (Response, Option<Duration>) {
+    let reply = reply.unwrap_or_else(|error| error.plain_fault(false).into_reply(api));
+    let wait = reply.headers.get("retry-after-ms").and_then(|millis| millis.to_str().ok()?.parse().ok()).map(Duration::from_millis);
+    let Kind::Full(body) = reply.body.kind else { unreachable!("the pipeline rejects a line that asks for a stream") };
+    (Response { status: reply.status.as_u16(), id: id.to_owned(), body, uncharged: generation.try_recv().ok() }, wait)
+}
+
+const MOST_ENCODING_TRIES: usize = 60;
+const UNDECIDED_WAIT: Duration = Duration::from_secs(5);

@@ -1,0 +1,341 @@
+//! One edge's run of a batch: validates it, sends the lines without a result, and makes the files of results.
+//!
+//! Two futures work together. One reads and sends lines, and the other writes their results to the log and decides when to stop.
+
+mod native;
+
+use std::collections::HashSet;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt, TryStreamExt};
+use tokio::sync::{RwLock, Semaphore, mpsc, oneshot, watch};
+use tokio::time::Instant;
+
+use super::input::{self, Checker, Problem, Request};
+use super::line::{self, Tried};
+use super::log::{self, Log};
+use super::output::{self, LineResult};
+use super::record::{Batch, Format, Progress, Stop};
+use crate::files::{File, Files, Line, Result, StoreError, Writer};
+use crate::worker::Worker;
+
+/// Runs the batch whose open record has this name, until it ends, another edge takes it, or this one drains.
+pub(super) async fn run(worker: &Arc<Worker>, files: &Arc<Files>, name: &str) -> Result<()> {
+    let Some(batch) = files.get_json::<Batch>(name).await? else { return Ok(()) };
+    if files.get_json::<Batch>(&batch.name()).await?.is_none_or(|stored| stored.progress.ended_at.is_some()) {
+        return clean_up(files, &batch).await;
+    }
+    let Some(log) = Log::take_over(files, batch, worker.shared.config.files.takeover_after).await? else { return Ok(()) };
+    let (batch, (updates, received)) = (log.batch.clone(), mpsc::channel(worker.shared.config.files.concurrency));
+    let (written, progress) = watch::channel(batch.progress.clone());
+    let run = Run { worker, files, batch: &batch, updates, progress, alone: RwLock::new(()) };
+    // Whichever ends first ends the run. What is dropped was neither stored nor charged.
+    let ended = tokio::select! {
+        lost = write(worker, files, log, received, written) => return lost,
+        ended = Box::pin(run.work()) => ended?,
+    };
+    let Some(ended) = ended else { return Ok(()) };
+    files.put_json(&ended.name(), &ended).await?;
+    worker.shared.metrics.policy("batch", "", ended.status());
+    clean_up(files, &ended).await
+}
+
+async fn clean_up(files: &Files, batch: &Batch) -> Result<()> {
+    files.delete(&batch.work_folder()).await?;
+    if batch.input_file.is_none() {
+        files.delete(&batch.input.folder).await?;
+    }
+    files.delete(&batch.open_name()).await
+}
+
+enum Update {
+    Valid(u32),
+    Invalid(Vec<Problem>),
+    Jobs(u32),
+    Results(Vec<LineResult>),
+    Stop(Stop),
+    Finalizing,
+}
+
+/// With the channel that tells its sender when it is stored.
+type Sent = (Update, oneshot::Sender<()>);
+
+/// Appends updates to the log, and sends heartbeats in between. Ends only when the batch is lost.
+async fn write(
+    worker: &Worker,
+    files: &Files,
+    mut log: Log<'_>,
+    mut updates: mpsc::Receiver<Sent>,
+    written: watch::Sender<Progress>,
+) -> Result<()> {
+    let (shared, mut looked) = (&worker.shared, None::<Instant>);
+    let (heartbeat, enough) = (shared.config.files.takeover_after / 4, shared.config.files.concurrency.div_ceil(2));
+    loop {
+        let (mut stop, mut results, mut senders, mut bytes) = (None, Vec::new(), Vec::new(), 0);
+        if looked.is_none_or(|at| at.elapsed() >= LOOK_EVERY) && log.batch.progress.finalizing_at.is_none() {
+            (stop, looked) = (reason_to_stop(worker, files, &log.batch).await, Some(Instant::now()));
+        }
+        let (progress, mut until) = (&mut log.batch.progress, Instant::now() + LOOK_EVERY.min(heartbeat));
+        stop = stop.filter(|_| progress.stop.is_none());
+        while stop.is_none() && results.len() < enough && bytes < ENTRY_BYTES {
+            let Ok(Some((update, sender))) = tokio::time::timeout_at(until, updates.recv()).await else { break };
+            let now = shared.clock.unix_seconds();
+            until = until.min(Instant::now() + GATHER);
+            senders.push(sender);
+            match update {
+                Update::Valid(total) => (progress.total, progress.began_at) = (Some(total), Some(now)),
+                Update::Invalid(problems) => (progress.problems, stop) = (problems, Some(Stop::Invalid)),
+                Update::Results(more) => {
+                    bytes += more.iter().map(|one| one.text.len()).sum::<usize>();
+                    results.extend(more);
+                }
+                Update::Jobs(count) => progress.jobs = Some(count),
+                Update::Stop(reason) => stop = Some(reason),
+                Update::Finalizing => progress.finalizing_at = progress.finalizing_at.or(Some(now)),
+            }
+        }
+        progress.stop = progress.stop.or(stop.map(|stop| (stop, shared.clock.unix_seconds())));
+        let is_owner = match stop.is_none() && senders.is_empty() {
+            true if log.age() < heartbeat => continue,
+            // The next entry shows whether the batch was lost while the store was away.
+            true => log.heartbeat().await.unwrap_or(true),
+            false => log.append(results).await?,
+        };
+        if !is_owner {
+            return Err(StoreError::Failed("another edge has taken it over".to_owned()));
+        }
+        written.send_replace(log.batch.progress.clone());
+        senders.into_iter().for_each(|sender| _ = sender.send(()));
+    }
+}
+
+async fn reason_to_stop(worker: &Worker, files: &Files, batch: &Batch) -> Option<Stop> {
+    if let Err(stop) = line::caller(&worker.shared, batch) {
+        return Some(stop);
+    }
+    if worker.shared.clock.unix_seconds() >= batch.expires_at {
+        return Some(Stop::Expired);
+    }
+    batch.cancelled_at(files).await.ok().flatten().map(|_| Stop::Cancelled)
+}
+
+struct Run<'a> {
+    worker: &'a Arc<Worker>,
+    files: &'a Arc<Files>,
+    /// As it was when this run began.
+    batch: &'a Batch,
+    updates: mpsc::Sender<Sent>,
+    /// As of the last entry.
+    progress: watch::Receiver<Progress>,
+    /// Every line holds it for reading until it is charged. A line that is over budget takes it for writing, and tries again alone.
+    alone: RwLock<()>,
+}
+
+/// A line without a result: the range for [`Progress::mark_done`], and its request.
+type Pending = ((u64, u64), Request);
+
+impl Run<'_> {
+    /// The batch as it has ended. `None` if this edge drains before that.
+    async fn work(&self) -> Result<Option<Batch>> {
+        match self.run_lines().await {
+            Ok(false) => return Ok(None),
+            Ok(true) => {}
+            Err(StoreError::Missing) => self.update(Update::Stop(Stop::InputLost)).await,
+            Err(error) => return Err(error),
+        }
+        self.update(Update::Finalizing).await;
+        let progress = self.progress.borrow().clone();
+        self.finalize(Batch { progress, ..self.batch.clone() }).await.map(Some)
+    }
+
+    /// Whether all have a result.
+    async fn run_lines(&self) -> Result<bool> {
+        if self.batch.progress.total.is_none() && self.stop().is_none() {
+            self.update(self.validate().await?).await;
+        }
+        if self.progress.borrow().total.is_none() {
+            return Ok(true);
+        }
+        let mut jobs = Box::pin(self.jobs()).await?;
+        if !jobs.is_empty() {
+            self.advance(&mut jobs).await?;
+            self.send_lines(&jobs.iter().flat_map(|job| job.lines.iter().copied()).collect()).await?;
+        }
+        while !jobs.is_empty() && !self.worker.draining.is_announced() {
+            self.pause().await;
+            self.advance(&mut jobs).await?;
+        }
+        if !jobs.is_empty() {
+            return Ok(false);
+        }
+        self.send_lines(&HashSet::new()).await?;
+        // Its client has seen it as `cancelling`.
+        if self.stop().is_none() && self.batch.cancelled_at(self.files).await?.is_some() {
+            self.update(Update::Stop(Stop::Cancelled)).await;
+        }
+        let Some(stop) = self.stop() else { return Ok(!self.worker.draining.is_announced()) };
+        self.fence().await;
+        let skipped = self.pending().map_ok(|(lines, request)| output::of_skipped(self.batch, lines, &request.custom_id, stop));
+        let mut skipped = pin!(skipped.try_chunks(SKIPPED_AT_ONCE));
+        while let Some(results) = skipped.try_next().await.map_err(|failed| failed.1)? {
+            self.update(Update::Results(results)).await;
+        }
+        Ok(true)
+    }
+
+    /// Sends the lines without a result, except those with these numbers, until the batch stops or the edge drains.
+    async fn send_lines(&self, others: &HashSet<u64>) -> Result<()> {
+        let memory = &Semaphore::new(RUNNING_BYTES);
+        let pending = self.pending().take_while(|_| std::future::ready(self.stop().is_none() && !self.worker.draining.is_announced()));
+        let own = pending.try_filter(|((_, end), _)| std::future::ready(!others.contains(&(end - 1))));
+        let admitted =
+            own.and_then(|line| async move { Ok((memory.acquire_many(line.1.body.len().min(RUNNING_BYTES) as u32).await, line)) });
+        let running = admitted.try_for_each_concurrent(self.worker.shared.config.files.concurrency, |(room, line)| async move {
+            self.run_line(line).await;
+            drop(room);
+            Ok(())
+        });
+        Box::pin(running).await
+    }
+
+    async fn validate(&self) -> Result<Update> {
+        let (mut checker, mut problems, mut lines) =
+            (Checker::new(self.batch.format, &self.batch.endpoint), Vec::new(), pin!(self.lines()));
+        while let Some(Line { number, text }) = lines.try_next().await? {
+            problems.extend(checker.check(text.as_ref()).err().map(|problem| Problem { line: Some(number), ..problem }));
+            if problems.len() == MOST_PROBLEMS || problems.last().is_some_and(|problem| problem.code == input::TOO_MANY) {
+                break;
+            }
+        }
+        if problems.is_empty() && checker.count() == 0 {
+            problems.push(Problem::new("empty_file", None, "The input file has no requests."));
+        }
+        Ok(if problems.is_empty() { Update::Valid(checker.count()) } else { Update::Invalid(problems) })
+    }
+
+    /// Ends without a result if the batch stops, or the edge drains.
+    async fn run_line(&self, (lines, request): Pending) {
+        let (mut outages, mut over_budget) = (0, 0);
+        while self.stop().is_none() && !self.worker.draining.is_announced() {
+            let held = if over_budget == 0 { (Some(self.alone.read().await), None) } else { (None, Some(self.alone.write().await)) };
+            if over_budget > 1 && self.stop().is_none() {
+                // The settlements of the other lines may still be on their way to the quota store.
+                tokio::time::sleep(LEAST_PAUSE).await;
+            }
+            let pause = match if let Some(stop) = self.stop() {
+                Tried::Stop(stop)
+            } else {
+                line::send(self.worker, self.batch, request.body.clone(), self.progress.clone()).await
+            } {
+                Tried::Unavailable(_) if outages < MOST_OUTAGES => {
+                    outages += 1;
+                    LEAST_PAUSE * (1 << outages)
+                }
+                Tried::Final(response) | Tried::Unavailable(response) => {
+                    return self.update(Update::Results(vec![output::of_response(self.batch, lines, &request.custom_id, response)])).await;
+                }
+                Tried::Wait(wait) => wait.max(LEAST_PAUSE),
+                // The reservations of other lines may be the reason.
+                Tried::OverBudget if over_budget < 2 => {
+                    over_budget += 1;
+                    continue;
+                }
+                Tried::OverBudget => return self.update(Update::Stop(Stop::Budget)).await,
+                Tried::Stop(_) if self.stop().is_some() => return,
+                Tried::Stop(stop) => return self.update(Update::Stop(stop)).await,
+            };
+            drop(held);
+            let pause = tokio::time::timeout(pause.min(LONGEST_PAUSE).mul_f64(1.0 + fastrand::f64() / 2.0), self.stopped());
+            self.worker.draining.or(pin!(pause)).await;
+        }
+    }
+
+    /// Copies the results from the log into their files.
+    async fn finalize(&self, mut batch: Batch) -> Result<Batch> {
+        let (owner, now) = (&self.batch.owner, self.worker.shared.clock.unix_seconds());
+        // An edge that repeats this writes the same files.
+        let ids = [1, 2].map(|number| ulid::Ulid(batch.id.parse::<ulid::Ulid>().unwrap_or_default().0 ^ number).to_string());
+        let expires_at = now + batch.results_for;
+        self.files.delete_after(expires_at, &ids.iter().flat_map(|id| [owner.file(id), owner.data(id)]).collect::<Vec<_>>()).await?;
+        let mut writers = ids.each_ref().map(|id| Writer::new(self.files, owner.data(id)));
+        let mut entries = Box::pin(log::results(self.files, &batch));
+        while let Some(results) = entries.try_next().await? {
+            for (writer, results) in writers.iter_mut().zip(&results) {
+                writer.write(results).await?;
+            }
+        }
+        drop(entries);
+        let mut made = Vec::new();
+        for ((writer, id), kind) in writers.into_iter().zip(ids).zip(["output", "error"]) {
+            let (content, filename) = (writer.finish().await?, format!("{}_{kind}.jsonl", batch.public_id()));
+            let file = (content.bytes > 0).then(|| File {
+                id,
+                filename,
+                purpose: "batch_output".to_owned(),
+                created_at: now,
+                expires_at,
+                content,
+            });
+            if let Some(file) = file.as_ref().filter(|_| batch.format == Format::Openai) {
+                self.files.put_json(&owner.file(&file.id), file).await?;
+            }
+            made.push(file);
+        }
+        (batch.progress.errors, batch.progress.output, batch.progress.ended_at) = (made.pop().flatten(), made.pop().flatten(), Some(now));
+        Ok(batch)
+    }
+
+    fn lines(&self) -> impl Stream<Item = Result<Line>> + Send + use<> {
+        self.batch.input.lines(self.files, self.worker.shared.config.limits.body_bytes)
+    }
+
+    fn pending(&self) -> impl Stream<Item = Result<Pending>> + Send {
+        let (done, mut first) = (self.progress.borrow().clone(), 1);
+        self.lines().try_filter_map(move |Line { number, text }| {
+            let lines = (std::mem::replace(&mut first, number + 1), number + 1);
+            // An edge with a lower limit on bodies than the one that validated it cannot read the line.
+            let read = || input::read(self.batch.format, &self.batch.endpoint, text.as_ref()?).ok();
+            let request =
+                (!done.is_done(number)).then(|| read().ok_or_else(|| StoreError::Failed(format!("line {number} cannot be read here"))));
+            std::future::ready(request.transpose().map(|request| Some((lines, request?))))
+        })
+    }
+
+    /// Returns once all earlier updates are stored, and only if this edge still has the batch.
+    async fn fence(&self) {
+        self.update(Update::Results(Vec::new())).await;
+    }
+
+    /// Returns once the update is stored.
+    async fn update(&self, update: Update) {
+        let (sender, stored) = oneshot::channel();
+        // Without the writer, the run is about to be dropped.
+        if self.updates.send((update, sender)).await.is_err() || stored.await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    fn stop(&self) -> Option<Stop> {
+        self.progress.borrow().stop.map(|(stop, _)| stop)
+    }
+
+    async fn stopped(&self) {
+        drop(self.progress.clone().wait_for(|progress| progress.stop.is_some()).await);
+    }
+}
+
+/// How often the key, the time and the request to cancel are looked at.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// A result waits this long for others to share its entry.
+const GATHER: Duration = Duration::from_millis(100);
+const ENTRY_BYTES: usize = 2 << 20;
+/// Of the requests that run at once.
+const RUNNING_BYTES: usize = 8 << 20;
+const SKIPPED_AT_ONCE: usize = 2_000;
+const MOST_PROBLEMS: usize = 100;
+/// With their pauses, these outlast an outage of five minutes.
+const MOST_OUTAGES: u32 = 9;
+const LEAST_PAUSE: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);

@@ -1,0 +1,92 @@
+//! The tasks behind the quality of responses: one inspects, and one analyzes. A standalone edge keeps its analysis in its ledger's directory.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidegate_quality::Analysis;
+use tidegate_routing::Timestamp;
+use tidegate_runtime::Shutdown;
+use tokio::sync::mpsc::Receiver;
+
+use crate::health::quality::Inspection;
+use crate::shared::Shared;
+
+/// Runs inspections on one thread beside the workers, until `stop`.
+pub(crate) async fn inspect(mut queue: Receiver<Inspection>, stop: Shutdown) {
+    loop {
+        let mut batch = Vec::new();
+        // Dropping a losing branch is safe: `recv_many` is cancel-safe, and a stop stays requested. What waits at a stop is still done.
+        tokio::select! {
+            biased;
+            count = queue.recv_many(&mut batch, 64) => if count == 0 { return },
+            () = stop.requested() => return,
+        }
+        if let Err(error) = tokio::task::spawn_blocking(move || batch.into_iter().for_each(|inspection| inspection())).await {
+            tracing::error!(%error, "the inspection of responses failed");
+        }
+    }
+}
+
+/// Reads what an earlier process has kept. To be called before the first request.
+pub(crate) fn restore(shared: &Shared) {
+    let Some(path) = file(shared).filter(|path| path.exists()) else { return };
+    let text = tidegate_runtime::text_file::read(&path).map_err(|error| error.to_string());
+    match text.and_then(|text| tidegate_json::from_str::<BTreeMap<String, String>>(&text).map_err(|error| error.to_string())) {
+        Ok(records) => {
+            *shared.quality.own() =
+                Analysis::restore(records.iter().map(|(key, json)| (&**key, json.as_bytes())), shared.clock.unix_millis());
+            step(shared);
+        }
+        Err(error) => {
+            tracing::warn!(path = %path.display(), error, "findings and experiments start anew, because their file cannot be read")
+        }
+    }
+}
+
+/// Analyzes four times a second, until `stop`.
+pub(crate) async fn analyze(shared: Arc<Shared>, stop: Shutdown) {
+    let (path, mut saved, mut is_failing) = (file(&shared), (0, 0), false);
+    while !stop.is_requested() {
+        // The timeout only ends the wait.
+        let _ = tokio::time::timeout(STEP_EVERY, stop.requested()).await;
+        step(&shared);
+        let Some(path) = path.clone() else { continue };
+        let records = {
+            let (mut own, now_ms) = (shared.quality.own(), shared.clock.unix_millis());
+            if own.version() == saved.0 && now_ms < saved.1 + SAVE_EVERY_MS && !stop.is_requested() {
+                continue;
+            }
+            saved = (own.version(), now_ms);
+            // At a stop, no change waits for its pause.
+            if own.changes([], if stop.is_requested() { u64::MAX } else { now_ms }).is_empty() && !is_failing {
+                continue;
+            }
+            own.records()
+        };
+        let records: BTreeMap<_, _> = records.into_iter().map(|one| (one.key, String::from_utf8(one.value).unwrap_or_default())).collect();
+        let written = tokio::task::spawn_blocking(move || save(&path, &records)).await.unwrap_or_else(|error| Err(error.into()));
+        if let (Err(error), false) = (&written, std::mem::replace(&mut is_failing, written.is_err())) {
+            tracing::warn!(%error, "findings and experiments cannot be saved in `ledger.directory`, and would not survive a restart");
+        }
+    }
+}
+
+fn step(shared: &Shared) {
+    shared.quality.step(&shared.state.load().config.policies.experiments, Timestamp(shared.clock.micros()), shared.clock.unix_millis());
+}
+
+fn file(shared: &Shared) -> Option<std::path::PathBuf> {
+    shared.config.ledger.directory.as_ref().filter(|_| shared.config.control.is_none()).map(|directory| directory.join("quality.json"))
+}
+
+fn save(path: &Path, records: &BTreeMap<String, String>) -> std::io::Result<()> {
+    let partial = path.with_extension("partial");
+    std::fs::write(&partial, serde_json::to_vec(records)?)?;
+    std::fs::File::open(&partial)?.sync_all()?;
+    std::fs::rename(partial, path)
+}
+
+const STEP_EVERY: Duration = Duration::from_millis(250);
+const SAVE_EVERY_MS: u64 = 10_000;

@@ -1,0 +1,63 @@
+//! The handshake of a client's WebSocket (RFC 6455, section 4.2). `tungstenite` reads and writes the frames.
+
+use bytes::Bytes;
+use http::header::{CONNECTION, SEC_WEBSOCKET_ACCEPT, UPGRADE};
+use http::{HeaderValue, Method, StatusCode};
+use tidegate_http::Head;
+use tidegate_wire::{ErrorType, RequestError};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+
+use super::reply::{Content, Reply};
+use super::request::{Request, RequestBody};
+use super::upgrade::{Io, Upgrade};
+
+/// To a client or to a provider.
+pub(crate) type WebSocket = WebSocketStream<Box<dyn Io>>;
+
+/// A valid request for a WebSocket.
+pub(crate) struct Handshake {
+    accept: HeaderValue,
+}
+
+impl Handshake {
+    pub(crate) fn of(Request { head, body }: &Request) -> Result<Self, RequestError> {
+        let is_valid = is_wanted(head) && head.method == Method::GET && matches!(body, RequestBody::Whole(body) if body.is_empty());
+        let key = head.fields.get("sec-websocket-key").filter(|_| is_valid && head.fields.get("sec-websocket-version") == Some(b"13"));
+        let accept = key.and_then(|key| HeaderValue::try_from(derive_accept_key(key)).ok());
+        let message = "A GET of this path opens a WebSocket, of version 13 and over HTTP/1.1. If your client asked for one, a proxy before the \
+                       gateway has dropped its `Upgrade` header.";
+        accept
+            .map(|accept| Self { accept })
+            .ok_or_else(|| RequestError { status: 426, ..RequestError::of(ErrorType::InvalidRequest, message) })
+    }
+
+    /// The response, after which `session` gets the socket. No message of the client may be larger than `message_bytes`.
+    pub(crate) fn accept<F>(self, message_bytes: usize, session: impl FnOnce(WebSocket) -> F + Send + 'static) -> Reply
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let mut reply = Reply::whole(StatusCode::SWITCHING_PROTOCOLS, Content::Nothing, Bytes::new());
+        reply.headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+        reply.headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
+        reply.headers.insert(SEC_WEBSOCKET_ACCEPT, self.accept);
+        reply.upgrade = Some(Box::new(Upgrade(Box::new(move |io, read| {
+            Box::pin(async move {
+                session(WebSocketStream::from_partially_read(io, read, Role::Server, Some(config(message_bytes))).await).await
+            })
+        }))));
+        reply
+    }
+}
+
+pub(crate) fn is_wanted(head: &Head) -> bool {
+    head.fields.get("upgrade").is_some_and(|protocol| protocol.eq_ignore_ascii_case(b"websocket"))
+}
+
+/// Each message is flushed before the next one is read, so no more than one is buffered in each direction.
+pub(crate) fn config(message_bytes: usize) -> WebSocketConfig {
+    let config = WebSocketConfig::default().max_message_size(Some(message_bytes)).max_frame_size(Some(message_bytes));
+    // The library's default of 128 KiB would be most of an idle socket's memory.
+    config.read_buffer_size(4 << 10).write_buffer_size(0)
+}

@@ -1,0 +1,193 @@
+//! Lets an attempt pass the limit of its account, or finds it another endpoint, or makes it wait.
+//!
+//! A request waits between attempts, so the time counts against no endpoint, and it holds no place at one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidegate_routing::{AttemptPlan, Next, Timestamp};
+use tidegate_wire::Call;
+use tokio::runtime::Handle;
+
+use super::generation::Generation;
+use crate::capacity::{Limit, Pass};
+use crate::error::NoCapacity;
+use crate::metrics::pools::Outcome;
+
+/// Whether [`admit`] has nothing to do with this proposal.
+#[inline]
+pub(crate) fn is_unlimited(generation: &Generation, next: &Next) -> bool {
+    let is_free = |attempt: &AttemptPlan| generation.context.state.target(attempt.endpoint).limits.get().is_none();
+    matches!(next, Next::Attempt(attempt) if is_free(attempt) && !generation.has_passes())
+}
+
+/// The first attempt from `next` on that may be sent.
+pub(crate) async fn admit(generation: &mut Generation, call: &Call, mut next: Next) -> Result<Next, NoCapacity> {
+    // The attempts that found no room, and the pass that waiting has earned.
+    let (mut full, mut earned): (Vec<(AttemptPlan, Limit)>, Option<Pass>) = (Vec::new(), None);
+    loop {
+        match next {
+            Next::Attempt(attempt) if may_take(generation, &attempt, full.first()) => {
+                let Some(limit) = limit_at(generation, &attempt) else { return Ok(sent(generation, attempt, None, &full)) };
+                if take_pass(generation, call, &attempt, &limit, earned.take()) {
+                    return Ok(sent(generation, attempt, Some(&limit), &full));
+                }
+                generation.plan().into_iter().for_each(|plan| plan.hold_back(&attempt));
+                full.push((attempt, limit));
+            }
+            _ if !full.is_empty() => {
+                generation.plan().into_iter().for_each(|plan| plan.take_back());
+                let (attempt, limit) = soonest(generation, call, &full);
+                drop(earned.take());
+                earned = Some(wait(generation, call, &attempt, &limit).await?);
+                generation.plan().into_iter().for_each(|plan| plan.reopen(attempt.endpoint, attempt.credential));
+                full.clear();
+            }
+            _ => {
+                drop(earned.take());
+                let Some(pass) = Box::pin(outlast_block(generation, call)).await else { return Ok(next) };
+                earned = pass;
+            }
+        }
+        let Some(proposed) = generation.propose() else { return Ok(next) };
+        next = proposed;
+    }
+}
+
+/// For a hedge, which never waits.
+pub(crate) fn has_room(generation: &mut Generation, call: &Call, attempt: &AttemptPlan) -> bool {
+    limit_at(generation, attempt).is_none_or(|limit| take_pass(generation, call, attempt, &limit, None))
+}
+
+fn limit_at(generation: &Generation, attempt: &AttemptPlan) -> Option<Limit> {
+    generation.context.state.target(attempt.endpoint).limits.get()?.of(attempt.credential)
+}
+
+/// After an account without room, any class may try another account of the endpoint. None spills to an endpoint that is down.
+fn may_take(generation: &Generation, attempt: &AttemptPlan, full: Option<&(AttemptPlan, Limit)>) -> bool {
+    let is_last_resort = || generation.decision().and_then(|decision| decision.attempts.last()).is_some_and(|choice| choice.panicked);
+    full.is_none_or(|(first, limit)| first.endpoint == attempt.endpoint || (overflow(generation, limit).0 && !is_last_resort()))
+}
+
+/// Whether this request spills, and its longest wait.
+fn overflow(generation: &Generation, limit: &Limit) -> (bool, Duration) {
+    match &limit.pool {
+        _ if generation.context.is_internal => (true, Duration::ZERO),
+        Some(pool) => pool.config.overflow(generation.context.hints.priority),
+        None => (true, WAIT_WITHOUT_POOL),
+    }
+}
+
+fn max_wait(generation: &mut Generation, limit: &Limit) -> Duration {
+    let left = overflow(generation, limit).1.saturating_sub(generation.passes().waited);
+    left.min(generation.deadline().since(generation.now()) / 2)
+}
+
+fn take_pass(generation: &mut Generation, call: &Call, attempt: &AttemptPlan, limit: &Limit, earned: Option<Pass>) -> bool {
+    let claim = generation.claim(limit, call.max_output());
+    // An endpoint that is down would stay so without its probes.
+    let is_probe = attempt.probe || (generation.context.is_internal && *generation.context.caller.name == *tidegate_ledger::PROBES_KEY);
+    let earned = earned.filter(|pass| Arc::ptr_eq(pass.gate(), &limit.gate));
+    let pass = earned.or_else(|| if is_probe { Some(limit.gate.pass(claim)) } else { limit.gate.try_pass(claim) });
+    pass.map(|pass| generation.hold(attempt, pass)).is_some()
+}
+
+/// Counts an attempt that goes ahead.
+fn sent(generation: &mut Generation, attempt: AttemptPlan, limit: Option<&Limit>, full: &[(AttemptPlan, Limit)]) -> Next {
+    if let Some((first, limit)) = full.first() {
+        count(generation, first, limit, Outcome::Spilled);
+        generation.passes().spilled_from.clone_from(&limit.pool);
+    }
+    if let Some(pool) = limit.and_then(|limit| limit.pool.as_ref()) {
+        let (waited, priority) = (generation.passes().waited, generation.context.flow().priority);
+        generation.worker.shared.metrics.pools.sent(&pool.name, priority, waited);
+    }
+    Next::Attempt(attempt)
+}
+
+fn count(generation: &Generation, attempt: &AttemptPlan, limit: &Limit, outcome: Outcome) {
+    let (shared, context) = (&generation.worker.shared, &generation.context);
+    let target = context.state.target(attempt.endpoint);
+    let limited_by = match &limit.pool {
+        Some(pool) => {
+            shared.metrics.pools.requests(&pool.name, context.flow().priority, outcome).inc();
+            format!("the pool {}", pool.name)
+        }
+        None => {
+            shared.metrics.pools.throttled(&target.provider.info.slug, outcome).inc();
+            "the rate limit that was learned from its 429s".to_owned()
+        }
+    };
+    shared.notes.add(&context.arrived.id, format!("{} had no room in {limited_by}", target.name));
+}
+
+/// Of several accounts without room, the one to wait for.
+fn soonest(generation: &mut Generation, call: &Call, full: &[(AttemptPlan, Limit)]) -> (AttemptPlan, Limit) {
+    let wait = |(_, limit): &&(AttemptPlan, Limit)| {
+        let claim = generation.claim(limit, call.max_output());
+        limit.gate.with(|limiter, now| limiter.wait_of(&claim, now))
+    };
+    full.iter().min_by_key(wait).unwrap_or(&full[0]).clone()
+}
+
+async fn wait(generation: &mut Generation, call: &Call, attempt: &AttemptPlan, limit: &Limit) -> Result<Pass, NoCapacity> {
+    let (claim, max_wait, began) = (generation.claim(limit, call.max_output()), max_wait(generation, limit), generation.now());
+    let deferral = generation.deferral();
+    let is_outdated = || deferral.as_ref().is_some_and(|line| (line.is_outdated)());
+    let outdated = async {
+        while !is_outdated() {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    };
+    let pass = match limit.gate.enqueue(claim, call.as_sent().len(), max_wait) {
+        Ok(wait) => {
+            if wait.is_first {
+                generation.worker.spawn_detached(&Handle::current(), "capacity-queue", Arc::clone(&limit.gate).release());
+            }
+            let pass = tokio::select! {
+                pass = wait.at_most(max_wait) => pass,
+                () = outdated, if deferral.is_some() => None,
+            };
+            pass.ok_or_else(|| limit.gate.with(|limiter, now| limiter.wait_of(&claim, now)))
+        }
+        Err(retry_after) => Err(retry_after),
+    };
+    generation.waited(generation.now().since(began).max(LEAST_WAIT));
+    // Its batch admits such a line again, or not at all.
+    let is_recalled = is_outdated();
+    if is_recalled { Err(Duration::ZERO) } else { pass }.map_err(|retry_after| {
+        if !is_recalled {
+            count(generation, attempt, limit, Outcome::Rejected);
+        }
+        NoCapacity {
+            pool: limit.pool.as_ref().map(|pool| Arc::clone(&pool.name)),
+            priority: generation.context.flow().priority,
+            retry_after,
+        }
+    })
+}
+
+/// Waits for the end of a vendor's `Retry-After`, if that is soon. Without a pool, only a request does whose user has not caused it, and it
+/// then has a pass. `None` if it has not waited.
+async fn outlast_block(generation: &mut Generation, call: &Call) -> Option<Option<Pass>> {
+    let (context, now) = (Arc::clone(&generation.context), generation.now());
+    let state = &context.state;
+    let (until, endpoint, credential): (Timestamp, _, _) = generation.plan()?.first_unblocked(&state.snapshot, &state.health, now)?;
+    let limit = state.target(endpoint).limits.get()?.of(credential)?;
+    let claim = generation.claim(&limit, call.max_output());
+    let is_light = limit.gate.with(|limiter, _| limiter.blocked(&claim));
+    if until.since(now) > max_wait(generation, &limit) || !(is_light || limit.pool.is_some()) {
+        return None;
+    }
+    // Timers may be a millisecond early by the edge's clock.
+    tokio::time::sleep(until.since(now) + LEAST_WAIT).await;
+    generation.waited(generation.now().since(now));
+    generation.plan()?.reopen(endpoint, credential);
+    Some(limit.pool.is_none().then(|| limit.gate.pass(claim)))
+}
+
+/// How often a waiting line looks at its batch.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+const WAIT_WITHOUT_POOL: Duration = Duration::from_secs(1);
+/// Each round uses up some of the time that a request may wait, so that the rounds end.
+const LEAST_WAIT: Duration = Duration::from_millis(1);

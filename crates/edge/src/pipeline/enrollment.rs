@@ -1,0 +1,58 @@
+//! A request's place in an experiment, and the generation id that carries it to whichever edge gets the feedback.
+
+use secrecy::ExposeSecret;
+use tidegate_quality::{Assignment, Variant};
+use tidegate_routing::ModelIndex;
+use ulid::Ulid;
+
+use crate::active_config::auth::Caller;
+use crate::active_config::hash;
+use crate::active_config::state::{ActiveExperiment, RoutingState};
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Enrollment {
+    /// The position in the experiments of the request's configuration.
+    pub(crate) at: usize,
+    pub(crate) assignment: Assignment,
+    /// The model that is to serve it. Any other is a fallback, which counts as an error.
+    pub(crate) model: ModelIndex,
+}
+
+impl Enrollment {
+    pub(crate) fn experiment<'a>(&self, state: &'a RoutingState) -> &'a ActiveExperiment {
+        &state.experiments[self.at]
+    }
+
+    /// The id with variant, group and a check value in place of 38 of its random bits. The check value binds it to experiment and owner.
+    pub(crate) fn stamp(&self, id: &str, state: &RoutingState, owner: &Caller) -> Option<String> {
+        let place = u128::from(self.assignment.variant == Variant::Candidate) << 5 | u128::from(self.assignment.group());
+        let id = parse(id)? & !(0x3f << PLACE_SHIFT) & !CHECK_BITS | place << PLACE_SHIFT;
+        Some(format!("gen-{}", Ulid(id | check(id, self.experiment(state), state, owner))))
+    }
+}
+
+/// The split, variant and group of a generation, if its id was stamped for this owner.
+pub(crate) fn stamped<'a>(id: &str, state: &'a RoutingState, owner: &Caller) -> Option<(&'a ActiveExperiment, Variant, u8)> {
+    let (id, workspace) = (parse(id)?, owner.account().workspace.clone());
+    let mut splits = state.experiments.iter().filter(|one| one.payer.is_none() && one.config.includes(workspace.as_deref()));
+    let split = splits.find(|split| check(id & !CHECK_BITS, split, state, owner) == id & CHECK_BITS)?;
+    let place = (id >> PLACE_SHIFT) as u8;
+    Some((split, if place & 0x20 == 0 { Variant::Baseline } else { Variant::Candidate }, place & 0x1f))
+}
+
+/// Only the spelling that the gateway writes, so that one generation has one id.
+pub(crate) fn parse(id: &str) -> Option<u128> {
+    let digits = id.strip_prefix("gen-")?;
+    Ulid::from_string(digits).ok().filter(|ulid| ulid.to_string() == digits).map(|ulid| ulid.0)
+}
+
+fn check(id: u128, experiment: &ActiveExperiment, state: &RoutingState, owner: &Caller) -> u128 {
+    let pepper = state.config.keys_pepper.as_ref().map_or("", |pepper| pepper.expose_secret());
+    let hash = hash::of(&[b"feedback", pepper.as_bytes(), &experiment.id.to_le_bytes(), owner.counted_as().as_bytes(), &id.to_le_bytes()]);
+    u128::from(hash as u32) << CHECK_SHIFT
+}
+
+/// Below it is the slot of the generation.
+const CHECK_SHIFT: u32 = 24;
+const CHECK_BITS: u128 = 0xffff_ffff << CHECK_SHIFT;
+const PLACE_SHIFT: u32 = CHECK_SHIFT + 32;

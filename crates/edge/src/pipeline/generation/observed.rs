@@ -1,0 +1,188 @@
+//! What a generation keeps for the work that follows its delivery: inspection, experiments, and traces with content. Most have none of it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidegate_ledger::Ending;
+use tidegate_quality::{Outcome, Variant};
+use tidegate_routing::Timestamp;
+use tidegate_runtime::telemetry::FinishedSpan;
+use tidegate_wire::{Facts, ToolCalls};
+use tokio::sync::oneshot;
+
+use super::Generation;
+use crate::context::RequestContext;
+use crate::health::sampler::Wanted;
+use crate::pipeline::attempt_input::AttemptInput;
+use crate::pipeline::enrollment::Enrollment;
+use crate::pipeline::inspection::{Case, Sampled};
+use crate::pipeline::recording::Recording;
+use crate::pipeline::sampling::Sampling;
+use crate::pipeline::trace;
+use crate::records::finished::End;
+use crate::spend::bill::Bill;
+use crate::worker::Worker;
+
+#[derive(Default)]
+pub(super) struct Observed {
+    recording: Option<Recording>,
+    sampling: Sampling,
+    part: Option<Box<Part>>,
+    /// Its span gets the request and the response.
+    is_traced: bool,
+}
+
+/// A request's part in an experiment.
+pub(crate) enum Part {
+    Split(Enrollment),
+    /// It is copied once it has ended.
+    Original(Enrollment, StartCopy),
+    /// The gateway's own: a copy, or without an enrollment the question to a judge.
+    Copy(Option<Enrollment>, oneshot::Sender<Ended>),
+}
+
+/// Gets an original that has ended, and whether its response is complete.
+type StartCopy = fn(&Arc<Worker>, &Arc<RequestContext>, Enrollment, Ended, bool);
+
+/// How a request of shadow traffic has ended.
+pub(crate) struct Ended {
+    pub(crate) outcome: Outcome,
+    pub(crate) recording: Option<Arc<Recording>>,
+}
+
+impl Part {
+    pub(crate) fn is_recorded(&self) -> bool {
+        !matches!(self, Self::Split(_))
+    }
+
+    fn enrollment(&self) -> Option<Enrollment> {
+        match self {
+            Self::Split(enrollment) | Self::Original(enrollment, _) => Some(*enrollment),
+            Self::Copy(enrollment, _) => *enrollment,
+        }
+    }
+}
+
+impl Generation {
+    /// For a request that is in an experiment or whose content is traced, before its first attempt.
+    pub(crate) fn observe(&mut self, input: &Arc<AttemptInput>, part: Option<Box<Part>>, is_traced: bool) {
+        let recording = self.context.is_recorded.then(|| Recording::begin(&self.worker.shared, input, true)).flatten();
+        self.observed = Some(Box::new(Observed { recording, sampling: Sampling::default(), part, is_traced }));
+    }
+
+    /// For a response that was sampled, before any of it is delivered.
+    pub(crate) fn sample(&mut self, input: &Arc<AttemptInput>, sampling: Sampling) {
+        let observed = self.observed.get_or_insert_default();
+        observed.sampling = sampling;
+        if observed.recording.is_none() {
+            observed.recording = Recording::begin(&self.worker.shared, input, sampling.wanted == Some(Wanted::Inspection));
+        }
+    }
+
+    #[inline]
+    pub(super) fn recording(&mut self) -> Option<&mut Recording> {
+        self.observed.as_mut()?.recording.as_mut()
+    }
+
+    /// The whole response is about to be sent.
+    #[inline]
+    pub(crate) fn keep_body(&mut self, body: &Bytes) {
+        self.recording().into_iter().for_each(|recording| recording.set_body(body));
+    }
+
+    /// The stream is complete.
+    #[inline]
+    pub(crate) fn end_stream(&mut self, calls: Option<Box<ToolCalls>>) {
+        if let Some(recording) = self.recording() {
+            recording.end_stream(calls);
+        }
+    }
+
+    /// Hands the generation to whoever waits for it. `span` is its own, which is exported here.
+    #[cold]
+    pub(super) fn conclude(
+        &self,
+        observed: Observed,
+        (end, facts, bill): (End, &Facts, &Bill),
+        span: Option<FinishedSpan>,
+        now: Timestamp,
+    ) {
+        let (Observed { recording, sampling, part, is_traced }, shared) = (observed, &self.worker.shared);
+        let (recording, enrollment) = (recording.map(Arc::new), part.as_deref().and_then(Part::enrollment));
+        let is_complete = end.ending == Ending::Completed;
+        if let Some(span) = span {
+            match recording.clone().filter(|_| is_traced).zip(shared.quality.inspections.try_reserve().ok()) {
+                Some((recording, place)) => {
+                    let (shared, account) = (Arc::clone(shared), self.context.caller.account());
+                    let finish_reason = is_complete.then(|| facts.finish_reason.map_or("stop", |reason| reason.as_str()));
+                    place.send(Box::new(move || trace::export_with_content(&shared, span, &account, &recording, finish_reason)));
+                }
+                None => shared.telemetry.record(span),
+            }
+        }
+        let is_judge = self.context.is_internal && enrollment.is_none();
+        if let Some(recording) = recording.clone().filter(|_| is_complete && sampling.is_any() && !is_judge)
+            && let Some(sampled) = self.sampled(sampling, bill, now)
+        {
+            let case = Case {
+                shared: Arc::clone(shared),
+                context: Arc::clone(&self.context),
+                recording,
+                facts: facts.clone(),
+                sampled,
+                enrollment,
+            };
+            // What finds no room is not inspected.
+            let _ = shared.quality.inspections.try_send(Box::new(move || case.inspect()));
+        }
+        // A hit of the response cache says nothing about a model.
+        let Some(part) = part.filter(|_| self.plan.is_some()) else { return };
+        let ended = Ended { outcome: self.outcome(enrollment, end, bill, now), recording };
+        match *part {
+            Part::Split(enrollment) => {
+                shared
+                    .quality
+                    .tally(enrollment.experiment(&self.context.state).id, |tally| tally.add(enrollment.assignment, ended.outcome));
+            }
+            Part::Original(..) if end.ending == Ending::Cancelled => {}
+            Part::Original(enrollment, start_copy) => start_copy(&self.worker, &self.context, enrollment, ended, is_complete),
+            // The receiver is gone if the edge stops.
+            Part::Copy(_, waiting) => drop(waiting.send(ended)),
+        }
+    }
+
+    fn sampled(&self, sampling: Sampling, bill: &Bill, ended: Timestamp) -> Option<Sampled> {
+        let (last, plan) = (self.attempts.last()?, self.plan.as_ref()?);
+        Some(Sampled {
+            sampling,
+            attempt: last.plan,
+            is_pinned: plan.is_pinned_to(last.plan.endpoint),
+            is_comparable: plan.is_comparable(),
+            has_format: !last.changes.iter().flatten().any(|change| change.field.contains("format")),
+            is_estimated: bill.estimated,
+            cost: bill.charge.total.approximate_usd(),
+            sent: last.sent,
+            ended,
+        })
+    }
+
+    fn outcome(&self, enrollment: Option<Enrollment>, end: End, bill: &Bill, now: Timestamp) -> Outcome {
+        let state = &self.context.state;
+        let is_fallback = enrollment.zip(self.target()).is_some_and(|(enrollment, target)| {
+            let provider =
+                enrollment.experiment(state).config.provider.as_ref().filter(|_| enrollment.assignment.variant == Variant::Candidate);
+            target.model != state.model(enrollment.model).slug || provider.is_some_and(|slug| *slug != target.provider.info.slug)
+        });
+        // A client that leaves has a reason only if nothing has come.
+        let has_failed =
+            if end.ending == Ending::Cancelled { self.times.first_response_at.is_none() } else { end.ending != Ending::Completed };
+        let since_sent = |at: Option<Timestamp>| -> Option<Duration> { Some(at? - self.times.sent?) };
+        Outcome {
+            cost: bill.charge.total.approximate_usd(),
+            is_error: has_failed || is_fallback,
+            latency: since_sent((end.ending == Ending::Completed).then_some(now)),
+            first_token: since_sent(self.times.first_response_at.filter(|_| self.context.streamed)),
+        }
+    }
+}

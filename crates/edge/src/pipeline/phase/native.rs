@@ -1,0 +1,176 @@
+//! A line of a batch that a vendor's own batch API serves. It passes admission twice: before it is sent, and with its result, whose guardrails
+//! need to know what was masked.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use smallvec::smallvec;
+use tidegate_routing::{AttemptPlan, CredentialIndex, DataCollection, EndpointIndex, Next, Plan, Timestamp};
+use tidegate_wire::Texts;
+
+use super::admissible::Source;
+use super::read::{self, Purpose};
+use super::{ModelRequest, reserve, settle};
+use crate::active_config::auth::Account;
+use crate::context::Arrived;
+use crate::error::{EdgeError, FailedAttempts};
+use crate::net::reply::Reply;
+use crate::net::request::Request;
+use crate::pipeline::admit::{Admissible, Admitted, Permit, Subject, admit};
+use crate::pipeline::attempt::{Committed, native};
+use crate::pipeline::attempt_input::AttemptInput;
+use crate::pipeline::model_name::ModelName;
+use crate::pipeline::receive::{BatchLine, Sender};
+use crate::spend::quota::{Quotas, ReservationGuard, request_id};
+use crate::worker::Worker;
+
+/// An account at an endpoint, by names that every edge knows.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Destination {
+    pub(crate) endpoint: u64,
+    pub(crate) credential: String,
+    /// Below the provider's base URL.
+    pub(crate) path: String,
+}
+
+/// A request as the vendor gets it, after the guardrails.
+pub(crate) struct Encoded {
+    pub(crate) destination: Destination,
+    pub(crate) body: Vec<u8>,
+    /// The most that it can cost, in micro-dollars.
+    pub(crate) highest_cost: u64,
+}
+
+/// `None` if no vendor's batch can serve the line.
+pub(crate) async fn encode(worker: &Arc<Worker>, line: &BatchLine, http: (Arrived, Request)) -> Result<Option<Encoded>, EdgeError> {
+    let mut request = read::run(worker, Sender::Batch(line), http, Purpose::Generate).await?;
+    let (state, call) = (Arc::clone(&request.state), &request.call);
+    let model = call.model().and_then(|name| state.named(ModelName::parse(name).slug));
+    let has_batches = |endpoint: &EndpointIndex| state.target(*endpoint).provider.batch_price.is_some();
+    // The discount does not cover tools and tiers.
+    let may_be_stored = request.policy.preferences().data_collection != Some(DataCollection::Deny) && call.paid_options().is_none();
+    if !may_be_stored || !model.is_some_and(|model| state.snapshot.endpoints_of(model).iter().any(has_batches)) {
+        return Ok(None);
+    }
+    let Admitted { permit, route: Source::Providers(mut plan), .. } = admit(&mut request).await? else { return Ok(None) };
+    let Some(attempt) = choose(&request, &mut plan).filter(|_| request.part.is_none()) else { return Ok(None) };
+    let percent = state.target(attempt.endpoint).provider.batch_price.unwrap_or(100);
+    let highest_cost = Quotas::highest_cost(&reserve::demand(&request, 0)).saturating_mul(percent.into()).div_ceil(100);
+    let user = request.call.user().map(|user| request.caller.hashed_user(user));
+    let ask =
+        AttemptInput { permit, call: request.call, policy: request.policy, user, anthropic_beta: None, without_reasoning: false.into() };
+    let (path, body) = native::encode(&worker.shared, &state, &ask, &attempt)?;
+    let (endpoint, credential) = (state.target(attempt.endpoint).id, state.credential_name(attempt.credential).to_string());
+    Ok(Some(Encoded { destination: Destination { endpoint, credential, path }, body, highest_cost }))
+}
+
+/// The best endpoint of the first model whose provider has batches. An explicit order is kept.
+fn choose(request: &ModelRequest<'_>, plan: &mut Plan) -> Option<AttemptPlan> {
+    let ModelRequest { state, policy, models, received, .. } = request;
+    while let Next::Attempt(attempt) = plan.next(&state.snapshot, &state.health, *received) {
+        if attempt.model == models[0] && state.target(attempt.endpoint).provider.batch_price.is_some() {
+            return Some(attempt);
+        }
+        plan.hold_back(&attempt);
+        if !policy.preferences().order.is_empty() {
+            break;
+        }
+    }
+    None
+}
+
+/// The response to a line, from the `body` that the vendor's batch has for it. It is charged even if the line would no longer be admitted.
+pub(crate) async fn collect(
+    worker: &Arc<Worker>,
+    line: &BatchLine,
+    http: (Arrived, Request),
+    destination: &Destination,
+    body: Bytes,
+) -> Result<Reply, EdgeError> {
+    let mut request = read::run(worker, Sender::Batch(line), http, Purpose::Generate).await?;
+    let (endpoint, credential) = destination.find(&request.state).ok_or(EdgeError::Saturated { retry_after: Duration::ZERO })?;
+    let model = request.state.endpoint(endpoint).model();
+    (request.models, request.hints.is_native_batch) = (smallvec![model], true);
+    let mut served = Served { request, endpoint };
+    let (held, rejection) = match admit(&mut served).await {
+        Ok(Admitted { held, guard, .. }) => (held, guard.and_then(|guard| served.request.guard_response(guard).err())),
+        Err(error) if error.plain_fault(false).status >= 500 => return Err(error),
+        Err(error) => (served.reserve().await?, Some(error)),
+    };
+    let started = Timestamp(worker.shared.clock.micros());
+    let (mut generation, ask, mut headers) = served.request.open((Permit::WITHOUT_CLIENT_DATA, held), None);
+    let never = Duration::ZERO;
+    let attempt = AttemptPlan {
+        number: 1,
+        model,
+        endpoint,
+        credential,
+        first_token_timeout: never,
+        check_after: never,
+        idle_timeout: never,
+        probe: false,
+        started,
+    };
+    let reply = settle::whole(match native::read(&mut generation, &ask, attempt, body).await {
+        Some(response) => Ok(Committed { generation, response }),
+        None => Err((generation, EdgeError::Attempts(Box::new(FailedAttempts::new())))),
+    });
+    match (rejection, headers.filter.take()) {
+        (Some(error), _) => Err(error),
+        (None, Some(filter)) => Ok(filter.apply(reply).await),
+        (None, None) => Ok(reply),
+    }
+}
+
+impl Destination {
+    /// `None` if the endpoint or the credential is no longer configured.
+    pub(crate) fn find(&self, state: &crate::active_config::state::RoutingState) -> Option<(EndpointIndex, CredentialIndex)> {
+        let endpoint = state.endpoint_by_id(self.endpoint)?;
+        let mut credentials = state.snapshot.provider(state.endpoint(endpoint).provider()).credentials().map(|(index, _)| index);
+        Some((endpoint, credentials.find(|credential| **state.credential_name(*credential) == *self.credential)?))
+    }
+}
+
+/// A request that has been served. Only guardrails have anything left to do.
+struct Served<'a> {
+    request: ModelRequest<'a>,
+    endpoint: EndpointIndex,
+}
+
+impl Admissible for Served<'_> {
+    type Route = ();
+    type Error = EdgeError;
+
+    fn apply_policy(&mut self) -> Result<(), EdgeError> {
+        Ok(())
+    }
+
+    fn subject(&self) -> Subject<'_> {
+        self.request.subject()
+    }
+
+    fn charge_to(&mut self, account: Arc<Account>) {
+        self.request.charge_to(account);
+    }
+
+    async fn texts(&mut self) -> Result<Texts, EdgeError> {
+        self.request.texts().await
+    }
+
+    async fn replace_texts(&mut self, edited: Texts) -> Result<(), EdgeError> {
+        self.request.replace_texts(edited).await
+    }
+
+    /// Reserves nothing, so that the cost is settled with the budgets. One that is spent learns of it from the ledger.
+    async fn reserve(&mut self) -> Result<ReservationGuard, EdgeError> {
+        let ModelRequest { worker, state, caller, account, arrived, models, .. } = &self.request;
+        let (quotas, place) = (&worker.shared.quotas, (state.model(models[0]), &*state.target(self.endpoint).provider.info.slug));
+        let held = quotas.reserve_spend((caller, account), place, (request_id(&arrived.id), Duration::ZERO), 0).await;
+        Ok(held.unwrap_or_else(|_| ReservationGuard::nothing(quotas)))
+    }
+
+    fn route(&mut self) -> Result<(), EdgeError> {
+        Ok(())
+    }
+}

@@ -1,0 +1,116 @@
+//! Enrolls a request in the experiment of its model and workspace. A split changes the model; shadow traffic changes nothing here.
+
+use std::sync::Arc;
+
+use tidegate_quality::Variant;
+use tidegate_routing::{Intent, ModelIndex, Needs, ParameterSet, Plan, Preferences};
+use tidegate_wire::{Call, Task};
+
+use super::main_model;
+use crate::active_config::state::{ActiveExperiment, RoutingState};
+use crate::pipeline::enrollment::Enrollment;
+use crate::pipeline::generation::Part;
+use crate::pipeline::model_name::ModelName;
+use crate::pipeline::phase::ModelRequest;
+use crate::pipeline::phase::route::needs_of;
+use crate::pipeline::sampling::{conversation_of, is_readable};
+use crate::pipeline::shadow;
+
+pub(super) fn enroll(request: &mut ModelRequest<'_>) {
+    let (state, worker) = (Arc::clone(&request.state), request.worker);
+    let (class, quality) = (class_of(request), &worker.shared.quality);
+    let applies = |one: &ActiveExperiment| {
+        class.as_ref().map_or(one.model == Some(request.models[0]), |class| *class == one.config.model)
+            && one.config.includes(request.account.workspace.as_deref())
+            && quality.steering().runs(one.id, &one.config, request.arrived.created_ms / 1_000)
+    };
+    let Some(at) = state.experiments.iter().position(applies).filter(|_| request.call.api().task() == Task::Converse) else { return };
+    let (experiment, session) = (&state.experiments[at], request.call.session_id().or(request.hints.session.as_deref()));
+    let assignment = experiment.config.assign(conversation_of(request.caller.salt, session, &request.call));
+    let (name, is_chosen) = (&experiment.config.name, assignment.variant == Variant::Candidate);
+    // Both variants are held to the same conditions, or the baseline would get the harder requests.
+    if let Err(reason) = can_take_part(request, experiment, class.as_deref()) {
+        quality.tally(experiment.id, |tally| tally.skipped += u64::from(is_chosen));
+        return request.note(format!("experiment {name}: skipped, because {reason}"));
+    }
+    let enrollment = Enrollment { at, assignment, model: request.models[0] };
+    if experiment.payer.is_some() {
+        quality.tally(experiment.id, |tally| tally.eligible += 1);
+        request.part = is_chosen
+            .then(|| Box::new(Part::Original(Enrollment { assignment: assignment.on(Variant::Baseline), ..enrollment }, shadow::start)));
+        return;
+    }
+    if is_chosen {
+        request.models.retain(|model| *model != experiment.candidate);
+        request.models.insert(0, experiment.candidate);
+        if let Some(provider) = &experiment.config.provider {
+            request.policy.narrow(Preferences { order: vec![provider.clone()], ..Preferences::default() });
+        }
+        if let Some(fields) = state.default_parameters(|| Some(&experiment.config.candidate))
+            && let Ok(call) = request.call.clone().with_preset(fields)
+        {
+            request.call = call;
+        }
+    }
+    let enrollment = Enrollment { model: request.models[0], ..enrollment };
+    if let Some(id) = enrollment.stamp(&request.arrived.id, &state, &request.caller) {
+        request.rename(id.into());
+    }
+    let variant = if is_chosen { "candidate" } else { "baseline" };
+    request.note(format!("experiment {name}: {variant}, {}", state.model(enrollment.model).slug));
+    request.filter().header("x-tidegate-experiment", &format!("{name}={variant}"));
+    request.part = Some(Box::new(Part::Split(enrollment)));
+}
+
+/// `auto/NAME`, if the request names a class.
+fn class_of(request: &ModelRequest<'_>) -> Option<String> {
+    let slug = ModelName::parse(main_model(&request.call, &request.state).ok().flatten().filter(|_| request.is_of_class)?).slug;
+    let default = request.account.rules.as_ref().and_then(|rules| rules.default_class.as_deref());
+    Some(format!("auto/{}", slug.strip_prefix("auto/").or(default)?))
+}
+
+fn can_take_part(request: &ModelRequest<'_>, experiment: &ActiveExperiment, class: Option<&str>) -> Result<(), &'static str> {
+    let ModelRequest { state, policy, call, .. } = request;
+    let candidate = experiment.candidate;
+    let is_allowed_by =
+        |class: &str| is_member(state, candidate, class) && policy.restrictions.allows_in_class(&state.snapshot, candidate, class);
+    if !policy.allows(state, candidate) && !class.is_some_and(is_allowed_by) {
+        return Err("the API key may not use the candidate");
+    }
+    if experiment.config.provider.is_some() && !policy.preferences().order.is_empty() {
+        return Err("the request has its own order of providers");
+    }
+    if call.setting("previous_response_id").or(call.setting("conversation")).is_some() {
+        return Err("the provider keeps the conversation");
+    }
+    if experiment.payer.is_some() && (has_side_effects(call) || !is_readable(call)) {
+        return Err("it has server-side tools, stores its response, or is too complex to compare");
+    }
+    let only = Preferences { only: experiment.config.provider.iter().map(|slug| vec![slug.clone()]).collect(), ..Preferences::default() };
+    let preferences = Arc::new(Preferences::merge(policy.preferences(), only));
+    let needs = Needs { max_output: None, ..needs_of(call) };
+    let plan = Plan::new(&state.snapshot, Intent { preferences, needs, ..Intent::new(candidate, request.received + request.timeout, 0) });
+    let essential =
+        ParameterSet::from_names(call.parameters().filter(|name| matches!(*name, "tools" | "response_format" | "structured_outputs")));
+    let is_capable = |endpoint: &_| {
+        let endpoint = state.endpoint(*endpoint);
+        endpoint.parameters.contains(essential) && endpoint.context_length >= needs.prompt_tokens
+    };
+    if plan.is_err() || !state.snapshot.endpoints_of(candidate).iter().any(is_capable) || !state.model(candidate).serves(Task::Converse) {
+        return Err("no endpoint of the candidate can serve it within its policy");
+    }
+    Ok(())
+}
+
+fn is_member(state: &RoutingState, model: ModelIndex, class: &str) -> bool {
+    let members = state.config.policies.classes.iter().filter(|(name, _)| class.strip_prefix("auto/") == Some(name));
+    members.flat_map(|(_, slugs)| slugs).any(|slug| **slug == *state.model(model).slug)
+}
+
+/// Whether a copy would do more at the provider than produce a response.
+fn has_side_effects(call: &Call) -> bool {
+    call.paid_options().is_some_and(|asked| !asked.tools.is_empty())
+        || call.for_routers().is_some()
+        || ["mcp_servers", "container", "plugins", "web_search_options"].iter().any(|name| call.setting(name).is_some())
+        || ["store", "background"].iter().any(|name| call.setting(name).is_some_and(|value| value != "false"))
+}

@@ -1,0 +1,35 @@
+//! Counts and logs the requests that get no generation: those that are rejected, and those that call no provider.
+
+use std::sync::Arc;
+
+use tidegate_wire::Api;
+
+use super::access_line;
+use crate::error::EdgeError;
+use crate::net::reply::Reply;
+use crate::shared::Shared;
+
+/// Tells a caller what is wrong, in the API of the path if it has one.
+pub(crate) fn refusal(shared: &Shared, api: Option<Api>, error: &EdgeError, id: &Arc<str>, created_ms: u64) -> Reply {
+    let fault = error.plain_fault(false);
+    if fault.status < 500 && shared.missed.is_ours(error) {
+        shared.metrics.unroutable();
+    }
+    let nowhere = match error {
+        EdgeError::NoSuchRoute { method, path, .. } | EdgeError::NotHere { method, path, .. } => Some((method.as_str(), path.as_str())),
+        _ => None,
+    };
+    note(shared, api, id, created_ms, (fault.status, fault.label()), nowhere);
+    fault.into_reply(api.unwrap_or_default()).with_id(id)
+}
+
+/// Counts and logs a request that was served.
+pub(crate) fn served(shared: &Shared, id: &str, created_ms: u64, reply: Reply) -> Reply {
+    note(shared, None, id, created_ms, (reply.status.as_u16(), ""), None);
+    reply
+}
+
+fn note(shared: &Shared, api: Option<Api>, id: &str, created_ms: u64, end: (u16, &'static str), nowhere: Option<(&str, &str)>) {
+    shared.metrics.request(api.unwrap_or_default(), "", end.0, end.1);
+    shared.access_log.line(|line| access_line::plain(line, created_ms, id, api, end, nowhere));
+}

@@ -1,0 +1,208 @@
+//! A client's WebSocket, and what ends it: the loss of its key, its age, silence, or a drain.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{SinkExt, StreamExt};
+use tidegate_http::{Fields, Head};
+use tidegate_routing::Timestamp;
+use tidegate_wire::{ErrorType, RequestError};
+use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, frame::coding::CloseCode};
+use tokio_tungstenite::tungstenite::{Error, Message};
+
+use super::authentication::authenticate_for_models;
+use crate::active_config::auth::{AuthFailure, Caller};
+use crate::error::EdgeError;
+use crate::net::request::ConnectionInfo;
+use crate::net::websocket::WebSocket;
+use crate::shared::Shared;
+use crate::worker::Worker;
+
+/// What a session was opened with. It is checked again for as long as the session lasts.
+#[derive(Clone)]
+pub(crate) enum Credential {
+    /// The header with an API key or a token; none for an anonymous caller.
+    Sent(Arc<Fields>, ConnectionInfo),
+    /// The ID of the API key that has issued a client secret.
+    Key(Arc<str>),
+}
+
+impl Credential {
+    pub(crate) fn sent(key: Option<&[u8]>, connection: &ConnectionInfo) -> Self {
+        Self::Sent(Arc::new(Fields::of(key.map(|key| ("x-api-key", key)))), *connection)
+    }
+
+    /// Its holder, if they may still call models.
+    pub(crate) fn caller(&self, shared: &Shared) -> Result<Arc<Caller>, EdgeError> {
+        let now = shared.clock.micros();
+        let caller = match self {
+            Self::Sent(fields, connection) => authenticate_for_models(shared, connection, fields, Timestamp(now))?,
+            Self::Key(id) => {
+                let found = shared.keys.load().usable(id, shared.clock.unix_seconds());
+                found.and_then(|caller| shared.contact.covers(&caller, now).map(|()| caller)).map_err(EdgeError::Auth)?
+            }
+        };
+        caller.charged(&shared.state.load().owners).map_err(EdgeError::Auth)?;
+        Ok(caller)
+    }
+
+    /// [`Credential::caller`] for the request that opens a session.
+    pub(crate) fn admit(&self, worker: &Worker, head: &Head) -> Result<Arc<Caller>, EdgeError> {
+        let caller = self.caller(&worker.shared)?;
+        // Browsers let any web page open a WebSocket to any host.
+        if caller.public_id.is_empty() && head.fields.get("origin").is_some() {
+            return Err(RequestError::of(ErrorType::PermissionDenied, "A web page needs an API key or a client secret.").into());
+        }
+        if worker.draining.is_announced() || worker.shared.memory.is_short() {
+            return Err(EdgeError::Saturated { retry_after: TICK });
+        }
+        Ok(caller)
+    }
+}
+
+pub(crate) struct Session {
+    worker: Arc<Worker>,
+    credential: Credential,
+    socket: WebSocket,
+    ticks: Interval,
+    opened_at: Instant,
+    pinged_at: Instant,
+    /// Pings since the client last sent anything.
+    unanswered: u32,
+    /// When the session is closed because of a drain.
+    drained_at: Option<Instant>,
+}
+
+pub(crate) enum Incoming {
+    Frame(Bytes),
+    /// A second has passed, and the session may go on.
+    Tick,
+}
+
+/// Why a session ends.
+pub(crate) enum Closing {
+    /// The client has left, or does not respond.
+    Left,
+    Failed(EdgeError),
+    TooLarge,
+    Expired,
+    Draining,
+    /// The provider has ended it.
+    Relayed(Option<CloseFrame>),
+}
+
+impl Closing {
+    /// What the client is told, unless it or the provider has ended the session.
+    pub(crate) fn error(self) -> Option<(CloseCode, EdgeError)> {
+        let policy = |error_type, reason, message: &str| EdgeError::Policy { error_type, reason, message: message.to_owned() };
+        Some(match self {
+            Self::Left | Self::Relayed(_) => return None,
+            Self::Failed(error) => (if error.plain_fault(false).status >= 500 { CloseCode::Error } else { CloseCode::Policy }, error),
+            Self::TooLarge => (CloseCode::Size, policy(ErrorType::PayloadTooLarge, "frame_too_large", "The message is too large.")),
+            Self::Expired => {
+                (CloseCode::Normal, policy(ErrorType::InvalidRequest, EXPIRED, "The connection is 60 minutes old. Open a new one."))
+            }
+            Self::Draining => {
+                (CloseCode::Restart, policy(ErrorType::ProviderOverloaded, "draining", "This edge is stopping. Open a new connection."))
+            }
+        })
+    }
+}
+
+impl Session {
+    pub(crate) fn new(worker: Arc<Worker>, credential: Credential, socket: WebSocket) -> Self {
+        let now = Instant::now();
+        let mut ticks = tokio::time::interval_at(now + TICK, TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self { worker, credential, socket, ticks, opened_at: now, pinged_at: now, unanswered: 0, drained_at: None }
+    }
+
+    /// Dropping the future loses no frame.
+    pub(crate) async fn next(&mut self) -> Result<Incoming, Closing> {
+        loop {
+            let message = tokio::select! {
+                message = self.socket.next() => message,
+                _ = self.ticks.tick() => return self.check().await.map(|()| Incoming::Tick),
+            };
+            self.unanswered = 0;
+            match message {
+                Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => return Ok(Incoming::Frame(message.into_data())),
+                Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => {}
+                Some(Err(Error::Capacity(_))) => return Err(Closing::TooLarge),
+                Some(Ok(Message::Close(_)) | Err(_)) | None => return Err(Closing::Left),
+            }
+        }
+    }
+
+    async fn check(&mut self) -> Result<(), Closing> {
+        let (shared, now) = (&self.worker.shared, Instant::now());
+        self.credential.caller(shared).map_err(|error| match error {
+            EdgeError::Auth(AuthFailure::Unknown) | EdgeError::Guessing => Closing::Failed(EdgeError::Auth(AuthFailure::Revoked)),
+            error => Closing::Failed(error),
+        })?;
+        if now - self.opened_at >= LIFETIME {
+            return Err(Closing::Expired);
+        }
+        if self.worker.draining.has_begun()
+            && now >= *self.drained_at.get_or_insert(now + shared.config.limits.drain.saturating_sub(WIND_DOWN))
+        {
+            return Err(Closing::Draining);
+        }
+        if now - self.pinged_at >= PING_EVERY {
+            (self.pinged_at, self.unanswered) = (now, self.unanswered + 1);
+            return if self.unanswered > MOST_UNANSWERED { Err(Closing::Left) } else { self.send(Message::Ping(Bytes::new())).await };
+        }
+        Ok(())
+    }
+
+    /// The time until a drain closes the session.
+    pub(crate) fn time_left(&self) -> Option<Duration> {
+        self.drained_at.map(|at| at.saturating_duration_since(Instant::now()))
+    }
+
+    pub(crate) async fn send(&mut self, message: Message) -> Result<(), Closing> {
+        self.socket.send(message).await.map_err(|_| Closing::Left)
+    }
+
+    /// Sends the error as the event that `event` writes, if any, and then as the reason of the close frame.
+    pub(crate) async fn close(mut self, closing: Closing, event: impl FnOnce(&EdgeError) -> Option<String>) {
+        let (frame, event) = match closing {
+            Closing::Relayed(frame) => (frame, None),
+            closing => match closing.error() {
+                Some((code, error)) => {
+                    let fault = error.plain_fault(false);
+                    let reason = &fault.message()[..fault.message().floor_char_boundary(REASON_BYTES)];
+                    (Some(CloseFrame { code, reason: reason.into() }), event(&error))
+                }
+                None => (None, None),
+            },
+        };
+        let close = async {
+            if let Some(event) = event {
+                self.socket.send(event.into()).await?;
+            }
+            // It fails if the client has closed first. Reading on then sends the reply.
+            let _ = self.socket.close(frame).await;
+            while self.socket.next().await.transpose()?.is_some() {}
+            Ok::<_, Error>(())
+        };
+        // A client that has left or takes too long is not waited for.
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, close).await;
+    }
+}
+
+/// The error's code, as OpenAI has it. Codex connects again when it gets this one.
+pub(crate) const EXPIRED: &str = "websocket_connection_limit_reached";
+/// OpenAI's limit for both of its APIs.
+pub(crate) const LIFETIME: Duration = Duration::from_secs(3_600);
+const TICK: Duration = Duration::from_secs(1);
+/// Below the idle timeouts of load balancers and ingress controllers, which begin at 30 s.
+const PING_EVERY: Duration = Duration::from_secs(15);
+const MOST_UNANSWERED: u32 = 4;
+/// A session is closed this long before its drain ends, so that it can settle its last turn.
+const WIND_DOWN: Duration = Duration::from_secs(8);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// A close frame has no room for more.
+const REASON_BYTES: usize = 123;

@@ -1,0 +1,226 @@
+//! Implements each step of [`admit`] for a voice session and for each of its turns.
+
+use std::sync::Arc;
+
+use tidegate_http::Head;
+use tidegate_ledger::{Billable, Invoice, Metered, PriceTime, Usage};
+use tidegate_routing::{EndpointIndex, Intent, ModelIndex, Needs, Plan, Timestamp};
+use tidegate_wire::voice::VoiceApi;
+use tidegate_wire::{Dialect, ErrorType, RequestError, Task, Texts};
+
+use crate::active_config::auth::{Account, Caller};
+use crate::active_config::state::{RoutingState, Target};
+use crate::error::EdgeError;
+use crate::hints::Hints;
+use crate::pipeline::admit::{Admissible, Admitted, Subject, admit};
+use crate::pipeline::model_name::{ModelName, similar};
+use crate::pipeline::receive::add_tags;
+use crate::pipeline::session::{Credential, LIFETIME};
+use crate::spend::invoice::requested;
+use crate::spend::quota::{FixedDemand, ReservationGuard};
+use crate::worker::Worker;
+
+/// Who holds a session.
+pub(super) struct Client {
+    pub(super) api: VoiceApi,
+    pub(super) worker: Arc<Worker>,
+    /// Endpoints and prices stay those of the session's start. The key's policy is always the current one.
+    pub(super) state: Arc<RoutingState>,
+    pub(super) credential: Credential,
+    /// Of the handshake.
+    pub(super) head: Box<Head>,
+    /// The model that its client secret is for.
+    pub(super) only_model: Option<String>,
+}
+
+/// What is asked for.
+#[derive(Clone, Copy)]
+pub(super) struct Demand {
+    pub(super) model: ModelIndex,
+    /// Set once the provider is chosen.
+    pub(super) endpoint: Option<EndpointIndex>,
+    /// Each turn is billed for the whole conversation before it.
+    pub(super) context_tokens: u64,
+}
+
+/// What was admitted, and for whom.
+pub(super) struct Granted {
+    pub(super) caller: Arc<Caller>,
+    pub(super) account: Arc<Account>,
+    pub(super) plan: Box<Plan>,
+    pub(super) held: ReservationGuard,
+}
+
+impl Client {
+    /// The holder of the credential as they are now.
+    pub(super) fn holder(&self) -> Result<(Arc<Caller>, Arc<Account>), EdgeError> {
+        let caller = self.credential.caller(&self.worker.shared)?;
+        let account = caller.charged(&self.worker.shared.state.load().owners).map_err(EdgeError::Auth)?;
+        Ok((caller, account))
+    }
+
+    /// Reserves one turn under the ID `id`.
+    pub(super) async fn admit(&self, demand: Demand, id: &Arc<str>) -> Result<Granted, EdgeError> {
+        let (caller, account) = self.holder()?;
+        let mut turn = Turn { client: self, caller, account, demand, id };
+        let Admitted { route: plan, held, .. } = admit(&mut turn).await?;
+        Ok(Granted { caller: turn.caller, account: turn.account, plan, held })
+    }
+
+    pub(super) fn hints(&self, account: &Account) -> Result<Hints, EdgeError> {
+        let mut hints = Hints::read(&self.head.fields);
+        add_tags(&mut hints, account).map(|()| hints)
+    }
+
+    /// The model that the client names.
+    pub(super) fn model(&self, name: &str) -> Result<ModelIndex, EdgeError> {
+        let model = named(&self.state, name)?;
+        match &self.only_model {
+            Some(only) if named(&self.state, only).ok() != Some(model) => {
+                Err(RequestError::of(ErrorType::PermissionDenied, format!("The client secret is only for the model `{only}`.")).into())
+            }
+            _ => Ok(model),
+        }
+    }
+
+    /// Whether an endpoint has this session's API. Vertex AI and Bedrock have other protocols.
+    fn is_spoken_at(&self, target: &Target) -> bool {
+        let info = &target.provider.info;
+        let api = match info.dialect {
+            Dialect::OpenaiChat | Dialect::OpenaiResponses => Some(VoiceApi::Realtime),
+            Dialect::Gemini => Some(VoiceApi::Live),
+            Dialect::AnthropicMessages | Dialect::BedrockConverse => None,
+        };
+        api == Some(self.api) && info.cloud.is_none()
+    }
+}
+
+/// The voice model of this name. Google's clients put `models/` before it.
+pub(super) fn named(state: &RoutingState, name: &str) -> Result<ModelIndex, EdgeError> {
+    let name = ModelName::parse(name.strip_prefix("models/").unwrap_or(name)).slug;
+    let name = &name[..name.floor_char_boundary(256)];
+    let index = state.named(name).ok_or_else(|| EdgeError::UnknownModel { similar: similar(state, name), model: name.to_owned() })?;
+    let model = state.model(index);
+    match &model.config.successor {
+        Some(successor) => Err(EdgeError::ModelDeprecated { model: model.slug.to_string(), successor: successor.clone() }),
+        None if model.task != Task::Realtime => Err(EdgeError::OtherTask { model: model.slug.to_string(), task: model.task }),
+        None => Ok(index),
+    }
+}
+
+struct Turn<'a> {
+    client: &'a Client,
+    caller: Arc<Caller>,
+    account: Arc<Account>,
+    demand: Demand,
+    id: &'a Arc<str>,
+}
+
+impl Turn<'_> {
+    fn endpoints(&self) -> impl Iterator<Item = EndpointIndex> {
+        self.client.state.snapshot.endpoints_of(self.demand.model).iter().copied()
+    }
+
+    fn speaks(&self, endpoint: EndpointIndex) -> bool {
+        self.demand.endpoint.is_none_or(|only| only == endpoint) && self.client.is_spoken_at(self.client.state.target(endpoint))
+    }
+
+    fn may_use(&self, endpoint: EndpointIndex) -> bool {
+        let is_priced = || self.most_at(endpoint).0.itemization.unpriced.is_empty();
+        self.speaks(endpoint) && (!self.client.state.config.defaults.refuse_unpriced || is_priced())
+    }
+
+    /// The cost and the tokens of a turn in which everything is audio, and the response is as long as it can be.
+    fn most_at(&self, endpoint: EndpointIndex) -> (Invoice, (u64, u64)) {
+        let (state, prompt) = (&self.client.state, self.demand.context_tokens.saturating_add(NEW_INPUT));
+        let (target, output) = (state.target(endpoint), u64::from(state.endpoint(endpoint).max_output.unwrap_or(OUTPUT).min(OUTPUT)));
+        let usage = Usage { prompt_tokens: prompt, audio_tokens: prompt, completion_tokens: output, ..Usage::default() };
+        let metered = [Metered { unit: Metered::AUDIO_OUTPUT.into(), quantity: output }];
+        let (utc_hhmm, mut invoice) = (PriceTime::at(self.client.worker.shared.clock.unix_seconds()).utc_hhmm, Invoice::default());
+        invoice
+            .add(&target.prices, &Billable { usage: &usage, metered: &metered, options: requested(None, target), utc_hhmm, source: None });
+        (invoice, (prompt, output))
+    }
+}
+
+impl Admissible for Turn<'_> {
+    type Route = Box<Plan>;
+    type Error = EdgeError;
+
+    fn apply_policy(&mut self) -> Result<(), EdgeError> {
+        let (state, model) = (&self.client.state, self.demand.model);
+        let slug = &state.model(model).slug;
+        if !self.account.restrictions.allows(&state.snapshot, model) {
+            return Err(EdgeError::ModelNotAllowed { model: slug.to_string() });
+        }
+        if self.account.rules.as_ref().is_some_and(|rules| rules.guardrails.is_some()) {
+            return Err(unreadable());
+        }
+        if !self.endpoints().any(|endpoint| self.speaks(endpoint)) {
+            let api = if self.client.api == VoiceApi::Live { "Gemini Live" } else { "OpenAI's Realtime API" };
+            return Err(
+                RequestError::invalid("model", format!("no provider of `{slug}` speaks {api}, and voice APIs are not translated")).into()
+            );
+        }
+        if !self.endpoints().any(|endpoint| self.may_use(endpoint)) {
+            let message = format!("`{slug}` has no price for audio, and this gateway rejects what it cannot price");
+            return Err(RequestError::invalid("model", message).into());
+        }
+        Ok(())
+    }
+
+    fn subject(&self) -> Subject<'_> {
+        let (Client { worker, state, .. }, Self { caller, account, id, .. }) = (self.client, self);
+        Subject { worker, state, caller, account, id, model: Some(&state.model(self.demand.model).slug), user: None, is_handshake: false }
+    }
+
+    fn charge_to(&mut self, account: Arc<Account>) {
+        self.account = account;
+    }
+
+    async fn texts(&mut self) -> Result<Texts, EdgeError> {
+        Err(unreadable())
+    }
+
+    async fn replace_texts(&mut self, _: Texts) -> Result<(), EdgeError> {
+        Ok(())
+    }
+
+    async fn reserve(&mut self) -> Result<ReservationGuard, EdgeError> {
+        let Client { worker, state, .. } = self.client;
+        let turns = self.endpoints().filter(|one| self.may_use(*one)).map(|one| self.most_at(one));
+        let (price, tokens) = turns.map(|(invoice, tokens)| (invoice.charge.total, tokens)).max().unwrap_or_default();
+        let provider = self.demand.endpoint.map(|endpoint| state.target(endpoint).provider.info.slug.as_str());
+        let demand = FixedDemand { model: state.model(self.demand.model), provider, price, tokens, id: self.id, timeout: LIFETIME };
+        Ok(worker.shared.quotas.reserve_fixed((&self.caller, &self.account), demand).await?)
+    }
+
+    fn route(&mut self) -> Result<Box<Plan>, EdgeError> {
+        let (state, now) = (&self.client.state, Timestamp(self.client.worker.shared.clock.micros()));
+        let intent = Intent {
+            preferences: Arc::clone(&self.account.restrictions.preferences),
+            needs: Needs { buffered: true, ..Needs::default() },
+            refusing: self.endpoints().filter(|endpoint| !self.may_use(*endpoint)).map(|endpoint| (endpoint, "model")).collect(),
+            mode: self.caller.mode().unwrap_or(state.config.defaults.mode),
+            tenant: self.account.tenant,
+            max_attempts: state.config.defaults.max_attempts,
+            ..Intent::new(self.demand.model, now + state.config.defaults.deadline, fastrand::u64(..))
+        };
+        let models = || vec![state.model(self.demand.model).slug.to_string()];
+        Plan::new(&state.snapshot, intent).map(Box::new).map_err(|why| EdgeError::NoRoute {
+            why: Box::new(why),
+            models: models(),
+            metadata: None,
+        })
+    }
+}
+
+fn unreadable() -> EdgeError {
+    let message = "This API key has guardrails, which cannot read audio. Use a key without them for voice.".to_owned();
+    EdgeError::Policy { error_type: ErrorType::PermissionDenied, reason: "guardrail_unsupported", message }
+}
+
+/// Tokens that are reserved for what the client says in a turn: more than a minute of speech.
+const NEW_INPUT: u64 = 2_000;
+/// Tokens that are reserved for a response: 3 minutes of speech.
+const OUTPUT: u32 = 4_096;

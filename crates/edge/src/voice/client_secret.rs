@@ -1,0 +1,108 @@
+//! `POST /realtime/client_secrets`: a token with which a browser can open voice sessions for a short time, and do nothing else.
+//!
+//! It is the gateway's own, because a vendor's token would bypass limits and the ledger. Nothing is stored: the token has all of it, sealed.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tidegate_http::Head;
+use tidegate_routing::Timestamp;
+use tidegate_runtime::paths::parameter;
+use tidegate_wire::voice::{Configuration, VoiceApi};
+use tidegate_wire::{ErrorType, RequestError};
+
+use super::admission::named;
+use super::sealed;
+use crate::active_config::auth::key_of;
+use crate::error::EdgeError;
+use crate::net::reply::Reply;
+use crate::net::request::{ConnectionInfo, Request};
+use crate::pipeline::authentication::authenticate_for_models;
+use crate::pipeline::intake::read_small_body;
+use crate::pipeline::session::Credential;
+use crate::shared::Shared;
+
+#[derive(Serialize, Deserialize)]
+struct Secret {
+    issuer: Issuer,
+    expires_at: u64,
+    session: Option<Value>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Issuer {
+    /// The ID of an API key.
+    Key(String),
+    /// A JWT, which is verified again.
+    Token(String),
+}
+
+pub(crate) async fn create(shared: &Shared, connection: &ConnectionInfo, Request { head, body }: Request) -> Result<Reply, EdgeError> {
+    #[derive(Default, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    struct Asked {
+        expires_after: ExpiresAfter,
+        session: Option<Value>,
+    }
+    #[derive(Default, Deserialize)]
+    struct ExpiresAfter {
+        seconds: Option<u64>,
+    }
+    let caller = authenticate_for_models(shared, connection, &head.fields, Timestamp(shared.clock.micros()))?;
+    let body = read_small_body(body, &head.fields, MAX_BODY, shared).await?;
+    let asked = if body.is_empty() { Ok(Asked::default()) } else { tidegate_json::from_slice(&body) };
+    let Asked { expires_after, session } =
+        asked.map_err(|error| RequestError::of(ErrorType::InvalidRequest, format!("the body is not valid: {error}")))?;
+    let seconds = Some(expires_after.seconds.unwrap_or(600)).filter(|seconds| (10..=7_200).contains(seconds));
+    let seconds =
+        seconds.ok_or_else(|| RequestError::invalid("expires_after.seconds", "`expires_after.seconds` must be from 10 to 7200"))?;
+    if let Some(session) = &session {
+        let mut settings = Configuration::new(VoiceApi::Realtime, json!({ "session": session }))?;
+        if let Some(name) = settings.model() {
+            let state = shared.state.load();
+            if !caller.resolve(&state.owners).restrictions.allows(&state.snapshot, named(&state, name)?) {
+                return Err(EdgeError::ModelNotAllowed { model: name.clone() });
+            }
+        }
+    }
+    let issuer = match key_of(&head.fields).filter(|_| caller.is_person() && !caller.is_personal_key) {
+        Some(token) => Issuer::Token(String::from_utf8_lossy(token).into_owned()),
+        None => Issuer::Key(caller.public_id.to_string()),
+    };
+    let secret = Secret { issuer, expires_at: shared.clock.unix_seconds() + seconds, session };
+    let value = sealed::seal(shared, PURPOSE, &secret).ok_or_else(|| RequestError::of(ErrorType::Server, "the edge has no randomness"))?;
+    let session = secret.session.unwrap_or_else(|| json!({ "type": "realtime" }));
+    Ok(Reply::json(json!({ "value": format!("{PREFIX}{value}"), "expires_at": secret.expires_at, "session": session }).to_string()))
+}
+
+/// The credential of a handshake, and the session's settings if it is a client secret. Browsers cannot set headers, so OpenAI's clients put it
+/// into a subprotocol, and Google's into the query.
+pub(super) fn credential(shared: &Shared, head: &Head, connection: &ConnectionInfo) -> Result<(Credential, Option<Value>), EdgeError> {
+    let in_query = ["key", "access_token", "api-key"].iter().find_map(|name| parameter(head.query(), name));
+    let in_protocol = || protocols(head).find_map(|protocol| protocol.strip_prefix("openai-insecure-api-key."));
+    let key = key_of(&head.fields).or_else(|| in_protocol().or(in_query.as_deref()).map(str::as_bytes));
+    let Some(sealed) = key.and_then(|key| key.strip_prefix(PREFIX.as_bytes())) else {
+        return Ok((Credential::sent(key, connection), None));
+    };
+    let invalid = |message| RequestError::of(ErrorType::Authentication, message);
+    let secret: Secret = sealed::open(shared, PURPOSE, sealed)
+        .ok_or_else(|| invalid("The client secret is not valid here. Edges accept each other's if they have the same `storage.secret`."))?;
+    if secret.expires_at <= shared.clock.unix_seconds() {
+        return Err(invalid("The client secret has expired. Get a new one from POST /v1/realtime/client_secrets.").into());
+    }
+    let credential = match secret.issuer {
+        Issuer::Key(id) => Credential::Key(id.into()),
+        Issuer::Token(token) => Credential::sent(Some(token.as_bytes()), connection),
+    };
+    Ok((credential, secret.session))
+}
+
+/// The subprotocols that a handshake offers.
+pub(super) fn protocols(head: &Head) -> impl Iterator<Item = &str> {
+    head.fields.text("sec-websocket-protocol").unwrap_or_default().split(',').map(str::trim)
+}
+
+/// OpenAI's SDKs allow a key with `ek_` in a browser.
+const PREFIX: &str = "ek_tg_";
+const PURPOSE: &[&[u8]] = &[b"client secret 1"];
+/// The token must fit into a header, and proxies limit those to 8 KiB. It is compressed.
+const MAX_BODY: usize = 8 << 10;

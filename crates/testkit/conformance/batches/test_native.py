@@ -1,0 +1,88 @@
+"""Lines that go to a vendor's own batch API."""
+
+import json
+
+import pytest
+from batch import create, ended, line, texts
+
+import edge as harness
+from conftest import CHAT, CLAUDE, LINE_COST, ledger, until
+
+NATIVE = {"native_batches": {}}
+both = pytest.mark.parametrize("model", [CHAT, CLAUDE])
+
+
+@both
+def test_guardrails_apply_to_every_line_and_the_vendor_keeps_nothing(start, vendor, model):
+    guardrails = {"mail": {"action": "mask", "detect": ["email"]}, "cards": {"action": "block", "detect": ["card_number"]}}
+    edge = start(NATIVE, {"rules": {"guardrails": list(guardrails)}}, guardrails=guardrails)
+    vendor.fails = "fails"
+    prompts = ["ann@corp.example", "Hi", "fails in the batch", "4111 1111 1111 1111"]
+    batch, output, errors = ended(edge, create(edge, [line(number, model, text) for number, text in enumerate(prompts)]))
+
+    assert texts(output) == [f"{number} {text}" for number, text in enumerate(prompts[:3])]
+    assert [error["custom_id"] for error in errors] == ["3"]
+    assert (len(vendor.billed_in_batches), vendor.billed) == (2, ["2 fails in the batch"])
+    assert "ann@" not in str(vendor.billed_in_batches)
+    assert batch.usage.cost == pytest.approx(2 * LINE_COST / 2 + LINE_COST)
+    assert edge.spent(above=1.9 * LINE_COST) == pytest.approx(batch.usage.cost)
+    assert not vendor.files
+    assert model == CHAT or not vendor.batches
+    assert "vendor" not in json.dumps([batch.to_dict(), output, errors])
+
+
+@both
+def test_a_creation_without_a_response_is_not_repeated(start, vendor, model):
+    edge = start(NATIVE)
+    vendor.lost_responses = 1
+    batch, output, _ = ended(edge, create(edge, [line(number, model) for number in range(3)]))
+    assert (len(output), len(vendor.billed_in_batches), vendor.billed, vendor.lost_responses) == (3, 3, [], 0)
+    assert ledger(edge, 3) == pytest.approx(batch.usage.cost) == pytest.approx(3 * LINE_COST / 2)
+
+
+def test_another_edge_collects_the_results(start, vendor):
+    first, second = start(NATIVE), start(NATIVE)
+    vendor.ends_batches = False
+    created = create(first, map(line, range(3)))
+    until(lambda: vendor.polls)
+    first.process.child.kill()
+    vendor.ends_batches = True
+    assert (len(ended(second, created)[1]), len(vendor.batches), vendor.billed) == (3, 1, [])
+    assert ledger(second, 3) == pytest.approx(3 * LINE_COST / 2)
+
+
+def test_the_whole_cost_is_reserved_first(start, vendor):
+    # A line can cost $0.0001.
+    edge = start(NATIVE, {"limits": [{"spend_per_day": 0.001}]})
+    batch, output, errors = ended(edge, create(edge, map(line, range(20))))
+    assert (batch.status, batch.errors.data[0].code, output, len(errors)) == ("failed", "budget_exhausted", [], 20)
+    assert not (vendor.batches or vendor.files or vendor.billed)
+
+    vendor.ends_batches = False
+    created = create(edge, map(line, range(9)))
+    until(lambda: vendor.polls)
+    request = json.loads(line(0))["body"]
+    assert edge.post("/v1/chat/completions", request).status == 402
+    vendor.ends_batches = True
+    ended(edge, created)
+    until(lambda: edge.post("/v1/chat/completions", request).status == 200)
+
+
+def test_a_revoked_key_cancels_the_batch_at_the_vendor(start, vendor):
+    first = start(NATIVE)
+    vendor.ends_batches = False
+    create(first, map(line, range(3)))
+    until(lambda: vendor.polls)
+    first.process.child.kill()
+    second = start(NATIVE, {"disabled": True})
+    until(lambda: harness.exchange(f"{second.ops}/admin/v1/batches").json()["batches"][0]["status"] == "cancelled")
+    assert [batch["results"] is not None for batch in vendor.batches.values()] == [True]
+    assert not (vendor.billed_in_batches or vendor.billed or vendor.files)
+
+
+def test_lines_run_at_the_normal_price_if_the_vendor_rejects_the_batch(start, vendor):
+    edge = start(NATIVE)
+    vendor.rejects_batches = True
+    batch, output, _ = ended(edge, create(edge, map(line, range(3))))
+    assert (len(output), len(vendor.billed), vendor.files) == (3, 3, {})
+    assert batch.usage.cost == pytest.approx(3 * LINE_COST)

@@ -1,0 +1,136 @@
+//! Pools, priority classes and the queue, on one edge. `capacity/tests/simulation` has the rates and shares of a mesh.
+
+#![expect(clippy::disallowed_methods, reason = "the clients end with the test's runtime")]
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tidegate_provider_sim::Script;
+
+use super::{CHAT, Gateway, World, chat, until, with};
+
+/// A pool for `test/chat`, with room for one request a minute. The model also has a dearer endpoint.
+fn pooled(pool: Value, more: Value) -> Value {
+    let endpoint = |provider, price| {
+        let prices = json!({ "prompt": price, "completion": price });
+        json!({ "model": "test/chat", "provider": provider, "prices": prices, "context_length": 4_000, "provisioned": provider == "chat" })
+    };
+    let pool = with(json!({ "providers": ["chat"], "output_tokens_per_minute": 1 }), pool);
+    with(json!({ "pools": { "main": pool }, "endpoints": [endpoint("chat", 1), endpoint("claude", 1_000)] }), more)
+}
+
+fn only_pooled() -> Value {
+    with(chat("test/chat", "Hi"), json!({ "provider": { "only": ["chat"] } }))
+}
+
+async fn waiting(gateway: &Gateway, count: f64) {
+    until(async || (gateway.metric("tidegate_pool_waiting_requests", "").await == count).then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_full_pool_spills_one_class_and_rejects_the_one_that_waits() {
+    let world = World::new();
+    let gateway = world.edge(pooled(json!({ "batch": { "wait": "50ms" } }), json!({}))).await;
+    let (ann, request) = (gateway.key("ann"), chat("test/chat", "Hi"));
+    assert_eq!(ann.post(CHAT, &request).await.status, 200);
+    let spilled = ann.post(CHAT, &request).await;
+    assert_eq!((spilled.status, world.hits("chat"), world.hits("claude")), (200, 1, 1));
+    let explained = gateway.admin(&format!("/requests/{}/explain", spilled.header("x-generation-id"))).await.to_string();
+    assert!(explained.contains("had no room in the pool main"), "{explained}");
+    assert_eq!(gateway.metric("tidegate_edge_failovers_total", "").await, 0.0, "no attempt has failed");
+
+    let rejected = gateway.key("ann").with_header("x-tidegate-priority", "batch").post(CHAT, &request).await;
+    assert!(rejected.status == 429 && rejected.text().contains("pool_exhausted"), "{}", rejected.text());
+    assert!(rejected.header("retry-after").parse::<u64>().expect("seconds") > 10 && world.hits("claude") == 1);
+
+    let pool = gateway.admin("/capacity").await["pools"][0].clone();
+    let counts = |class: usize| ["sent", "spilled", "rejected"].map(|count| pool["classes"][class][count].clone());
+    assert_eq!((counts(1), counts(2)), ([1, 1, 0].map(Value::from), [0, 0, 1].map(Value::from)), "{pool}");
+    let cost = spilled.json()["usage"]["cost"].as_f64().expect("a cost");
+    assert!(pool["spillover_micro_usd"] == (cost * 1e6).round() as u64 && pool["workspaces"][0]["workspace"] == "lab", "{pool}");
+    gateway.stop().await;
+}
+
+#[tokio::test]
+async fn an_interactive_request_does_not_wait_for_what_lower_classes_have_used() {
+    let world = World::new();
+    let rules = |priority| json!({ "rules": { "priority": priority } });
+    let more = json!({ "workspaces": { "lab": rules("standard") }, "keys": { "ann": rules("interactive"), "eve": rules("interactive") } });
+    let gateway = world.edge(pooled(json!({ "standard": { "wait": "0s" } }), more)).await;
+    let mut statuses = Vec::new();
+    // `ann` cannot be above its workspace.
+    for key in ["bob", "ann", "eve"] {
+        statuses.push(gateway.key(key).post(CHAT, &only_pooled()).await.status);
+    }
+    assert_eq!(statuses, [200, 429, 200]);
+    for asked in ["interactive", "urgent"] {
+        let response = gateway.key("bob").with_header("x-tidegate-priority", asked).post(CHAT, &only_pooled()).await;
+        assert!(response.status == 400 && response.text().contains("`standard` or `batch`"), "{}", response.text());
+    }
+    gateway.stop().await;
+}
+
+#[tokio::test]
+async fn waiting_requests_pass_in_their_turn_and_a_client_that_leaves_is_never_sent() {
+    let world = World::new();
+    let pool = json!({ "output_tokens_per_minute": null, "requests_per_minute": 30, "burst": "100ms", "standard": { "wait": "60s" } });
+    let gateway = world.edge(pooled(pool, json!({}))).await;
+    let send = |key: &str| {
+        let (caller, request) = (gateway.key(key), with(only_pooled(), chat("test/chat", key)));
+        tokio::spawn(async move { caller.post(CHAT, &request).await.status })
+    };
+    assert_eq!(send("ann").await.expect("a status"), 200);
+    let flood: Vec<_> = (0..12).map(|_| send("ann")).collect();
+    until(async || (gateway.metric("tidegate_pool_waiting_requests", "").await >= 8.0).then_some(())).await;
+    let before = world.hits("chat");
+    assert_eq!(send("eve").await.expect("a status"), 200);
+    assert!(world.hits("chat") <= before + 3, "it has passed the flood");
+
+    flood.iter().for_each(tokio::task::JoinHandle::abort);
+    waiting(&gateway, 0.0).await;
+    assert!(world.hits("chat") < 10);
+    gateway.stop().await;
+}
+
+#[tokio::test]
+async fn a_full_queue_rejects_its_heaviest_user_first() {
+    let world = World::new();
+    let pool = json!({ "queue_bytes": "48KiB", "standard": { "wait": "120s" } });
+    let gateway = world.edge(pooled(pool, json!({}))).await;
+    let send = |key: &str| {
+        let caller = gateway.key(key);
+        tokio::spawn(async move { caller.post(CHAT, &only_pooled()).await.status })
+    };
+    assert_eq!(send("ann").await.expect("a status"), 200);
+    let first = send("ann");
+    waiting(&gateway, 1.0).await;
+    let [second, displaced] = [send("ann"), send("ann")];
+    waiting(&gateway, 3.0).await;
+    assert_eq!(send("ann").await.expect("a status"), 429);
+    let light = send("eve");
+    until(async || (second.is_finished() || displaced.is_finished()).then_some(())).await;
+    assert!(!light.is_finished() && !first.is_finished());
+    [first, second, displaced, light].iter().for_each(tokio::task::JoinHandle::abort);
+    waiting(&gateway, 0.0).await;
+    gateway.stop().await;
+}
+
+#[tokio::test]
+async fn without_a_pool_only_a_light_user_waits_out_a_short_retry_after() {
+    let world = World::new();
+    let gateway = world.edge(json!({})).await;
+    let (ann, eve, request) = (gateway.key("ann"), gateway.key("eve"), chat("test/chat", "Hi"));
+    for (seconds, of_light) in [(1, 200), (30, 429)] {
+        world.sims["chat"].push_script(format!("status=429; retry-after={seconds}").parse::<Script>().expect("a script"));
+        // On a slow machine, the block can end between the requests.
+        let heavy = futures_util::future::join_all((0..8).map(|_| ann.post(CHAT, &request)));
+        let statuses: Vec<u16> = heavy.await.iter().map(|response| response.status).collect();
+        assert!(statuses.contains(&429), "{statuses:?}");
+        for _ in 0..8 {
+            ann.post(CHAT, &request).await;
+        }
+        let light = tokio::time::timeout(Duration::from_secs(20), eve.post(CHAT, &request)).await.expect("no long wait");
+        assert_eq!(light.status, of_light, "{}", light.text());
+    }
+    gateway.stop().await;
+}

@@ -1,0 +1,40 @@
+//! Traces over HTTP, and whose prompts they have.
+
+use serde_json::json;
+use tidegate_provider_sim::Script;
+use tidegate_testkit::raw::RawUpstream;
+
+use super::{CHAT, World, chat, with};
+
+#[tokio::test]
+async fn content_is_exported_only_by_choice_masked_bounded_and_not_under_zero_retention() {
+    let (world, receiver) = (World::new(), RawUpstream::bind().await);
+    let token = world.folder.path().join("token");
+    std::fs::write(&token, "Basic made-up").expect("a file");
+    let headers = json!({ "authorization": format!("file:{}", token.display()) });
+    let address = format!("http://{}/api/public/otel", receiver.addr());
+    let telemetry = json!({ "otlp_endpoint": address, "protocol": "http", "headers": headers, "sample_ratio": 1 });
+    let edge = world.edge(json!({ "telemetry": telemetry, "workspaces": { "lab": { "rules": { "trace_content": true } } } })).await;
+
+    edge.key("eve").post(CHAT, &chat("test/claude", "not chosen")).await;
+    edge.key("ann").post(CHAT, &with(chat("test/claude", "not retained"), json!({ "provider": { "zdr": true } }))).await;
+    world.sims["claude"].push_script(Script::text("Sent to bob@example.com. Goodbye."));
+    edge.key("ann").post(CHAT, &chat("test/claude", &format!("Write to ann@example.com. {}", "tide ".repeat(20_000)))).await;
+
+    let mut exported = String::new();
+    while !exported.contains("Goodbye.") {
+        let mut export = receiver.accept().await;
+        assert!(export.head.starts_with("POST /api/public/otel/v1/traces ") && export.head.contains("Basic made-up"), "{}", export.head);
+        exported.push_str(&String::from_utf8_lossy(&export.body));
+        export.respond("200 OK", "connection: close\r\n", "").await;
+    }
+    assert!(
+        exported.contains("Write to") && exported.contains(r#""finish_reason":"stop""#) && exported.len() < 32 << 10,
+        "{}",
+        exported.len()
+    );
+    for text in ["not chosen", "not retained", "@example.com"] {
+        assert!(!exported.contains(text), "{text}");
+    }
+    edge.stop().await;
+}

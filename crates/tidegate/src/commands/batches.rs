@@ -1,0 +1,52 @@
+//! `tidegate batches`: the progress and cost of the newest batches.
+
+use std::process::ExitCode;
+
+use anyhow::Context;
+use clap::Args;
+use tidegate_admin::read::{BatchList, BatchSummary};
+use tidegate_console::format;
+
+use crate::admin_client::{AdminClient, ControlPlane};
+use crate::output::{Output, table};
+
+/// `tidegate batches`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Lists up to 200 batches of each region, open ones first. Only a batch's own API key can read its lines and results. To stop the batches of a key,
+disable it. See docs/batches.md.
+
+Examples:
+  tidegate batches
+  tidegate batches --json | jq '.batches[] | select(.status == \"in_progress\")'")]
+pub(crate) struct BatchesArgs {
+    #[command(flatten)]
+    plane: ControlPlane,
+}
+
+pub(super) fn run(args: &BatchesArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
+    let list = AdminClient::for_reads(&args.plane)?.get("/batches")?;
+    if args.plane.json {
+        output.line(&list);
+        return Ok(ExitCode::SUCCESS);
+    }
+    let BatchList { batches, missing } = serde_json::from_value(list).context("cannot read the list")?;
+    if !missing.is_empty() {
+        output.note(format!("No list from {}.", missing.join(", ")));
+    }
+    if batches.is_empty() {
+        output.note("There are no batches. Clients create them with OpenAI's or Anthropic's SDK: see docs/batches.md.");
+    } else {
+        output.line(table(
+            &["batch", "region", "key", "status", "completed", "failed", "lines", "discounted", "cost"],
+            batches.into_iter().map(row),
+        ));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn row(BatchSummary { id, region, key, status, reason, total, completed, failed, native, cost_usd, .. }: BatchSummary) -> Vec<String> {
+    let status = reason.map_or_else(|| status.clone(), |reason| format!("{status} ({reason})"));
+    let counts = [completed, failed, total, native].map(|count| format::grouped(count.into()));
+    [id, region, key, status].into_iter().chain(counts).chain([format::dollars(cost_usd)]).collect()
+}
