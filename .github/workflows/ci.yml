@@ -27,6 +27,7 @@ jobs:
     env:
       # The hosted runner reaches everything, so nothing may be skipped for being out of reach.
       TIDEGATE_REQUIRE_NETWORK: "1"
+      CARGO_TARGET_DIR: ${{ github.workspace }}/target
       # Ubuntu's Chromium is a snap.
       CHROMIUM: /usr/bin/google-chrome
     steps:

@@ -134,8 +134,7 @@ class Running:
 
     def __enter__(self) -> Edge:
         binary = find_binary()
-        WORK.mkdir(parents=True, exist_ok=True)
-        self.folder = Path(tempfile.mkdtemp(prefix="edge-", dir=WORK))
+        self.folder = Path(tempfile.mkdtemp(prefix="edge-"))
         data = self.keep_data or self.folder / "data"
         if self.keep_data is None:
             shutil.copytree(TEMPLATE, data)
