@@ -3,6 +3,7 @@
 mod cases;
 mod certificate;
 mod chart;
+mod enterprise;
 mod fleet;
 pub(crate) mod instructions;
 pub(crate) mod launch;
@@ -80,6 +81,7 @@ pub(crate) enum Peer {
     tidegate-loadtest compare --only json,sse --rounds 5       two groups, more rounds\n  \
     tidegate-loadtest compare --brief --seconds 2              those that the targets speak of, a third of the time\n  \
     tidegate-loadtest compare --without-tidegate --only json   floors and proxies only\n  \
+    tidegate-loadtest compare --only agent --enterprise        an agent's request with every policy on\n  \
     tidegate-loadtest compare --only memory --long 30m         does memory grow?")]
 pub(crate) struct Arguments {
     /// Groups to measure, separated by commas; all when not given.
@@ -103,6 +105,9 @@ pub(crate) struct Arguments {
     /// Measure Tidegate also with one shared runtime (`runtime.model: shared`), as a contender of its own.
     #[arg(long, conflicts_with = "without_tidegate")]
     pub(crate) runtime_models: bool,
+    /// Measure Tidegate also as an enterprise runs it: with a control node, Redis, a JWT, a budget per user, guardrails and a capacity pool.
+    #[arg(long, conflicts_with = "without_tidegate")]
+    pub(crate) enterprise: bool,
     /// Peers to install and measure besides nginx and HAProxy; may be repeated.
     #[arg(long = "with", value_enum, value_delimiter = ',')]
     pub(crate) with: Vec<Peer>,
@@ -202,6 +207,9 @@ fn contenders(arguments: &Arguments, ground: &LaunchContext<'_>) -> Result<Vec<C
     if ground.tidegate.is_some() {
         // Tidegate must not be missing, so a failure here ends the run.
         contenders.push(ground.start(Kind::Tidegate)?);
+        if arguments.enterprise {
+            contenders.push(ground.start(Kind::Enterprise)?);
+        }
         if arguments.runtime_models {
             contenders.push(ground.start(Kind::TidegateShared)?);
         }

@@ -66,6 +66,8 @@ enum Command {
     Instructions(compare::instructions::Arguments),
     /// Measure three control nodes that are followed by many simulated edges: the figures of docs/scaling.md.
     Scale(scale::Arguments),
+    /// Measure how much usage one control node can store, and what a row costs: the figures of docs/scaling.md.
+    Usage(scale::usage::Arguments),
     /// Measure the CPU and size of each page of the console, with a long usage history: the figures of docs/console.md.
     Console(scale::pages::Arguments),
 }
@@ -79,6 +81,7 @@ fn main() -> ExitCode {
         Command::Build(arguments) => interrupt::listen().and_then(|()| compare::shipped::run(&arguments)),
         Command::Instructions(arguments) => interrupt::listen().and_then(|()| compare::instructions::run(&arguments)),
         Command::Scale(arguments) => interrupt::listen().and_then(|()| scale::run(&arguments)),
+        Command::Usage(arguments) => interrupt::listen().and_then(|()| scale::usage::run(&arguments)),
         Command::Console(arguments) => interrupt::listen().and_then(|()| scale::pages::run(&arguments)),
         Command::Compare(arguments) => interrupt::listen().and_then(|()| compare::run(&arguments)),
     };

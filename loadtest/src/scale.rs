@@ -1,4 +1,5 @@
-//! A production-scale test: simulated edges in 20 regions follow 3 real control nodes, and report health and usage. See `docs/scaling.md`.
+//! A production-scale test: simulated edges in 20 regions follow 3 real control nodes, and report health, quality, demand for capacity
+//! and usage. See `docs/scaling.md`.
 //!
 //! | file | job |
 //! |---|---|
@@ -8,6 +9,7 @@
 //! | `edge` | one simulated edge |
 //! | `grpc` | gRPC calls that leave messages encoded |
 //! | `pages` | the console on such a cluster |
+//! | `usage` | the most usage that one control node can store |
 
 mod cluster;
 mod edge;
@@ -15,6 +17,7 @@ mod grpc;
 mod keys;
 pub(crate) mod pages;
 mod traffic;
+pub(crate) mod usage;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -59,8 +62,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let Arguments { edges, keys, endpoints, rate, .. } = *arguments;
     let directory = tempfile::tempdir().context("create a temporary folder")?;
     console::progress(format!("starting 3 control nodes with {endpoints} endpoints and {keys} keys"));
-    let cluster = Cluster::start(&arguments.binary, directory.path(), endpoints, keys)?;
-    let traffic = Arc::new(Traffic::new(endpoints, keys, rate)?);
+    let cluster = Cluster::start(&arguments.binary, directory.path(), NODES, (endpoints, keys), &cluster::pools())?;
+    let traffic = Arc::new(Traffic::new(endpoints, keys, rate));
     console::result(format!("{edges} edges at {rate} requests/s each, {keys} keys, {endpoints} endpoints"));
     console::result(format!("memory without edges: {}", memory(&cluster.usage())));
 
@@ -108,6 +111,7 @@ fn steady(cluster: &Cluster, fleet: &Fleet, length: Duration) -> Result<()> {
         ("bytes from edges", &fleet.sent.bytes),
         ("requests in acknowledged usage", &fleet.stored_requests),
         ("failed usage reports", &fleet.failed_reports),
+        ("leases of pools", &fleet.leases),
         ("broken streams", &fleet.broken_streams),
     ];
     let counts = || counters.map(|(_, counter)| counter.load(Relaxed));

@@ -3,6 +3,7 @@
 //! Nothing is rounded on the way. What a newer version wrote and this one does not know (an ending, a kind of call) is an error, because
 //! a record that is counted wrongly is worse than one that is reported.
 
+mod encoded;
 mod rollup;
 
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use thiserror::Error;
 use tidegate_ledger::{ApiType, AttemptRecord, Charge, Ending, Generation, Itemization, LineItem, Money, Rate, Usage};
 
 use crate::v1;
-pub use rollup::totals_in;
+pub use encoded::{BorrowedRow, RowList, totals_in, write_totals};
 
 /// Why a message is not a record.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

@@ -16,15 +16,20 @@ impl UsageRows {
 
     /// Reads `UsageBatch::rows`.
     pub fn unpack(packed: &[u8]) -> io::Result<Self> {
+        Self::decode(Self::decompress(packed)?.as_slice()).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    }
+
+    /// The encoded message in `UsageBatch::rows`.
+    pub fn decompress(packed: &[u8]) -> io::Result<Vec<u8>> {
         if packed.is_empty() {
-            return Ok(Self::default());
+            return Ok(Vec::new());
         }
         let mut bytes = Vec::new();
         zstd::Decoder::with_buffer(packed)?.take(LARGEST_BATCH + 1).read_to_end(&mut bytes)?;
         if bytes.len() as u64 > LARGEST_BATCH {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a batch of usage is too large"));
         }
-        Self::decode(bytes.as_slice()).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+        Ok(bytes)
     }
 }
 

@@ -16,7 +16,9 @@ const FILE: usize = 4_000;
 pub(crate) fn agent_requests(api: Dialect, model: &str, bytes: usize, turns: usize, seed: u64) -> Vec<Vec<u8>> {
     let mut rng = Rng::with_seed(seed);
     let tools: Vec<_> = (0..TOOLS).map(|number| tool(api, &mut rng, number)).collect();
-    let (system, task) = (format!("You are agent {seed}. {}", sentence(&mut rng, 12_000)), sentence(&mut rng, 400));
+    // The address gives a guardrail something to mask, and a placeholder to look for in the response.
+    let system = format!("You are agent {seed}. Commit as developer{seed}@example.org. {}", sentence(&mut rng, 12_000));
+    let task = sentence(&mut rng, 400);
     let mut messages = match api {
         Dialect::Openai => vec![json!({"role": "system", "content": system}), json!({"role": "user", "content": task})],
         Dialect::Anthropic | Dialect::Responses => vec![json!({"role": "user", "content": task})],

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use super::certificate::Certificate;
 use super::launch::{Process, find_program, free_address};
 use super::tidegate::Part;
-use super::{packages, proxies, tidegate};
+use super::{enterprise, packages, proxies, tidegate};
 use crate::loopback::Target;
 use crate::scenario::Scenario;
 
@@ -48,6 +48,8 @@ pub(crate) enum Kind {
     Tidegate,
     /// The same with one runtime over all cores instead of one per core.
     TidegateShared,
+    /// Tidegate with a mesh and every policy: see [`enterprise`].
+    Enterprise,
     Envoy,
     Litellm,
     Portkey,
@@ -71,6 +73,7 @@ impl Kind {
             Self::Haproxy => "haproxy",
             Self::Tidegate => "tidegate",
             Self::TidegateShared => "tidegate shared",
+            Self::Enterprise => "tidegate enterprise",
             Self::Envoy => "envoy",
             Self::Litellm => "litellm",
             Self::Portkey => "portkey",
@@ -96,8 +99,8 @@ pub(crate) struct Contender {
     pub(crate) started_in: Duration,
     /// Folder of its files; empty for a contender that we did not start.
     pub(crate) folder: PathBuf,
-    /// Ends the process when the contender is dropped.
-    _process: Option<Process>,
+    /// Its own process, then those that it depends on. They end when the contender is dropped.
+    _processes: Vec<Process>,
     /// Deleted after the process has ended.
     _leftovers: Option<Leftovers>,
 }
@@ -202,7 +205,7 @@ impl LaunchContext<'_> {
         let addresses = ["--listen", &listen.to_string(), "--upstream", &self.upstream.to_string(), "--threads", &self.workers.to_string()]
             .map(str::to_owned);
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).chain(addresses.clone()).collect::<Vec<_>>();
-        let (mut secure, mut secure_through) = (None, None);
+        let (mut secure, mut secure_through, mut backends) = (None, None, Vec::new());
         let (mut command, headers) = match kind {
             Kind::Direct | Kind::External => {
                 return Ok(Contender { name: name.to_owned(), ..self.direct()? });
@@ -219,11 +222,11 @@ impl LaunchContext<'_> {
                 };
                 (command, Vec::new())
             }
-            Kind::Tidegate | Kind::TidegateShared => {
+            Kind::Tidegate | Kind::TidegateShared | Kind::Enterprise => {
                 // The name of the model says where a request goes.
                 (secure, secure_through) = (Some(target("https", setup.secure)?), Some(target("https", setup.secure)?));
-                let runtime = if kind == Kind::Tidegate { "per-core" } else { "shared" };
-                (self.tidegate_command(&setup, size, runtime)?, bearer(&tidegate::key(0)))
+                let (command, key) = self.tidegate_command(kind, &setup, size, &mut backends)?;
+                (command, bearer(&key))
             }
             Kind::Envoy => {
                 (secure, secure_through) = (Some(target("https", setup.secure)?), Some(target("https", setup.secure_through)?));
@@ -255,7 +258,7 @@ impl LaunchContext<'_> {
             headers,
             pid: Some(process.pid()),
             started_in,
-            _process: Some(process),
+            _processes: [process].into_iter().chain(backends).collect(),
             _leftovers: Some(Leftovers { access_log: folder.join(ACCESS_LOG), ledger: folder.join(LEDGER) }),
             folder,
         })
@@ -281,16 +284,23 @@ impl LaunchContext<'_> {
             pid: None,
             started_in: Duration::ZERO,
             folder: PathBuf::new(),
-            _process: None,
+            _processes: Vec::new(),
             _leftovers: None,
         })
     }
 
-    fn tidegate_command(&self, setup: &proxies::Setup<'_>, size: Size, runtime: &'static str) -> Result<Command> {
+    /// The command of the edge, and the client's key. What the edge depends on is started, and added to `backends`.
+    fn tidegate_command(
+        &self,
+        kind: Kind,
+        setup: &proxies::Setup<'_>,
+        size: Size,
+        backends: &mut Vec<Process>,
+    ) -> Result<(Command, String)> {
         let program = self.tidegate.context("there is no Tidegate binary")?;
         let folder = setup.directory;
         let (access_log, ledger) = (folder.join(ACCESS_LOG), folder.join(LEDGER));
-        let text = tidegate::config(&tidegate::Setup {
+        let setup = tidegate::Setup {
             listen: setup.listen,
             secure: setup.secure,
             operations: free_address()?,
@@ -303,14 +313,21 @@ impl LaunchContext<'_> {
             all_authors: size.all_models,
             extra_models: size.extra_models,
             keys: size.keys,
-            runtime,
+            runtime: if kind == Kind::TidegateShared { "shared" } else { "per-core" },
             without: self.without,
-        });
+        };
+        let (text, key) = if kind == Kind::Enterprise {
+            let started = enterprise::start(program, &setup, folder, self.more_config)?;
+            backends.extend(started.processes);
+            (started.edge_config, started.token)
+        } else {
+            (tidegate::config(&setup) + self.more_config, tidegate::key(0))
+        };
         let file = folder.join("tidegate.yaml");
-        std::fs::write(&file, text + self.more_config).with_context(|| format!("write {}", file.display()))?;
+        std::fs::write(&file, text).with_context(|| format!("write {}", file.display()))?;
         let mut command = Command::new(program);
         command.args(["edge", "--config"]).arg(file).env(tidegate::UPSTREAM_KEY_VARIABLE, PEER_KEY);
-        Ok(command)
+        Ok((command, key))
     }
 }
 
@@ -338,7 +355,7 @@ pub(crate) fn external(text: &str) -> Result<Contender> {
         pid: Some(pid.parse().with_context(|| format!("`{pid}` is not a process id"))?),
         started_in: Duration::ZERO,
         folder: PathBuf::new(),
-        _process: None,
+        _processes: Vec::new(),
         _leftovers: None,
     })
 }

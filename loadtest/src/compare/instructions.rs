@@ -75,6 +75,9 @@ pub(crate) struct Arguments {
     /// How Tidegate's threads share connections: `per-core` or `shared`.
     #[arg(long, default_value = "per-core", value_parser = ["per-core", "shared"])]
     runtime: String,
+    /// Count the edge as an enterprise runs it: with a control node, Redis, a JWT, a budget per user, guardrails and a capacity pool.
+    #[arg(long, conflicts_with_all = ["runtime", "without"])]
+    enterprise: bool,
     /// Folder for profiles and logs [default: target/loadtest/TIMESTAMP]. A profile is read with `callgrind_annotate`.
     #[arg(long)]
     out: Option<PathBuf>,
@@ -108,6 +111,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     if arguments.against.is_some() && arguments.count.contains(&What::Scale) {
         bail!("--against compares the counts `user` and `calls`; count `scale` without it");
     }
+    if arguments.enterprise && arguments.count.contains(&What::Scale) {
+        bail!("`scale` counts a standalone edge; count it without --enterprise");
+    }
     let baseline = arguments.against.as_deref().map(|file| file.canonicalize().with_context(|| format!("find {}", file.display())));
     let baseline = baseline.transpose()?;
     let valgrind = find_program("valgrind").context("valgrind is not installed (Debian and Ubuntu: apt-get install valgrind)")?;
@@ -132,7 +138,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     };
     let counted = Valgrind { program: &valgrind, last_cache: arguments.cache };
     let counter = Counter { tls: load::tls_client(&certificate.cert)?, control };
-    let tidegate = if arguments.runtime == "shared" { Kind::TidegateShared } else { Kind::Tidegate };
+    let tidegate = match arguments.runtime.as_str() {
+        _ if arguments.enterprise => Kind::Enterprise,
+        "shared" => Kind::TidegateShared,
+        _ => Kind::Tidegate,
+    };
     let kinds = if arguments.without_floor { vec![tidegate] } else { vec![tidegate, Kind::Floor] };
     let chosen = CASES.iter().filter(|case| arguments.only.is_empty() || arguments.only.iter().any(|name| name == case.name));
     let cases: Vec<_> = chosen.map(|case| case.with_requests(arguments.requests)).collect();

@@ -1,7 +1,7 @@
-//! The configuration with which Tidegate is measured. All features are enabled.
+//! The configuration with which Tidegate is measured.
 //!
 //! Key check, limits of the key and of its workspace, three endpoints behind three providers for every model, health, a journal of
-//! every generation, metrics on the operations port, an access log in a file. [`config`] is the only place that knows the file's format.
+//! every generation, metrics on the operations port, an access log in a file. `enterprise` adds a mesh and policies to it.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -74,12 +74,21 @@ pub(crate) fn extra_model(number: usize) -> String {
     format!("{SAME_DIALECT}/extra-{number}")
 }
 
-/// The configuration file.
+/// The configuration file of a standalone edge.
 pub(crate) fn config(setup: &Setup<'_>) -> String {
+    [process(setup), catalog(setup), accounts(setup)].concat()
+}
+
+/// The names of all providers.
+pub(super) fn providers() -> impl Iterator<Item = String> {
+    let of = |author| (1..=ENDPOINTS_PER_MODEL).map(move |number| format!("{author}-{number}"));
+    [SAME_DIALECT, ANTHROPIC, GEMINI, RESPONSES, TLS, HTTP2].into_iter().flat_map(of)
+}
+
+/// The settings of the edge's process.
+pub(super) fn process(setup: &Setup<'_>) -> String {
     let mut text = String::from("# Written by tidegate-loadtest.\nregion: loadtest\n");
-    let mut line = |indent: usize, line: &str| {
-        let _ = writeln!(text, "{:indent$}{line}", "");
-    };
+    let mut line = lines_of(&mut text);
 
     line(0, "listeners:");
     line(2, &format!("- {{ name: http, address: \"{}\" }}", setup.listen));
@@ -90,11 +99,17 @@ pub(crate) fn config(setup: &Setup<'_>) -> String {
     line(0, &format!("operations: {{ address: \"{}\" }}", setup.operations));
     line(0, &format!("access_log: {}", serde_json::json!(format!("file:{}", setup.access_log.display()))));
 
-    let has = |part: Part| !setup.without.contains(&part);
-    if has(Part::Journal) {
+    if !setup.without.contains(&Part::Journal) {
         line(0, &format!("ledger: {{ directory: {} }}", quoted(setup.ledger)));
     }
+    drop(line);
+    text
+}
 
+/// Providers, models and endpoints.
+pub(super) fn catalog(setup: &Setup<'_>) -> String {
+    let (mut text, certificate) = (String::new(), setup.certificate);
+    let mut line = lines_of(&mut text);
     // Thousands of streams share three endpoints. The mock cannot be overloaded, and how Tidegate protects an upstream is not measured here.
     line(0, "routing: { limit_initial: 4096 }");
 
@@ -150,9 +165,16 @@ pub(crate) fn config(setup: &Setup<'_>) -> String {
             );
         }
     }
+    drop(line);
+    text
+}
+
+fn accounts(setup: &Setup<'_>) -> String {
+    let mut text = String::new();
+    let mut line = lines_of(&mut text);
     // Limits that are counted for every request and never reached.
     line(0, "organisations:\n  acme: {}");
-    let limits = |limits: &'static str| if has(Part::Limits) { limits } else { "" };
+    let limits = |limits: &'static str| if setup.without.contains(&Part::Limits) { "" } else { limits };
     let shared = limits(", limits: [{ tokens_per_minute: 1000000000000 }, { spend_per_day: 100000000 }]");
     line(0, &format!("workspaces:\n  load: {{ organisation: acme{shared} }}"));
     let own = limits(", limits: [{ requests_per_minute: 1000000000 }]");
@@ -161,10 +183,18 @@ pub(crate) fn config(setup: &Setup<'_>) -> String {
         let digest = blake3::hash(key(number).as_bytes()).to_hex();
         line(2, &format!("caller-{number}: {{ digest: \"blake3:{digest}\", workspace: load{own} }}"));
     }
+    drop(line);
     text
 }
 
-fn quoted(path: &Path) -> String {
+/// Appends lines, each with its indentation.
+fn lines_of(text: &mut String) -> impl FnMut(usize, &str) {
+    move |indent, line| {
+        let _ = writeln!(text, "{:indent$}{line}", "");
+    }
+}
+
+pub(super) fn quoted(path: &Path) -> String {
     serde_json::json!(path.display().to_string()).to_string()
 }
 

@@ -5,6 +5,7 @@
 
 use serde::Serialize;
 
+use super::fleet::Kind;
 use super::measure::{AGENT_FIGURE, ONE_EACH, SAME_TRAFFIC, SIZES, SPREAD_TRAFFIC, sized};
 use super::results::{Results, Spread};
 
@@ -212,6 +213,15 @@ pub(crate) fn all(results: &Results) -> Vec<Verdict> {
     if results.contenders(AGENT_FIGURE).contains(&"litellm") {
         verdicts.push(judge("G17", "the same, LiteLLM = 1", AtMost(1.0), None, "", agent("litellm")));
     }
+    let enterprise = results.ratio(AGENT_FIGURE, cpu, Kind::Enterprise.name(), "nginx");
+    verdicts.push(judge(
+        "G17",
+        "the same with every policy on, nginx = 1 (run with --enterprise)",
+        None,
+        Some(AtMost(1.0)),
+        "",
+        enterprise,
+    ));
     verdicts
 }
 

@@ -1,18 +1,18 @@
-//! Three control nodes, each in a region of its own, driven through the CLI.
+//! Control nodes, each in a region of its own, driven through the CLI.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::traffic::{endpoint, model, provider};
-use super::{CLUSTER_ID, NODES, TIMEOUT, keys};
-use crate::compare::launch::{Process, free_address};
+use super::{CLUSTER_ID, TIMEOUT, keys};
+use crate::compare::launch::{Process, free_address, output_of};
 use crate::interrupt;
 use crate::process::Usage;
 
@@ -33,9 +33,10 @@ struct Node {
 }
 
 impl Cluster {
-    pub(super) fn start(binary: &Path, directory: &Path, endpoints: u64, keys: u64) -> Result<Self> {
+    /// Starts `count` nodes. `more` is appended to their configuration.
+    pub(super) fn start(binary: &Path, directory: &Path, count: u64, (endpoints, keys): (u64, u64), more: &str) -> Result<Self> {
         let binary = binary.canonicalize().with_context(|| format!("find {}", binary.display()))?;
-        fs::write(directory.join("mesh.yaml"), mesh(endpoints))?;
+        fs::write(directory.join("mesh.yaml"), mesh(endpoints) + more)?;
         fs::write(directory.join("policy.json"), r#"{"limits": [{"spend_per_month": 100}, {"requests_per_minute": 600}]}"#)?;
         fs::write(directory.join("session-key"), format!("{:032x}", fastrand::u128(..)))?;
         let seed = Node::start(&binary, directory, "seed", 0, None)?;
@@ -49,14 +50,14 @@ impl Cluster {
 
         let mut nodes = vec![Node::start(&binary, directory, "control-0", 0, None)?];
         nodes[0].command(&["control", "restore", "keys.backup", "--cluster-id", CLUSTER_ID])?;
-        for number in 1..NODES {
+        for number in 1..count {
             let node = Node::start(&binary, directory, &format!("control-{number}"), number, Some(nodes[0].raft))?;
             node.command(&["control", "join"])?;
             nodes.push(node);
         }
         let began = Instant::now();
         for node in &nodes {
-            while !node.sees_all_voters() {
+            while !node.sees_voters(count) {
                 ensure!(began.elapsed() < TIMEOUT, "the control nodes have not formed a cluster after {TIMEOUT:?}");
                 interrupt::sleep_until(Instant::now() + Duration::from_millis(200))?;
             }
@@ -107,14 +108,12 @@ impl Node {
     fn command(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(&self.binary);
         command.args(arguments).current_dir(&self.directory).env("TIDEGATE_CONTROL", format!("http://{}", self.admin));
-        let output = command.stdin(Stdio::null()).output().context("run tidegate")?;
-        ensure!(output.status.success(), "`tidegate {}` failed: {}", arguments.join(" "), String::from_utf8_lossy(&output.stderr));
-        Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+        output_of(&mut command)
     }
 
-    fn sees_all_voters(&self) -> bool {
+    fn sees_voters(&self, count: u64) -> bool {
         let voters = |cluster: Value| cluster["members"].as_array().into_iter().flatten().filter(|member| member["voter"] == true).count();
-        self.get("/cluster").is_ok_and(|cluster| voters(cluster) as u64 == NODES)
+        self.get("/cluster").is_ok_and(|cluster| voters(cluster) as u64 == count)
     }
 
     fn get(&self, path: &str) -> Result<Value> {
@@ -128,6 +127,12 @@ impl Node {
 
 fn request(admin: SocketAddr, path: &str) -> String {
     format!("GET /admin/v1{path} HTTP/1.1\r\nhost: {admin}\r\nconnection: close\r\n\r\n")
+}
+
+/// The capacity pools, each with the name of its provider.
+pub(super) fn pools() -> String {
+    let pool = |name| format!("  {name}: {{providers: [{name}], requests_per_minute: 100000}}\n");
+    format!("pools:\n{}", (0..super::traffic::POOLS).map(provider).map(pool).collect::<String>())
 }
 
 /// No request is ever sent to these providers.

@@ -12,14 +12,14 @@ use prost::Message;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::control_message::Body;
 use tidegate_proto::v1::{
-    Ack, ControlMessage, EdgeMessage, HealthReport, Hello, RequestCounts, Snapshot, UsageBatch, UsageEdge, UsageUpload, ViewCell,
-    edge_message, snapshot,
+    Ack, ControlMessage, EdgeMessage, HealthReport, Hello, RequestCounts, ShareReports, Snapshot, ViewCell, edge_message, snapshot,
 };
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 use super::grpc::{Connection, Messages, frame};
 use super::traffic::{HEALTH_EVERY, Traffic, USAGE_EVERY, unix_millis};
-use super::{CLUSTER_ID, NODES, REGIONS};
+use super::usage::Source;
+use super::{NODES, REGIONS};
 
 /// What all edges share, and what they count.
 pub(super) struct Fleet {
@@ -36,6 +36,7 @@ pub(super) struct Fleet {
     pub(super) snapshot_bytes: AtomicU64,
     pub(super) largest_view: AtomicU64,
     pub(super) stored_requests: AtomicU64,
+    pub(super) leases: AtomicU64,
     pub(super) failed_reports: AtomicU64,
     pub(super) broken_streams: AtomicU64,
 }
@@ -78,6 +79,7 @@ impl Fleet {
             snapshot_bytes: zero(),
             largest_view: zero(),
             stored_requests: zero(),
+            leases: zero(),
             failed_reports: zero(),
             broken_streams: zero(),
         }
@@ -103,7 +105,12 @@ pub(super) async fn run(fleet: Arc<Fleet>, number: u64) {
             sleep(Duration::from_millis(fastrand::u64(500..1_500))).await;
         }
     };
-    tokio::join!(following, edge.report_usage());
+    let reporting = async {
+        if let Err(error) = edge.report_usage().await {
+            crate::console::progress(format!("{} reports no more usage: {error:#}", edge.name));
+        }
+    };
+    tokio::join!(following, reporting);
 }
 
 impl Edge {
@@ -160,6 +167,10 @@ impl Edge {
                 end.position
             }
             Some(Body::Delta(delta)) => delta.to,
+            Some(Body::Assign(assign)) => {
+                fleet.leases.fetch_add(assign.pools.len() as u64, Relaxed);
+                None
+            }
             Some(Body::Bookmark(bookmark)) => bookmark.at,
             Some(Body::Revoke(revoke)) => {
                 fleet.revoked.fetch_add(u64::from(std::mem::replace(&mut progress.ack.revoked, revoke.index) == 0), Relaxed);
@@ -177,12 +188,20 @@ impl Edge {
         let traffic = &self.fleet.traffic;
         progress.reports += 1;
         let (seq, window_ms) = (progress.reports, HEALTH_EVERY.as_millis() as u32);
-        let head = HealthReport { incarnation: self.started_ms, seq, window_ms, confidence: 100, ..HealthReport::default() };
+        let head = HealthReport {
+            incarnation: self.started_ms,
+            seq,
+            window_ms,
+            confidence: 100,
+            quality: traffic.quality()?,
+            ..HealthReport::default()
+        };
         let fault: &[u8] = if self.node == 0 && self.fleet.is_faulty.load(Relaxed) { &traffic.fault } else { &[] };
         self.send(stream, edge_message::Body::HealthReport(head), &[traffic.health(), fault])?;
         if seq.is_multiple_of(4) {
-            let counts = RequestCounts { requests: traffic.requests_per_batch / USAGE_EVERY.as_secs(), failures: 0 };
+            let counts = RequestCounts { requests: traffic.rate, failures: 0 };
             self.send(stream, edge_message::Body::RequestCounts(counts), &[])?;
+            self.send(stream, edge_message::Body::ShareReports(ShareReports { pools: traffic.pools(), ..ShareReports::default() }), &[])?;
         }
         Ok(())
     }
@@ -195,36 +214,30 @@ impl Edge {
         Ok(stream.send_data(message, false)?)
     }
 
-    /// A batch that fails is sent again. No later ones pile up behind it, so an overloaded cluster shows as less acknowledged usage.
-    async fn report_usage(&self) {
-        let (source, mut ticks) = (Bytes::copy_from_slice(&fastrand::u128(..).to_le_bytes()), ticks(USAGE_EVERY));
-        let (mut connection, mut sequence) = (None, 1);
+    /// As in a real edge, a report that fails is sent again, and the next one has all requests of the meantime.
+    async fn report_usage(&self) -> Result<()> {
+        let (traffic, mut ticks, began) = (&self.fleet.traffic, ticks(USAGE_EVERY), Instant::now());
+        let (mut connection, mut source, mut reported) = (None, Source::new(&self.name, self.region), 0);
         loop {
             ticks.tick().await;
-            let region = format!("region-{}", self.region);
-            let edge = Some(UsageEdge { region, name: self.name.clone(), until_ms: unix_millis(), ..UsageEdge::default() });
-            let batch = UsageBatch { source: source.clone(), sequence, rows: self.fleet.traffic.usage(self.region), edge, stored_ms: 0 };
-            if self.upload(&mut connection, batch).await.is_ok() {
-                sequence += 1;
-                self.fleet.stored_requests.fetch_add(self.fleet.traffic.requests_per_batch, Relaxed);
-            } else {
+            let requests = began.elapsed().as_millis() as u64 * traffic.rate / 1_000 - reported;
+            let upload = source.upload(traffic.usage(self.region, requests)?.0);
+            while self.upload(&mut connection, &upload).await.is_err() {
                 self.fleet.failed_reports.fetch_add(1, Relaxed);
+                ticks.tick().await;
             }
+            reported += requests;
+            self.fleet.stored_requests.fetch_add(requests, Relaxed);
         }
     }
 
-    async fn upload(&self, kept: &mut Option<Connection>, batch: UsageBatch) -> Result<()> {
+    async fn upload(&self, kept: &mut Option<Connection>, upload: &[u8]) -> Result<()> {
         let connection = match kept.take() {
             Some(connection) => connection,
             None => Connection::open(self.fleet.nodes[self.node as usize]).await?,
         };
-        let (mut stream, response) = connection.call("UsageStore/Report").await?;
-        let message = frame(&[&UsageUpload { cluster_id: CLUSTER_ID.to_owned(), batches: vec![batch] }.encode_to_vec()]);
-        self.fleet.sent.count(&message);
-        stream.send_data(message, true)?;
-        let mut messages = Messages::of(response).await?;
-        self.fleet.received.count(&messages.next().await?.context("no acknowledgement")?);
-        while messages.next().await?.is_some() {}
+        self.fleet.sent.count(upload);
+        self.fleet.received.count(&connection.unary("UsageStore/Report", upload).await?);
         *kept = Some(connection);
         Ok(())
     }

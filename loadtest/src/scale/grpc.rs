@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
@@ -34,6 +34,16 @@ impl Connection {
         let request = request.header("content-type", "application/grpc").header("te", "trailers").body(())?;
         let (response, stream) = self.0.clone().ready().await?.send_request(request, false)?;
         Ok((stream, response))
+    }
+
+    /// Makes a call with one request and one response.
+    pub(super) async fn unary(&self, method: &str, request: &[u8]) -> Result<Bytes> {
+        let (mut stream, response) = self.call(method).await?;
+        stream.send_data(frame(&[request]), true)?;
+        let mut messages = Messages::of(response).await?;
+        let message = messages.next().await?.context("no response")?;
+        while messages.next().await?.is_some() {}
+        Ok(message)
     }
 }
 

@@ -7,14 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bytes::Bytes;
-use prost::Message;
-use tidegate_proto::v1::{UsageBatch, UsageEdge, UsageUpload};
 
 use super::cluster::Cluster;
-use super::grpc::{Connection, Messages, frame};
+use super::grpc::Connection;
 use super::traffic::{self, Traffic, unix_millis};
-use super::{CLUSTER_ID, TIMEOUT, join};
+use super::usage::Source;
+use super::{NODES, TIMEOUT, join};
 use crate::{console, interrupt};
 
 #[derive(Debug, clap::Args)]
@@ -40,8 +38,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let Arguments { days, rows, endpoints, regions, .. } = *arguments;
     let directory = tempfile::tempdir().context("create a temporary folder")?;
     console::progress(format!("starting 3 control nodes with {endpoints} endpoints and {KEYS} keys"));
-    let cluster = Cluster::start(&arguments.binary, directory.path(), endpoints, KEYS)?;
-    let (runtime, _fleet) = join(&cluster, &Arc::new(Traffic::new(endpoints, KEYS, 100)?), regions, "start of the edges")?;
+    let cluster = Cluster::start(&arguments.binary, directory.path(), NODES, (endpoints, KEYS), "")?;
+    let (runtime, _fleet) = join(&cluster, &Arc::new(Traffic::new(endpoints, KEYS, 100)), regions, "start of the edges")?;
     console::progress(format!("reporting {days} days of {rows} usage rows"));
     runtime.block_on(report_history(cluster.sync_addresses()[0], arguments))?;
     console::progress("waiting until the totals are written");
@@ -68,15 +66,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
 }
 
 async fn report_history(node: SocketAddr, arguments: &Arguments) -> Result<()> {
-    let (connection, source) = (Connection::open(node).await?, Bytes::copy_from_slice(&fastrand::u128(..).to_le_bytes()));
+    let (connection, mut source) = (Connection::open(node).await?, Source::new("edge-0", 0));
     let today = (unix_millis() / 86_400_000) as u32;
-    for (sequence, day) in (1..).zip(today - arguments.days..today) {
-        let edge = Some(UsageEdge { region: "region-0".into(), name: "edge-0".into(), until_ms: unix_millis(), ..UsageEdge::default() });
+    for day in today - arguments.days..today {
         let rows = traffic::day(day, arguments.rows, KEYS, arguments.endpoints).pack()?;
-        let batches = vec![UsageBatch { source: source.clone(), sequence, rows, edge, stored_ms: 0 }];
-        let (mut stream, response) = connection.call("UsageStore/Report").await?;
-        stream.send_data(frame(&[&UsageUpload { cluster_id: CLUSTER_ID.to_owned(), batches }.encode_to_vec()]), true)?;
-        Messages::of(response).await?.next().await?.context("no acknowledgement")?;
+        connection.unary("UsageStore/Report", &source.upload(vec![rows])).await?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What edges report. Messages are encoded beforehand and drawn from a pool, so that the simulation leaves the CPU to the control nodes.
+//! What edges report. Health reports are encoded beforehand and drawn from a pool, so that the simulation leaves the CPU to the control nodes.
 //!
 //! Keys follow Zipf's law. Each key uses three endpoints, which follow it too.
 
@@ -8,12 +8,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Result;
 use bytes::Bytes;
 use prost::Message;
-use tidegate_proto::v1::{Amount, EdgeMessage, HealthReport, OpenBreaker, ReportCell, RollupPeriod, RollupRow, UsageRows, edge_message};
+use tidegate_proto::v1::{
+    Amount, EdgeMessage, HealthReport, OpenBreaker, PoolDemand, PoolReport, ReportCell, RollupPeriod, RollupRow, UsageRows, edge_message,
+};
+use tidegate_quality::{Check, Defect, Inspected, Report, Sample};
 use tidegate_routing::{EndpointId, Histogram};
 
-use super::{REGIONS, keys};
+use super::keys;
 
 pub(super) const PROVIDERS: u64 = 60;
+/// The busiest providers have a capacity pool each.
+pub(super) const POOLS: u64 = 10;
 pub(super) const ENDPOINTS_PER_MODEL: u64 = 10;
 pub(super) const HEALTH_EVERY: Duration = Duration::from_millis(250);
 pub(super) const USAGE_EVERY: Duration = Duration::from_secs(2);
@@ -21,9 +26,10 @@ pub(super) const USAGE_EVERY: Duration = Duration::from_secs(2);
 pub(super) struct Traffic {
     /// Each an `EdgeMessage` with the cells of a health report.
     health: Vec<Bytes>,
-    /// Packed `UsageRows`, by region.
-    usage: Vec<Vec<Bytes>>,
-    pub(super) requests_per_batch: u64,
+    endpoints: u64,
+    keys: u64,
+    /// Requests per second of one edge.
+    pub(super) rate: u64,
     /// The endpoint that has no traffic until it fails.
     pub(super) faulty: EndpointId,
     /// Like those of `health`, with the failures of that endpoint.
@@ -31,35 +37,57 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
-    pub(super) fn new(endpoints: u64, keys: u64, rate: u64) -> Result<Self> {
-        let mut rng = fastrand::Rng::with_seed(1);
-        let mut requests = |count: u64| {
-            let mut drawn = BTreeMap::new();
-            for _ in 0..count {
-                let key = zipf(&mut rng, keys);
-                let endpoint = zipf(&mut fastrand::Rng::with_seed(key * 3 + rng.u64(..3)), endpoints - 1);
-                *drawn.entry((key, endpoint)).or_default() += 1;
-            }
-            drawn
-        };
-        let health = (0..HEALTH_POOL).map(|_| report(cells(&requests(rate / 4)))).collect();
-        let (requests_per_batch, mut usage) = (rate * USAGE_EVERY.as_secs(), Vec::new());
-        let hour = (unix_millis() / 3_600_000) as u32;
-        for region in 0..REGIONS {
-            usage.push((0..USAGE_POOL).map(|_| rows(&requests(requests_per_batch), region, hour).pack()).collect::<Result<_, _>>()?);
-        }
+    pub(super) fn new(endpoints: u64, keys: u64, rate: u64) -> Self {
+        let health = (0..HEALTH_POOL).map(|_| report(cells(&draw(rate / 4, endpoints, keys)))).collect();
         let faulty = EndpointId::of(&endpoint(endpoints - 1));
         let open = Some(OpenBreaker { began_ms: 200, opened_ms: 10, samples: 10.0, failed: 10.0, connect: 0.0 });
         let fault = report(vec![ReportCell { endpoint: faulty.0, server_error: 10, open, ..ReportCell::default() }]);
-        Ok(Self { health, usage, requests_per_batch, faulty, fault })
+        Self { health, endpoints, keys, rate, faulty, fault }
     }
 
     pub(super) fn health(&self) -> &Bytes {
         &self.health[fastrand::usize(..HEALTH_POOL)]
     }
 
-    pub(super) fn usage(&self, region: u64) -> Bytes {
-        self.usage[region as usize][fastrand::usize(..USAGE_POOL)].clone()
+    /// The usage of so many requests, as an edge packs it: batches of hourly rows, then batches of their line items. With the number of rows.
+    pub(super) fn usage(&self, region: u64, requests: u64) -> Result<(Vec<Bytes>, usize)> {
+        let hourly = rows(&draw(requests, self.endpoints, self.keys), region, (unix_millis() / 3_600_000) as u32).added;
+        let items: Vec<RollupRow> = hourly.iter().flat_map(line_items).collect();
+        let added = hourly.chunks(BATCH_ROWS).map(|rows| UsageRows { added: rows.to_vec(), ..UsageRows::default() });
+        let itemized = items.chunks(BATCH_ROWS).map(|rows| UsageRows { line_items: rows.to_vec(), ..UsageRows::default() });
+        Ok((added.chain(itemized).map(|rows| rows.pack()).collect::<Result<_, _>>()?, hourly.len() + items.len()))
+    }
+
+    /// The samples of one health report, as many as an edge takes at most. 1 % of the responses are invalid.
+    pub(super) fn quality(&self) -> Result<Bytes> {
+        let sample = |(key, number)| Sample {
+            endpoint: EndpointId::of(&endpoint(number)).0,
+            model: number / ENDPOINTS_PER_MODEL,
+            tenant: keys::organisation(key),
+            is_workspace: true,
+            conversation: fastrand::u32(..),
+            response: Some(Inspected { check: Check::Tools, defect: (fastrand::u8(..100) == 0).then_some(Defect::Empty), cost: 0.0025 }),
+            input_ratio: Some(0.95 + fastrand::f32() / 10.0),
+            output_ratio: Some(0.95 + fastrand::f32() / 10.0),
+            ..Sample::default()
+        };
+        let samples = draw(self.rate.min(SAMPLES_PER_SECOND) / 4, self.endpoints, self.keys).into_keys().map(sample).collect();
+        Ok(serde_json::to_vec(&Report { samples, ..Report::default() })?.into())
+    }
+
+    /// The demand for each pool, from the workspaces that have used it lately.
+    pub(super) fn pools(&self) -> Vec<PoolReport> {
+        let mut demands = vec![BTreeMap::<u64, f32>::new(); POOLS as usize];
+        for ((key, number), count) in draw(self.rate * DEMAND_SECONDS, self.endpoints, self.keys) {
+            if let Some(pool) = demands.get_mut((number % PROVIDERS) as usize) {
+                *pool.entry(key % keys::ORGANISATIONS).or_default() += count as f32 / 10_000.0;
+            }
+        }
+        let demand = |(workspace, rate)| PoolDemand { workspace, priority: 1, rate, guaranteed: 0.0 };
+        (0..)
+            .zip(demands)
+            .map(|(number, pool)| PoolReport { pool: provider(number), demands: pool.into_iter().map(demand).collect() })
+            .collect()
     }
 }
 
@@ -87,6 +115,17 @@ pub(super) fn day(day: u32, count: u64, keys: u64, endpoints: u64) -> UsageRows 
 
 /// Numbers of requests by key and endpoint.
 type Requests = BTreeMap<(u64, u64), u32>;
+
+/// The last endpoint gets none of them.
+fn draw(count: u64, endpoints: u64, keys: u64) -> Requests {
+    let (mut rng, mut drawn) = (fastrand::Rng::new(), Requests::new());
+    for _ in 0..count {
+        let key = zipf(&mut rng, keys);
+        let endpoint = zipf(&mut fastrand::Rng::with_seed(key * 3 + rng.u64(..3)), endpoints - 1);
+        *drawn.entry((key, endpoint)).or_default() += 1;
+    }
+    drawn
+}
 
 /// A number below `count`, where `n` is about `n + 1` times rarer than 0.
 #[expect(clippy::cast_sign_loss, reason = "the power is at least 1")]
@@ -142,8 +181,30 @@ fn rows(requests: &Requests, region: u64, hour: u32) -> UsageRows {
             ..RollupRow::default()
         }
     };
-    UsageRows { added: requests.iter().map(row).collect(), ..UsageRows::default() }
+    let mut added: Vec<_> = requests.iter().map(row).collect();
+    // An edge sends them in the order of a hash table.
+    fastrand::shuffle(&mut added);
+    UsageRows { added, ..UsageRows::default() }
+}
+
+fn line_items(hourly: &RollupRow) -> [RollupRow; 2] {
+    [("prompt@1000000", hourly.prompt_tokens), ("completion@2000000", hourly.completion_tokens)].map(|(item, quantity)| RollupRow {
+        period: RollupPeriod::Day.into(),
+        number: hourly.number / 24,
+        model: hourly.model.clone(),
+        provider: hourly.provider.clone(),
+        key: hourly.key.clone(),
+        organisation: hourly.organisation.clone(),
+        region: hourly.region.clone(),
+        item: item.to_owned(),
+        quantity,
+        cost: hourly.cost,
+        ..RollupRow::default()
+    })
 }
 
 const HEALTH_POOL: usize = 1_024;
-const USAGE_POOL: usize = 32;
+const DEMAND_SECONDS: u64 = 5;
+/// These two are as in an edge.
+const BATCH_ROWS: usize = 2_000;
+const SAMPLES_PER_SECOND: u64 = 20;

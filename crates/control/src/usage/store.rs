@@ -1,22 +1,25 @@
 //! The totals and the log of batches, in one redb table. Every call blocks.
 //!
 //! A commit appends batches to the log, which is cheap. Their rows are scattered over the totals, so they are added up in memory and flushed
-//! together later. A start adds the part of the log that was not flushed again.
+//! together later. A start adds the part of the log that was not flushed again. There is one writer at a time, and readers do not wait for it.
 
 mod adopt;
 mod dump;
 mod layout;
 mod query;
+mod unflushed;
 mod upkeep;
+mod view;
 mod write;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::{fs, io};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tidegate_ledger::{Period, Retention, Row};
 use tidegate_proto::v1::{UsageBatch, UsageEdge, UsageKeyName, UsageLogPosition, UsageSequences, UsageSource, UsageStoreHead, UsageTail};
 
@@ -25,36 +28,34 @@ pub(crate) use layout::Series;
 use layout::{Snapshot, Table};
 pub(crate) use query::Question;
 pub(super) use upkeep::Upkeep;
+use view::View;
 use write::OpenStore;
 
 /// One node's store. The file is opened at the first call, and again after an error.
 pub(crate) struct Store {
     directory: PathBuf,
+    /// That of `open`, for readers.
+    view: Mutex<Option<Arc<RwLock<View>>>>,
     open: Mutex<Option<OpenStore>>,
 }
 
 impl Store {
     pub(super) fn new(directory: PathBuf) -> Self {
-        Self { directory, open: Mutex::default() }
+        Self { directory, view: Mutex::default(), open: Mutex::default() }
     }
 
     /// Adds the batches that are new, durably. Returns a position of the log that includes all of them.
     pub(super) fn insert(&self, batches: Vec<UsageBatch>, now_ms: u64) -> io::Result<UsageLogPosition> {
         self.with(|open| {
-            open.write(|writer| batches.into_iter().try_for_each(|batch| writer.add(UsageBatch { stored_ms: now_ms, ..batch })))?;
-            Ok(UsageLogPosition { epoch: open.epoch, index: open.head.last })
+            open.write_each(batches, |writer, batch| writer.add(UsageBatch { stored_ms: now_ms, ..batch }))?;
+            let view = open.view.read();
+            Ok(UsageLogPosition { epoch: view.epoch, index: view.head.last })
         })
     }
 
     /// Notes that the store has had all of the cluster's usage.
     pub(super) fn seed(&self) -> io::Result<()> {
-        self.with(|open| match open.head.seeded {
-            true => Ok(()),
-            false => open.write(|writer| {
-                writer.head.seeded = true;
-                Ok(())
-            }),
-        })
+        if self.head()?.seeded { Ok(()) } else { self.with(OpenStore::seed) }
     }
 
     /// Flushes, trims and expires. True when there is more to delete.
@@ -68,7 +69,7 @@ impl Store {
     }
 
     pub(super) fn head(&self) -> io::Result<UsageStoreHead> {
-        self.with(|open| Ok(open.head))
+        self.read(|view| Ok(view.head))
     }
 
     /// The space that the store needs on disk, estimated.
@@ -84,18 +85,17 @@ impl Store {
     /// The rows for each question, and the batches of `source` that they include.
     pub(crate) fn query(&self, questions: &[Question], source: &[u8], now_ms: u64) -> io::Result<(Vec<Vec<Row>>, UsageSequences)> {
         // Only what is in memory is read under the lock.
-        let (table, scans) = self.with(|open| {
-            let table = open.snapshot()?;
-            let scans: io::Result<Vec<_>> = questions.iter().map(|question| question.begin(open, &table, now_ms)).collect();
-            Ok((table, scans?))
+        let (table, scans) = self.read(|view| {
+            let scans: io::Result<Vec<_>> = questions.iter().map(|question| question.begin(view, now_ms)).collect();
+            Ok((Arc::clone(&view.table), scans?))
         })?;
         let results = scans.into_iter().map(|scan| scan.finish(&table)).collect::<io::Result<_>>()?;
-        Ok((results, layout::source(&table, source)?.stored.unwrap_or_default()))
+        Ok((results, layout::source(&*table, source)?.stored.unwrap_or_default()))
     }
 
     /// For each range of periods, a number that changes whenever its totals do.
     pub(crate) fn versions(&self, series: Series, ranges: &[Range<u32>]) -> io::Result<Vec<u64>> {
-        self.with(|open| Ok(ranges.iter().map(|range| open.version(series, range)).collect()))
+        self.read(|view| Ok(ranges.iter().map(|range| view.version(series, range)).collect()))
     }
 
     /// How far each edge has reported that was heard within the last day.
@@ -127,7 +127,7 @@ impl Store {
     }
 
     pub(super) fn source(&self, id: &Bytes) -> io::Result<UsageSource> {
-        layout::source(&self.snapshot()?, id)
+        layout::source(&*self.snapshot()?, id)
     }
 
     pub(super) fn sources(&self) -> io::Result<Vec<UsageSource>> {
@@ -139,17 +139,21 @@ impl Store {
         let table = self.snapshot()?;
         batches
             .iter()
-            .map(|batch| Ok(layout::source(&table, &batch.source)?.stored.is_some_and(|stored| stored.contains(batch.sequence))))
+            .map(|batch| Ok(layout::source(&*table, &batch.source)?.stored.is_some_and(|stored| stored.contains(batch.sequence))))
             .collect()
     }
 
     /// The numbers of the batches after a position; from the start of the log if the position is not in it.
     pub(super) fn tail(&self, after: UsageLogPosition) -> io::Result<UsageTail> {
-        let (table, head, epoch) = self.with(|open| Ok((open.snapshot()?, open.head, open.epoch)))?;
+        let (table, head, epoch) = self.read(|view| Ok((Arc::clone(&view.table), view.head, view.epoch)))?;
         let index = if after.epoch == epoch { after.index.clamp(head.trimmed, head.last) } else { head.trimmed };
         let last = head.last.min(index + TAIL_BATCHES);
         let number = |index| {
-            layout::batch(&table, index).map(|UsageBatch { source, sequence, .. }| UsageBatch { source, sequence, ..UsageBatch::default() })
+            layout::batch(&*table, index).map(|UsageBatch { source, sequence, .. }| UsageBatch {
+                source,
+                sequence,
+                ..UsageBatch::default()
+            })
         };
         let batches = (index + 1..=last).map(number).collect::<io::Result<_>>()?;
         Ok(UsageTail { after: Some(UsageLogPosition { epoch, index }), batches, more: last < head.last, seeded: head.seeded })
@@ -157,7 +161,7 @@ impl Store {
 
     /// The first of these batches of the log, as many as make one response.
     pub(super) fn fetch(&self, epoch: u64, indices: &[u64]) -> io::Result<Vec<UsageBatch>> {
-        let (table, is_same_log) = self.with(|open| Ok((open.snapshot()?, open.epoch == epoch)))?;
+        let (table, is_same_log) = self.read(|view| Ok((Arc::clone(&view.table), view.epoch == epoch)))?;
         let (mut batches, mut bytes) = (Vec::new(), 0);
         for index in indices {
             let batch = table.message::<UsageBatch>(&layout::log_key(*index))?;
@@ -170,7 +174,7 @@ impl Store {
 
     /// The whole store, compressed.
     pub(super) fn dump(&self) -> io::Result<Vec<u8>> {
-        dump::write(&self.snapshot()?)
+        dump::write(&*self.snapshot()?)
     }
 
     /// Replaces the store by the dump of another. What is still in this one's log is kept.
@@ -179,12 +183,16 @@ impl Store {
         dump::load(dump, &path)?;
         let mut incoming = OpenStore::open(&path)?;
         self.with(|open| {
-            let table = open.snapshot()?;
-            incoming.write(|writer| {
-                writer.head.seeded |= open.head.seeded;
-                (open.head.trimmed + 1..=open.head.last).try_for_each(|index| writer.add(layout::batch(&table, index)?))
-            })?;
+            let (table, head) = {
+                let view = open.view.read();
+                (Arc::clone(&view.table), view.head)
+            };
+            if head.seeded {
+                incoming.seed()?;
+            }
+            incoming.write_each(head.trimmed + 1..=head.last, |writer, index| writer.add(layout::batch(&*table, index)?))?;
             self.rename(INCOMING, FILE)?;
+            *self.view.lock() = Some(Arc::clone(&incoming.view));
             *open = incoming;
             Ok(())
         })
@@ -203,8 +211,14 @@ impl Store {
         fs::remove_file(self.directory.join(STAGED))
     }
 
-    fn snapshot(&self) -> io::Result<Snapshot> {
-        self.with(|open| open.snapshot())
+    fn snapshot(&self) -> io::Result<Arc<Snapshot>> {
+        self.read(|view| Ok(Arc::clone(&view.table)))
+    }
+
+    fn read<T>(&self, work: impl FnOnce(&View) -> io::Result<T>) -> io::Result<T> {
+        let view = self.view.lock().clone();
+        let view = view.map_or_else(|| self.with(|open| Ok(Arc::clone(&open.view))), Ok)?;
+        work(&view.read())
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut OpenStore) -> io::Result<T>) -> io::Result<T> {
@@ -216,11 +230,15 @@ impl Store {
                 if self.directory.join(STAGED).exists() {
                     self.rename(STAGED, FILE)?;
                 }
-                OpenStore::open(&self.directory.join(FILE))?
+                // After a panic, it would keep the file locked.
+                *self.view.lock() = None;
+                let open = OpenStore::open(&self.directory.join(FILE))?;
+                *self.view.lock() = Some(Arc::clone(&open.view));
+                open
             }
         };
         // After an error, what is in memory may differ from the file, so it is dropped.
-        let done = work(&mut open)?;
+        let done = work(&mut open).inspect_err(|_| *self.view.lock() = None)?;
         *slot = Some(open);
         Ok(done)
     }

@@ -16,7 +16,7 @@ pub const SERVER_EDGE: &str = "serve";
 
 /// Does nothing to the store of a mesh.
 pub(super) fn adopt(open: &mut OpenStore, region: &str) -> io::Result<()> {
-    let edges: Vec<UsageEdge> = open.snapshot()?.messages(layout::EDGE)?;
+    let edges: Vec<UsageEdge> = open.view.read().table.messages(layout::EDGE)?;
     if edges.is_empty() || edges.iter().any(|edge| edge.name != SERVER_EDGE) {
         return Ok(());
     }

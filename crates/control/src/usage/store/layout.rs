@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use prost::Message;
 use redb::{ReadableTable, TableDefinition};
-use tidegate_ledger::{Facet, Facets, Period};
+use tidegate_ledger::{Facet, Facets, Period, UsageTotals};
 use tidegate_proto::v1::{UsageBatch, UsageSource, UsageStoreHead};
 
 pub(super) const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("usage");
@@ -23,6 +23,10 @@ const RENAMED: u8 = b'r';
 pub(super) const SOURCE: u8 = b's';
 const ERASURE: u8 = b'x';
 pub(super) const END: u8 = 0xff;
+/// A row's series and its hour or day.
+pub(super) const PERIOD_BYTES: usize = 5;
+/// Organisation, key and workspace.
+pub(super) const OWNER_NAMES: usize = 3;
 
 /// A set of rows of totals. The values are first bytes of keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +79,15 @@ pub(super) trait Table: ReadableTable<&'static [u8], &'static [u8]> + Sized {
 impl<T: ReadableTable<&'static [u8], &'static [u8]>> Table for T {}
 
 impl Series {
+    pub(super) const ALL: [Self; 6] = [Self::Hours, Self::Days, Self::Items, Self::Lifetime, Self::Users, Self::Keys];
+
+    /// The series and the number in a row's key.
+    pub(super) fn of(key: &[u8]) -> io::Result<(Self, u32)> {
+        let [first, number @ ..] = *key.first_chunk::<PERIOD_BYTES>().ok_or(io::ErrorKind::InvalidData)?;
+        let series = Self::ALL.into_iter().find(|series| *series as u8 == first).ok_or(io::ErrorKind::InvalidData)?;
+        Ok((series, u32::from_be_bytes(number)))
+    }
+
     /// The names of a row, in the order of its key.
     pub(super) fn facets(self) -> &'static [Facet] {
         use Facet::{App, Endpoint, Item, Key, Model, Organisation, Provider, Region, Tags, User, Workspace};
@@ -104,10 +117,16 @@ impl Series {
         }
     }
 
+    /// The start of the keys of one period.
+    pub(super) fn start(self, number: u32) -> [u8; PERIOD_BYTES] {
+        let mut start = [self as u8; PERIOD_BYTES];
+        start[1..].copy_from_slice(&number.to_be_bytes());
+        start
+    }
+
     /// The start of the keys of the rows whose first names are these.
     pub(super) fn prefix<'a>(self, number: u32, names: impl IntoIterator<Item = &'a str>) -> Vec<u8> {
-        let mut key = vec![self as u8];
-        key.extend(number.to_be_bytes());
+        let mut key = self.start(number).to_vec();
         for name in names {
             key.extend_from_slice(name.as_bytes());
             key.push(END);
@@ -115,10 +134,10 @@ impl Series {
         key
     }
 
-    /// A row without tags has the key that it had before there were any.
     pub(super) fn key(self, number: u32, facets: &Facets) -> Vec<u8> {
-        let stored = self.facets().iter().filter(|facet| **facet != Facet::Tags || !facets.tags.is_empty());
-        self.prefix(number, stored.map(|facet| &**facets.get(*facet)))
+        let mut key = self.start(number).to_vec();
+        push_names(&mut key, self.facets(), |facet| facets.get(facet).as_bytes());
+        key
     }
 
     /// The number and the names in a row's key.
@@ -126,6 +145,17 @@ impl Series {
         let (number, names) = key.get(1..).and_then(<[u8]>::split_first_chunk).unwrap_or((&[0; 4], &[]));
         let names = names.split(|byte| *byte == END).map(|name| std::str::from_utf8(name).unwrap_or_default());
         (u32::from_be_bytes(*number), self.facets().iter().copied().zip(names))
+    }
+}
+
+/// Appends names to a key. A row without tags has the key that it had before there were any.
+pub(super) fn push_names<'a>(key: &mut Vec<u8>, facets: &[Facet], name_of: impl Fn(Facet) -> &'a [u8]) {
+    for facet in facets {
+        let name = name_of(*facet);
+        if *facet != Facet::Tags || !name.is_empty() {
+            key.extend_from_slice(name);
+            key.push(END);
+        }
     }
 }
 
@@ -170,6 +200,11 @@ pub(super) fn batch(table: &impl Table, index: u64) -> io::Result<UsageBatch> {
     table
         .message(&log_key(index))?
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("batch {index} is missing in the log")))
+}
+
+/// The value of a row of totals.
+pub(super) fn totals(value: &[u8]) -> io::Result<UsageTotals> {
+    tidegate_proto::totals_in(value).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a row of usage totals is damaged"))
 }
 
 pub(super) fn decode<M: Message + Default>(value: &[u8]) -> io::Result<M> {

@@ -8,7 +8,7 @@ use foldhash::HashMap;
 use tidegate_ledger::{Facet, Facets, Filter, Period, Row, UsageTotals};
 
 use super::layout::{self, END, Series, Snapshot, Table};
-use super::write::OpenStore;
+use super::view::View;
 
 /// Which totals are wanted.
 #[derive(Debug, Clone)]
@@ -33,52 +33,53 @@ pub(super) struct Scan<'a> {
 }
 
 impl Question {
-    pub(super) fn begin(&self, open: &OpenStore, table: &Snapshot, now_ms: u64) -> io::Result<Scan<'_>> {
-        let facets = self.series.facets();
-        let is_possible = self.filter.names().all(|(facet, _)| facets.contains(&facet));
-        let ranges = if is_possible { self.ranges(open, table, now_ms)? } else { Vec::new() };
+    pub(super) fn begin(&self, view: &View, now_ms: u64) -> io::Result<Scan<'_>> {
+        let (series, filter, facets) = (self.series, &self.filter, self.series.facets());
         let wanted = |facet: &Facet| self.filter.names().find(|(own, _)| own == facet).map(|(_, name)| name);
         let mut names: Vec<_> = facets.iter().map(|facet| (wanted(facet), self.by.contains(facet))).collect();
         names.truncate(names.iter().rposition(|name| *name != (None, false)).map_or(0, |last| last + 1));
         let mut scan = Scan { question: self, ranges: Vec::new(), names, groups: HashMap::default(), group: Vec::new() };
-        for (key, totals) in ranges.iter().flat_map(|range| open.unflushed.range(range.clone())) {
-            scan.group_of(key).into_iter().for_each(|group| *group += *totals);
+        let periods = self.periods(view, now_ms);
+        if periods.is_empty() || !filter.names().all(|(facet, _)| facets.contains(&facet)) {
+            return Ok(scan);
         }
-        Ok(Scan { ranges, ..scan })
+        let (first, last) = (*periods.start(), *periods.end());
+        let organisations = match (&filter.organisation, &filter.key) {
+            (Some(organisation), _) => BTreeSet::from([organisation.clone()]),
+            (None, Some(key)) => organisations_of(key, view)?,
+            (None, None) => {
+                scan.ranges.push(series.prefix(first, [])..=layout::under(series.prefix(last, [])).into_inner().1);
+                return scan.add_unflushed(view, &[], &periods).map(|()| scan);
+            }
+        };
+        let periods = first.max(last.saturating_sub(MOST_PERIODS))..=last;
+        for organisation in &organisations {
+            let owner: Vec<&str> = [organisation.as_str()].into_iter().chain(filter.key.as_deref()).collect();
+            scan.ranges.extend(periods.clone().map(|number| layout::under(series.prefix(number, owner.iter().copied()))));
+            scan.add_unflushed(view, &owner, &periods)?;
+        }
+        Ok(scan)
     }
 
-    fn ranges(&self, open: &OpenStore, table: &Snapshot, now_ms: u64) -> io::Result<Vec<RangeInclusive<Vec<u8>>>> {
+    /// The wanted hours or days that can have rows.
+    fn periods(&self, view: &View, now_ms: u64) -> RangeInclusive<u32> {
         let (series, filter) = (self.series, &self.filter);
         // One more than now, for edges whose clocks are ahead.
         let newest = match series.period(0) {
             Period::Hour(_) => Period::hour_of(now_ms).number() + 1,
             Period::Day(_) => Period::day_of(now_ms).number() + 1,
-            Period::Total => 0,
+            Period::Total => return 0..=0,
         };
-        let (mut first, last) = match newest {
-            0 => (0, 0),
-            _ => (filter.from.max(series.first(&open.head)), filter.until.checked_sub(1).map_or(newest, |last| last.min(newest))),
-        };
-        let organisations = match (&filter.organisation, &filter.key) {
-            _ if first > last => return Ok(Vec::new()),
-            (Some(organisation), _) => BTreeSet::from([organisation.clone()]),
-            (None, Some(key)) => organisations_of(key, open, table)?,
-            (None, None) => return Ok(vec![series.prefix(first, [])..=layout::under(series.prefix(last, [])).into_inner().1]),
-        };
-        first = first.max(last.saturating_sub(MOST_PERIODS));
-        let range = |number, organisation: &String| {
-            layout::under(series.prefix(number, [organisation.as_str()].into_iter().chain(filter.key.as_deref())))
-        };
-        Ok((first..=last).flat_map(|number| organisations.iter().map(move |organisation| range(number, organisation))).collect())
+        filter.from.max(series.first(&view.head))..=filter.until.checked_sub(1).map_or(newest, |last| last.min(newest))
     }
 }
 
 /// A key has rows under every organisation that it has belonged to.
-fn organisations_of(key: &str, open: &OpenStore, table: &Snapshot) -> io::Result<BTreeSet<String>> {
+fn organisations_of(key: &str, view: &View) -> io::Result<BTreeSet<String>> {
     let range = layout::under(Series::Keys.prefix(0, [key]));
     let organisation = |key: &[u8]| Series::Keys.parse(key).1.nth(1).map(|(_, name)| name.to_owned());
-    let mut all: BTreeSet<String> = open.unflushed.range(range.clone()).filter_map(|(key, _)| organisation(key)).collect();
-    table.scan(&range, &mut |key, _| {
+    let mut all: BTreeSet<String> = view.unflushed.of_key(key).filter_map(organisation).collect();
+    view.table.scan(&range, &mut |key, _| {
         all.extend(organisation(key));
         Ok(true)
     })?;
@@ -91,7 +92,7 @@ impl Scan<'_> {
         for range in std::mem::take(&mut self.ranges) {
             table.scan(&range, &mut |key, value| {
                 if let Some(group) = self.group_of(key) {
-                    *group += tidegate_proto::totals_in(value).ok_or(io::ErrorKind::InvalidData)?;
+                    *group += layout::totals(value)?;
                 }
                 Ok(self.groups.len() <= MOST_ROWS)
             })?;
@@ -107,6 +108,15 @@ impl Scan<'_> {
             Row { period: if by_period { series.period(number) } else { Period::Total }, facets, totals: *totals }
         };
         Ok(self.groups.iter().map(row).collect())
+    }
+
+    fn add_unflushed(&mut self, view: &View, owner: &[&str], periods: &RangeInclusive<u32>) -> io::Result<()> {
+        view.unflushed.visit(&[self.question.series], owner, &mut |key, totals| {
+            if periods.contains(&Series::of(key)?.1) && self.groups.len() <= MOST_ROWS {
+                self.group_of(key).into_iter().for_each(|group| *group += *totals);
+            }
+            Ok(())
+        })
     }
 
     /// `None` if the filter leaves the row out.

@@ -63,6 +63,90 @@ fn a_batch_counts_once_in_any_order_and_over_restarts_flushes_and_trimming() {
 }
 
 #[test]
+fn every_series_has_the_same_rows_in_memory_after_a_restart_and_on_disk() {
+    let ((folder, store), mut random) = (store(), fastrand::Rng::with_seed(7));
+    let mut draw = |series: Series| {
+        let mut facets = Facets::default();
+        series.facets().iter().for_each(|facet| *facets.get_mut(*facet) = ["", "a", "ab"][random.usize(..3)].into());
+        facets.user = if series == Series::Users { "ann" } else { "" }.into();
+        let hour = Period::Hour(HOUR - random.u32(..30));
+        let totals = UsageTotals { requests: 1 << random.u32(..20), ..UsageTotals::default() };
+        Row { period: if series == Series::Hours { hour } else { hour.day() }, facets, totals }
+    };
+    let [hours, users, items] =
+        [Series::Hours, Series::Users, Series::Items].map(|series| (0..200).map(|_| draw(series)).collect::<Vec<_>>());
+    let (added, line_items) = (hours.iter().chain(&users).map(RollupRow::from).collect(), items.iter().map(RollupRow::from).collect());
+    let rows = UsageRows { added, line_items, ..UsageRows::default() };
+    let check = |store: &Store, times: usize| {
+        let name = || Some("a".to_owned());
+        let filters = [
+            Filter::default(),
+            Filter { key: name(), ..Filter::default() },
+            Filter { organisation: name(), region: name(), ..Filter::default() },
+            Filter { organisation: Some(String::new()), key: name(), from: DAY, ..Filter::default() },
+        ];
+        let all =
+            [(Series::Hours, &hours), (Series::Days, &hours), (Series::Lifetime, &hours), (Series::Users, &users), (Series::Items, &items)];
+        for ((series, rows), filter) in all.into_iter().flat_map(|one| filters.clone().map(|filter| (one, filter))) {
+            let period = |row: &Row| if series == Series::Hours { row.period } else { series.period(row.period.day().number()) };
+            let sent = rows.iter().cycle().take(rows.len() * times).map(|row| Row { period: period(row), ..row.clone() });
+            let expected = Row::grouped(sent.filter(|row| filter.wants(row)), series.facets());
+            let question = Question { series, filter, by: series.facets().to_vec(), by_period: true };
+            let found = store.query(std::slice::from_ref(&question), &[], NOW_MS).unwrap().0.concat();
+            assert!(!expected.is_empty() && Row::grouped(found, series.facets()) == expected, "{question:?}");
+        }
+    };
+    store.insert(vec![batch(1, 1, &rows), batch(1, 2, &rows)], NOW_MS).unwrap();
+    check(&store, 2);
+    drop(store);
+    let store = Store::new(folder.path().join("usage"));
+    for times in [2, 3] {
+        store.insert(vec![batch(1, times as u64, &rows)], NOW_MS).unwrap();
+        check(&store, times);
+        maintain(&store, u64::MAX, NOW_MS, Vec::new());
+        check(&store, times);
+    }
+}
+
+#[test]
+fn readers_see_the_last_commit_during_a_flush_and_after_one_that_failed() {
+    let (_folder, store) = store();
+    let one = |sequence| added(1, sequence, vec![row(Period::Hour(HOUR), "o", "k", 1)]);
+    store.insert(vec![one(1)], NOW_MS).unwrap();
+    let seen = || (all(&store), store.tail(UsageLogPosition::default()).unwrap().batches.len());
+    let failed = store.with(|open| {
+        open.write(|writer| {
+            writer.add(one(2))?;
+            writer.flush()?;
+            assert_eq!(seen(), ([1; 3], 1));
+            Err::<(), _>(io::ErrorKind::StorageFull.into())
+        })
+    });
+    assert_eq!((failed.is_err(), seen()), (true, ([1; 3], 1)));
+    store.insert(vec![one(2)], NOW_MS).unwrap();
+    assert_eq!(seen(), ([2; 3], 2));
+}
+
+/// 0.2.0 leaves the earlier totals of an edge in the log without flushing them. A start then flushes before it has read the whole log.
+#[test]
+fn a_flush_in_the_middle_of_a_start_loses_nothing_and_counts_nothing_twice() {
+    let (folder, store) = store();
+    let one = row(Period::Hour(HOUR), "o", "k", 1);
+    let first = UsageRows { earlier: vec![one.clone()], added: vec![one.clone(); write::MAX_STAGED_ROWS], ..UsageRows::default() };
+    let log = [batch(1, 1, &first), added(1, 2, vec![one])];
+    let append = |writer: &mut write::Writer<'_>, batch: UsageBatch| {
+        writer.head.last += 1;
+        writer.put(&layout::log_key(writer.head.last), &batch)
+    };
+    store.with(|open| open.write_each(log, append)).unwrap();
+    drop(store);
+    for _ in 0..2 {
+        let (store, rows) = (Store::new(folder.path().join("usage")), write::MAX_STAGED_ROWS as u64);
+        assert_eq!((all(&store), store.head().unwrap().flushed), ([rows + 2, rows + 1, rows + 1], 1));
+    }
+}
+
+#[test]
 fn the_version_of_a_range_changes_with_its_totals_only() {
     let (_folder, store) = store();
     let versions = || store.versions(Series::Days, &[DAY - 7..DAY, DAY..DAY + 1]).unwrap();

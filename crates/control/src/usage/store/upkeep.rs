@@ -19,9 +19,10 @@ pub(in crate::usage) struct Upkeep {
 }
 
 impl Upkeep {
-    /// True when there is more to delete: a round is short, because reads wait for it.
+    /// True when there is more to delete: a round is short, because commits wait for it.
     pub(super) fn run(&self, open: &mut OpenStore) -> io::Result<bool> {
-        let everywhere = self.copied.iter().map(|at| if at.epoch == open.epoch { at.index } else { 0 }).min().unwrap_or(u64::MAX);
+        let epoch = open.view.read().epoch;
+        let everywhere = self.copied.iter().map(|at| if at.epoch == epoch { at.index } else { 0 }).min().unwrap_or(u64::MAX);
         open.write(|writer| {
             writer.flush()?;
             let gone = |edge: &UsageEdge| self.now_ms.saturating_sub(edge.until_ms) > EDGE_KEPT_MS;
@@ -58,7 +59,7 @@ impl Upkeep {
 
     /// Gives up the oldest hour, or else the oldest day, before the store is full. True when there was one to give up.
     fn make_room(&self, writer: &mut Writer<'_>, hour: u32, day: u32) -> io::Result<bool> {
-        if size(writer.head) <= self.max_bytes / 10 * 9 {
+        if size(&writer.head) <= self.max_bytes / 10 * 9 {
             return Ok(false);
         }
         if let Some(oldest) = oldest(writer, Series::Hours)?.filter(|oldest| oldest.saturating_add(LEAST_KEPT.hours) < hour) {
@@ -93,7 +94,7 @@ fn expire(writer: &mut Writer<'_>) -> io::Result<bool> {
     for series in [Series::Hours, Series::Days, Series::Users, Series::Items] {
         for kind in [&[][..], &[layout::IMPORTED]] {
             let start_of = |number| [kind, &series.prefix(number, [])].concat();
-            writer.table.scan(&(start_of(0)..=start_of(series.first(writer.head))), &mut |key, _| {
+            writer.table.scan(&(start_of(0)..=start_of(series.first(&writer.head))), &mut |key, _| {
                 expired.push(key.to_vec());
                 Ok(expired.len() < DELETED_AT_ONCE)
             })?;

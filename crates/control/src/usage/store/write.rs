@@ -1,81 +1,116 @@
 //! Applies a batch to the store in one transaction.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use prost::Message;
 use redb::{Database, ReadableDatabase};
 use tidegate_ledger::{Facet, Period, Row, UsageTotals};
 use tidegate_proto::v1::{RollupRow, UsageBatch, UsageEdge, UsageErasure, UsageRows, UsageStoreHead};
+use tidegate_proto::{BorrowedRow, RowList, write_totals};
 
 use super::layout::{self, HEAD, Series, Snapshot, TABLE, Table, failed};
+use super::unflushed::{Staged, Unflushed};
+use super::view::{Changes, View};
 
-/// An open file, and what is not flushed to its totals yet.
+/// An open file.
 pub(super) struct OpenStore {
+    pub(super) view: Arc<RwLock<View>>,
     database: Database,
-    pub(super) head: UsageStoreHead,
-    /// See `UsageLogPosition`.
-    pub(super) epoch: u64,
-    /// What the batches after `head.flushed` add, by the key of the row.
-    pub(super) unflushed: BTreeMap<Vec<u8>, UsageTotals>,
-    pub(super) changes: Changes,
-}
-
-/// How often the totals of each period have changed since the file was opened. Readers keep results for as long as it stays the same.
-#[derive(Default)]
-pub(super) struct Changes {
-    by_period: BTreeMap<(u8, u32), u64>,
-    erasures: u64,
 }
 
 /// One transaction.
 pub(super) struct Writer<'a> {
     pub(super) table: redb::Table<'a, &'static [u8], &'static [u8]>,
-    pub(super) head: &'a mut UsageStoreHead,
-    unflushed: &'a mut BTreeMap<Vec<u8>, UsageTotals>,
-    changes: &'a mut Changes,
-    /// A batch had an effect that would differ if a start added it again.
+    pub(super) head: UsageStoreHead,
+    /// The rows of earlier transactions; `None` once this one has flushed them.
+    unflushed: Option<&'a Unflushed>,
+    staged: Staged,
+    /// The last batch whose rows are counted. Below `head.last` only while the file is being opened.
+    counted: u64,
+    changes: Changes,
+    /// A batch has changed the totals on disk, so a start must not count it again.
     must_flush: bool,
 }
 
 impl OpenStore {
-    /// Opens or creates the file.
+    /// Opens or creates the file, and counts the part of the log again that was not flushed.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let (head, epoch) = (UsageStoreHead::default(), fastrand::u64(1..));
-        let mut open = Self { database: database(path)?, head, epoch, unflushed: BTreeMap::new(), changes: Changes::default() };
-        open.write(|writer| {
-            *writer.head = writer.table.message(HEAD)?.unwrap_or(UsageStoreHead { format: FORMAT, ..UsageStoreHead::default() });
-            require_format(writer.head)?;
-            (writer.head.flushed + 1..=writer.head.last)
-                .try_for_each(|index| writer.count(&UsageRows::unpack(&layout::batch(&writer.table, index)?.rows)?))
+        let database = database(path)?;
+        let transaction = database.begin_write().map_err(failed)?;
+        let head = transaction.open_table(TABLE).map_err(failed)?.message(HEAD)?;
+        let head = head.unwrap_or(UsageStoreHead { format: FORMAT, ..UsageStoreHead::default() });
+        require_format(&head)?;
+        transaction.open_table(TABLE).map_err(failed)?.insert(HEAD, head.encode_to_vec().as_slice()).map_err(failed)?;
+        transaction.commit().map_err(failed)?;
+        let (table, epoch) = (snapshot(&database)?, fastrand::u64(1..));
+        let view = View { table, head, epoch, unflushed: Unflushed::default(), changes: Changes::default() };
+        let mut open = Self { view: Arc::new(RwLock::new(view)), database };
+        open.write_each(head.flushed + 1..=head.last, |writer, index| {
+            writer.counted = index;
+            writer.count(&layout::batch(&writer.table, index)?).map(drop)
         })?;
         Ok(open)
     }
 
-    pub(super) fn snapshot(&self) -> io::Result<Snapshot> {
-        self.database.begin_read().map_err(failed)?.open_table(TABLE).map_err(failed)
+    /// Notes that the store has had all of the cluster's usage.
+    pub(super) fn seed(&mut self) -> io::Result<()> {
+        self.write(|writer| {
+            writer.head.seeded = true;
+            Ok(())
+        })
     }
 
-    /// A number that changes whenever the totals of these periods do.
-    pub(super) fn version(&self, series: Series, periods: &Range<u32>) -> u64 {
-        let changed = self.changes.by_period.range((series as u8, periods.start)..(series as u8, periods.end.max(periods.start)));
-        let expired = series.first(&self.head).min(periods.end).saturating_sub(periods.start);
-        let erasures = if series == Series::Users { self.changes.erasures } else { 0 };
-        self.epoch.wrapping_add(changed.map(|(_, count)| count).sum::<u64>() + u64::from(expired) + erasures)
-    }
-
-    /// Runs a transaction and commits it durably. After an error, `self` must not be used again.
+    /// Runs a transaction, commits it durably, and shows it to readers. After an error, `self` must not be used again.
     pub(super) fn write<T>(&mut self, work: impl FnOnce(&mut Writer<'_>) -> io::Result<T>) -> io::Result<T> {
         let transaction = self.database.begin_write().map_err(failed)?;
-        let table = transaction.open_table(TABLE).map_err(failed)?;
-        let mut writer =
-            Writer { table, head: &mut self.head, unflushed: &mut self.unflushed, changes: &mut self.changes, must_flush: false };
-        let done = work(&mut writer)?;
-        writer.finish()?;
+        let (done, has_flushed, head, staged, changes) = {
+            // Only this writer would wait for the lock.
+            let before = self.view.read();
+            let mut writer = Writer {
+                table: transaction.open_table(TABLE).map_err(failed)?,
+                head: before.head,
+                unflushed: Some(&before.unflushed),
+                staged: Staged::default(),
+                counted: before.head.last,
+                changes: Changes::default(),
+                must_flush: false,
+            };
+            let done = work(&mut writer)?;
+            writer.finish()?;
+            (done, writer.unflushed.is_none(), writer.head, writer.staged, writer.changes)
+        };
         transaction.commit().map_err(failed)?;
+
+        let (table, mut view) = (snapshot(&self.database)?, self.view.write());
+        let flushed = has_flushed.then(|| std::mem::take(&mut view.unflushed));
+        (view.table, view.head) = (table, head);
+        view.changes.add(changes);
+        view.unflushed.add(&staged)?;
+        // Readers need not wait while a million rows are freed.
+        drop(view);
+        drop(flushed);
         Ok(done)
+    }
+
+    /// Does `work` for each item, in as few transactions as the bound on staged rows allows.
+    pub(super) fn write_each<T>(
+        &mut self,
+        items: impl IntoIterator<Item = T>,
+        mut work: impl FnMut(&mut Writer<'_>, T) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut items = items.into_iter().peekable();
+        while items.peek().is_some() {
+            self.write(|writer| {
+                while let Some(item) = items.next_if(|_| writer.staged.len() < MAX_STAGED_ROWS) {
+                    work(writer, item)?;
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
     }
 }
 
@@ -98,39 +133,45 @@ impl Writer<'_> {
                 self.put(&key, edge)?;
             }
         }
-        let rows = UsageRows::unpack(&batch.rows)?;
-        self.count(&rows)?;
+        self.counted = self.head.last;
+        let rows = self.count(&batch)?;
         rows.revoked_keys.iter().try_for_each(|key| self.put(&layout::name_key(&key.id), key))?;
         rows.imported.iter().try_for_each(|row| self.import(row.into()))?;
         rows.erasures.iter().try_for_each(|erasure| self.erase(erasure))
     }
 
-    /// Adds the rows that a start must add again if they were not flushed.
-    fn count(&mut self, rows: &UsageRows) -> io::Result<()> {
-        for row in rows.added.iter().map(Row::from) {
-            if row.facets.user.is_empty() {
-                [row.period, row.period.day(), Period::Total].into_iter().for_each(|period| self.count_in(period, &row));
-            } else if !self.is_erased(&row)? {
-                self.stage(Series::Users, row.period.number(), &row);
+    /// Adds the rows that a start must add again if they were not flushed. Returns the fields of the batch that do not grow with traffic.
+    fn count(&mut self, batch: &UsageBatch) -> io::Result<UsageRows> {
+        let mut noted = None;
+        let rest = UsageRows::visit(&UsageRows::decompress(&batch.rows)?, |list, row| {
+            let series = match list {
+                RowList::LineItems => Series::Items,
+                RowList::Added if row.name(Facet::User).is_empty() => Series::Hours,
+                RowList::Added if self.is_erased(row)? => return Ok(()),
+                RowList::Added => Series::Users,
+            };
+            self.staged.push(series, row);
+            if noted.replace((series, row.period)) != Some((series, row.period)) {
+                self.changes.note(series, row.period.number());
+                if series == Series::Hours {
+                    self.changes.note(Series::Days, row.period.day().number());
+                    self.changes.note(Series::Lifetime, 0);
+                }
             }
+            Ok(())
+        })?;
+        rest.earlier.iter().try_for_each(|row| self.count_in_its_period(&row.into()))?;
+        Ok(rest)
+    }
+
+    /// Such rows come once, at an upgrade, and go straight to the disk.
+    fn count_in_its_period(&mut self, row: &Row) -> io::Result<()> {
+        self.must_flush = true;
+        for series in [series_of(row.period)].into_iter().chain((row.period == Period::Total).then_some(Series::Keys)) {
+            self.changes.note(series, row.period.number());
+            self.add_on_disk(&series.key(row.period.number(), &row.facets), &row.totals, &mut Vec::new())?;
         }
-        rows.line_items.iter().map(Row::from).for_each(|row| self.stage(Series::Items, row.period.number(), &row));
-        rows.earlier.iter().map(Row::from).for_each(|row| self.count_in(row.period, &row));
         Ok(())
-    }
-
-    fn count_in(&mut self, period: Period, row: &Row) {
-        self.stage(series_of(period), period.number(), row);
-        if period == Period::Total {
-            self.stage(Series::Keys, 0, row);
-        }
-    }
-
-    fn stage(&mut self, series: Series, number: u32, row: &Row) {
-        if number >= series.first(self.head) {
-            *self.unflushed.entry(series.key(number, &row.facets)).or_default() += row.totals;
-            *self.changes.by_period.entry((series as u8, number)).or_default() += 1;
-        }
     }
 
     /// Adds what a row of Redis has beyond what earlier imports had.
@@ -148,8 +189,7 @@ impl Writer<'_> {
             } else if after != before {
                 self.subtract_without_region(&row, &before.beyond(&after))?;
             }
-            self.count_in(row.period, &row);
-            self.must_flush = true;
+            self.count_in_its_period(&row)?;
         }
         Ok(())
     }
@@ -199,9 +239,9 @@ impl Writer<'_> {
         erased.iter().try_for_each(|key| self.remove(key))
     }
 
-    fn is_erased(&self, row: &Row) -> io::Result<bool> {
-        let digest = blake3::hash(row.facets.user.as_bytes());
-        for organisation in [None, Some(&*row.facets.organisation)] {
+    fn is_erased(&self, row: &BorrowedRow<'_>) -> io::Result<bool> {
+        let digest = blake3::hash(row.name(Facet::User));
+        for organisation in [None, std::str::from_utf8(row.name(Facet::Organisation)).ok()] {
             let erasure = self.table.message::<UsageErasure>(&layout::erasure_key(digest.as_bytes(), organisation))?;
             if erasure.is_some_and(|erasure| row.period.number() <= erasure.last_day) {
                 return Ok(true);
@@ -212,12 +252,32 @@ impl Writer<'_> {
 
     /// Adds what is in memory to the totals on disk.
     pub(super) fn flush(&mut self) -> io::Result<()> {
-        for (key, mut totals) in std::mem::take(self.unflushed) {
-            totals += self.totals(&key)?;
-            self.put(&key, &RollupRow::from(&totals))?;
+        let (mut own, mut value) = (Unflushed::default(), Vec::new());
+        own.add(&std::mem::take(&mut self.staged))?;
+        for rows in self.unflushed.take().into_iter().chain([&own]) {
+            rows.visit(&Series::ALL, &[], &mut |key, totals| self.add_on_disk(key, totals, &mut value))?;
         }
-        self.head.flushed = self.head.last;
+        self.head.flushed = self.counted;
         Ok(())
+    }
+
+    /// Adds to a row of totals, unless its period has expired. `value` is a buffer.
+    fn add_on_disk(&mut self, key: &[u8], totals: &UsageTotals, value: &mut Vec<u8>) -> io::Result<()> {
+        let (series, number) = Series::of(key)?;
+        if number < series.first(&self.head) {
+            return Ok(());
+        }
+        value.clear();
+        if let Some(mut stored) = self.table.get_mut(key).map_err(failed)? {
+            let mut sum = layout::totals(stored.value())?;
+            sum += *totals;
+            write_totals(&sum, value);
+            self.head.bytes = (self.head.bytes + value.len() as u64).saturating_sub(stored.value().len() as u64);
+            return stored.insert(value.as_slice()).map_err(failed);
+        }
+        write_totals(totals, value);
+        self.head.bytes += (key.len() + value.len()) as u64;
+        self.table.insert(key, value.as_slice()).map(drop).map_err(failed)
     }
 
     /// Takes the oldest batch out of the log. It must be flushed.
@@ -247,8 +307,8 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn finish(mut self) -> io::Result<()> {
-        if self.must_flush || self.unflushed.len() >= MOST_UNFLUSHED {
+    fn finish(&mut self) -> io::Result<()> {
+        if self.must_flush || self.unflushed.is_some_and(|rows| rows.bytes() >= MAX_UNFLUSHED_BYTES) {
             self.flush()?;
         }
         self.table.insert(HEAD, self.head.encode_to_vec().as_slice()).map(drop).map_err(failed)
@@ -261,6 +321,10 @@ fn series_of(period: Period) -> Series {
         Period::Day(_) => Series::Days,
         Period::Total => Series::Lifetime,
     }
+}
+
+fn snapshot(database: &Database) -> io::Result<Arc<Snapshot>> {
+    database.begin_read().map_err(failed)?.open_table(TABLE).map(Arc::new).map_err(failed)
 }
 
 pub(super) fn database(path: &Path) -> io::Result<Database> {
@@ -281,7 +345,9 @@ pub(super) fn require_format(head: &UsageStoreHead) -> io::Result<()> {
 const FORMAT: u32 = 1;
 /// More than the clocks of two nodes differ when both are right.
 const CLOCK_SKEW_MS: u64 = 60_000;
-/// About 50 MB.
-const MOST_UNFLUSHED: usize = 100_000;
+/// About a million rows. Only a mesh with tens of thousands of requests per second reaches this between two rounds of the upkeep.
+const MAX_UNFLUSHED_BYTES: usize = 96 << 20;
+/// About 14 MB. Readers wait while these rows are added up.
+pub(super) const MAX_STAGED_ROWS: usize = 30_000;
 /// The operating system caches the rest.
 const CACHE_BYTES: usize = 32 << 20;

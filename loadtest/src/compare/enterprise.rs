@@ -1,0 +1,108 @@
+//! Tidegate as an enterprise runs it: an edge that follows a control node and counts in Redis. A person signs in with a JWT and has a budget, all
+//! detectors mask in both directions, and every provider is in a capacity pool. Quality sampling is on by default.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result};
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::rsa::{KeyPair, KeySize, PublicKeyComponents};
+use aws_lc_rs::signature::{KeyPair as _, RSA_PKCS1_SHA256};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
+use serde_json::json;
+
+use super::fleet::PEER_KEY;
+use super::launch::{Process, free_address, output_of};
+use super::proxies::install_with_apt;
+use super::tidegate::{self, Setup, UPSTREAM_KEY_VARIABLE, quoted};
+
+/// What the edge depends on, running.
+pub(super) struct Backends {
+    pub(super) processes: Vec<Process>,
+    pub(super) edge_config: String,
+    /// The person's JWT.
+    pub(super) token: String,
+}
+
+/// Starts Redis, the issuer and a control node, and applies the configuration with `more` appended.
+pub(super) fn start(binary: &Path, setup: &Setup<'_>, folder: &Path, more: &str) -> Result<Backends> {
+    install_with_apt("redis-server")?;
+    let [redis, raft, sync, admin, operations] = [free_address()?, free_address()?, free_address()?, free_address()?, free_address()?];
+    let mut command = Command::new("redis-server");
+    command.args(["--bind", "127.0.0.1", "--port", &redis.port().to_string(), "--save", ""]).current_dir(folder);
+    let store = Process::start("redis", &mut command, folder)?;
+
+    let tidegate = |arguments: &[&str]| {
+        let mut command = Command::new(binary);
+        command.args(arguments).current_dir(folder).env("TIDEGATE_CONTROL", format!("http://{admin}")).env(UPSTREAM_KEY_VARIABLE, PEER_KEY);
+        command
+    };
+    output_of(&mut tidegate(&["kek", "new", "--out", "kek"]))?;
+    fs::write(folder.join("kek.pub"), output_of(&mut tidegate(&["kek", "public", "kek"]))?)?;
+    let node = json!({
+        "name": "control", "region": "loadtest", "data_dir": "control", "cluster": {"id": "loadtest", "founder": "control"},
+        "raft": {"listen": raft}, "sync": {"listen": sync}, "admin": {"listen": admin}, "operations": {"address": operations},
+        "sealing": {"key_file": "kek.pub"},
+    });
+    fs::write(folder.join("control.yaml"), node.to_string())?;
+    let mut control = Process::start("control", &mut tidegate(&["control", "--config", "control.yaml"]), folder)?;
+    control.wait_for_response(operations, format!("GET /readyz HTTP/1.1\r\nhost: {operations}\r\n\r\n").as_bytes(), START)?;
+
+    let (issuer, token) = start_issuer()?;
+    fs::write(folder.join("mesh.yaml"), tidegate::catalog(setup) + &policies(&issuer) + more)?;
+    output_of(&mut tidegate(&["apply", "-f", "mesh.yaml", "--yes", "--immediate"]))?;
+    let edge_config = format!(
+        "{}control: {{ endpoints: [\"http://{sync}\"], kek: {} }}\nquota: {{ redis: {{ address: \"{redis}\" }} }}\n",
+        tidegate::process(setup),
+        quoted(&folder.join("kek"))
+    );
+    Ok(Backends { processes: vec![control, store], edge_config, token })
+}
+
+/// Limits and the pool are counted for every request, and never reached.
+fn policies(issuer: &str) -> String {
+    let providers = tidegate::providers().collect::<Vec<_>>().join(", ");
+    format!(
+        r#"organisations: {{ acme: {{}} }}
+workspaces:
+  load:
+    organisation: acme
+    limits: [{{ tokens_per_minute: 1000000000000 }}, {{ spend_per_day: 100000000, per_user: true }}]
+    rules: {{ guardrails: [everything] }}
+guardrails:
+  everything: {{ action: mask, detect: [api_key, private_key, card_number, iban, email, phone] }}
+issuers:
+  company: {{ issuer: "{issuer}", jwks: "{issuer}/keys", audiences: [{AUDIENCE}], mappings: [{{ workspace: load }}] }}
+pools:
+  account: {{ providers: [{providers}], requests_per_minute: 1000000000, tokens_per_minute: 1000000000000 }}
+"#
+    )
+}
+
+/// Serves a public key until this program exits. Returns the issuer's URL, and a token that is valid for a day.
+fn start_issuer() -> Result<(String, String)> {
+    let (listener, key) = (TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?, KeyPair::generate(KeySize::Rsa2048).context("generate a key")?);
+    let (issuer, now) = (format!("http://{}", listener.local_addr()?), SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs());
+    let claims = json!({"iss": issuer, "aud": AUDIENCE, "sub": "developer", "iat": now, "exp": now + 86_400});
+    let signed = [json!({"alg": "RS256", "kid": "1"}), claims].map(|part| BASE64.encode(part.to_string())).join(".");
+    let mut signature = vec![0; key.public_modulus_len()];
+    key.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut signature).context("sign the token")?;
+
+    let PublicKeyComponents::<Vec<u8>> { n, e } = key.public_key().into();
+    let keys = json!({"keys": [{"kty": "RSA", "alg": "RS256", "kid": "1", "n": BASE64.encode(n), "e": BASE64.encode(e)}]}).to_string();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
+            // An edge that gets no keys asks again.
+            let _ = write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{keys}", keys.len());
+        }
+    });
+    Ok((issuer, format!("{signed}.{}", BASE64.encode(signature))))
+}
+
+const AUDIENCE: &str = "tidegate";
+const START: Duration = Duration::from_secs(60);

@@ -1,0 +1,132 @@
+//! The cost of usage accounting: one control node gets the reports of a large mesh as fast as it acknowledges them. See `docs/scaling.md`.
+//!
+//! Every node of a cluster adds up every row, so one node's limit is that of the mesh.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use prost::Message;
+use tidegate_proto::v1::{UsageBatch, UsageEdge, UsageFound, UsageLookup, UsageQuestion, UsageUpload};
+use tokio::task::JoinSet;
+
+use super::cluster::Cluster;
+use super::grpc::Connection;
+use super::traffic::{Traffic, USAGE_EVERY, unix_millis};
+use super::{CLUSTER_ID, REGIONS, keys};
+use crate::{console, interrupt};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Arguments {
+    /// The `tidegate` binary, built with `--release`.
+    #[arg(long, default_value = "target/release/tidegate")]
+    binary: PathBuf,
+    /// Simulated edges, in 20 regions.
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    edges: u64,
+    /// Requests per second of each edge. A report has those of 2 s.
+    #[arg(long, default_value_t = 750, value_parser = clap::value_parser!(u64).range(4..=5_000))]
+    rate: u64,
+    /// API keys that have traffic.
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=1_100_000))]
+    keys: u64,
+    /// Reports of each edge.
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    reports: u64,
+}
+
+/// Numbers the batches of one edge.
+pub(super) struct Source {
+    id: Bytes,
+    edge: UsageEdge,
+    sequence: u64,
+}
+
+impl Source {
+    pub(super) fn new(name: &str, region: u64) -> Self {
+        let edge = UsageEdge { region: format!("region-{region}"), name: name.to_owned(), ..UsageEdge::default() };
+        Self { id: Bytes::copy_from_slice(&fastrand::u128(..).to_le_bytes()), edge, sequence: 0 }
+    }
+
+    /// An encoded `UsageUpload` with these packed rows.
+    pub(super) fn upload(&mut self, rows: Vec<Bytes>) -> Vec<u8> {
+        let batch = |rows| {
+            self.sequence += 1;
+            let edge = Some(UsageEdge { until_ms: unix_millis(), ..self.edge.clone() });
+            UsageBatch { source: self.id.clone(), sequence: self.sequence, rows, edge, stored_ms: 0 }
+        };
+        UsageUpload { cluster_id: CLUSTER_ID.to_owned(), batches: rows.into_iter().map(batch).collect() }.encode_to_vec()
+    }
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<()> {
+    let Arguments { edges, rate, keys, reports, .. } = *arguments;
+    let (traffic, per_report) = (Traffic::new(ENDPOINTS, keys, rate), rate * USAGE_EVERY.as_secs());
+    let (requests, mut rows, mut all) = (edges * reports * per_report, 0, Vec::new());
+    console::progress(format!("preparing the usage of {requests} requests"));
+    for number in 0..edges {
+        interrupt::check()?;
+        let mut source = Source::new(&format!("edge-{number}"), number % REGIONS);
+        let upload = |_| {
+            let (batches, count) = traffic.usage(number % REGIONS, per_report)?;
+            rows += count;
+            Ok(source.upload(batches))
+        };
+        all.push((0..reports).map(upload).collect::<Result<Vec<_>>>()?);
+    }
+    let directory = tempfile::tempdir().context("create a temporary folder")?;
+    let cluster = Cluster::start(&arguments.binary, directory.path(), 1, (ENDPOINTS, keys), "")?;
+    console::progress(format!("reporting {rows} rows"));
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(&cluster, all, requests, rows))
+}
+
+/// `uploads` has those of each edge.
+async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, rows: usize) -> Result<()> {
+    let (node, mut edges) = (cluster.sync_addresses()[0], JoinSet::new());
+    let (reader, before, began) = (Connection::open(node).await?, cluster.usage()[0], Instant::now());
+    for uploads in uploads {
+        edges.spawn(async move {
+            let connection = Connection::open(node).await?;
+            for upload in uploads {
+                connection.unary("UsageStore/Report", &upload).await?;
+            }
+            anyhow::Ok(())
+        });
+    }
+    let (mut lookups, mut memory) = (Vec::new(), 0);
+    while !edges.is_empty() {
+        interrupt::check()?;
+        let asked = Instant::now();
+        stored_requests(&reader, Some(keys::id(0))).await?;
+        lookups.push(asked.elapsed());
+        memory = memory.max(cluster.usage()[0].rss);
+        tokio::time::sleep(LOOKUP_PAUSE).await;
+        while let Some(ended) = edges.try_join_next() {
+            ended??;
+        }
+    }
+    let (micros, seconds) = (cluster.usage()[0].cpu_since(&before).as_secs_f64() * 1e6, began.elapsed().as_secs_f64());
+    let stored = stored_requests(&reader, None).await?;
+    ensure!(stored == requests, "the node has {stored} of {requests} requests");
+    lookups.sort_unstable();
+    console::result(format!("stored: {:.0} requests/s", requests as f64 / seconds));
+    console::result(format!("CPU of all threads: {:.2} µs per request, {:.2} µs per row", micros / requests as f64, micros / rows as f64));
+    console::result(format!(
+        "lookup of a key meanwhile: median {:.1?}, longest {:.1?}",
+        lookups[lookups.len() / 2],
+        lookups[lookups.len() - 1]
+    ));
+    console::result(format!("peak memory: {} MB", memory / 1_000_000));
+    Ok(())
+}
+
+async fn stored_requests(connection: &Connection, key: Option<String>) -> Result<u64> {
+    let questions = vec![UsageQuestion { key, ..UsageQuestion::default() }];
+    let lookup = UsageLookup { cluster_id: CLUSTER_ID.to_owned(), questions, ..UsageLookup::default() };
+    let found = UsageFound::decode(connection.unary("UsageStore/Lookup", &lookup.encode_to_vec()).await?)?;
+    Ok(found.results.iter().flat_map(|result| &result.rows).map(|row| row.requests).sum())
+}
+
+const ENDPOINTS: u64 = 4_000;
+const LOOKUP_PAUSE: Duration = Duration::from_millis(100);
