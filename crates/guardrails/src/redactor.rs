@@ -125,25 +125,45 @@ impl Redactor {
 
     /// Masks the values in `named` wherever else they stand. A restored value comes back in the next turn, perhaps without its name.
     fn mask_repetitions(&self, texts: &mut Texts, stop: &AtomicBool) {
-        let mut values: Vec<_> = self.named.iter().map(|placeholder| (&self.values[placeholder], placeholder)).collect();
-        // One value may be a part of another.
-        values.sort_by_key(|(value, _)| std::cmp::Reverse(value.len()));
-        let finders: Vec<_> = values.iter().map(|(value, _)| memchr::memmem::Finder::new(value.as_bytes())).collect();
-        let mut edits = Vec::new();
+        let (mask, mut edits) = (self.repetitions(), Vec::new());
         let editable = texts.current().filter(|text| text.info.is_editable && text.info.role != TextRole::MediaUrl);
         for text in editable.take_while(|_| !stop.load(Ordering::Relaxed)) {
-            let mut edited: Option<String> = None;
-            for (finder, (value, placeholder)) in finders.iter().zip(&values) {
-                let current = edited.as_deref().unwrap_or(&text.text);
-                if finder.find(current.as_bytes()).is_some() {
-                    edited = Some(current.replace(value.as_str(), placeholder));
-                }
-            }
-            edits.extend(edited.map(|edited| (text.index, edited)));
+            edits.extend(mask(&text.text).map(|edited| (text.index, edited)));
         }
         for (index, text) in edits {
             let _ = texts.replace(index, &text);
         }
+    }
+
+    /// Gives a text without the values in `named`, if it has any.
+    fn repetitions(&self) -> impl Fn(&str) -> Option<String> {
+        let mut values: Vec<_> = self.named.iter().map(|placeholder| (&self.values[placeholder], placeholder)).collect();
+        // One value may be a part of another.
+        values.sort_by_key(|(value, _)| std::cmp::Reverse(value.len()));
+        let finders: Vec<_> = values.iter().map(|(value, _)| memchr::memmem::Finder::new(value.as_bytes())).collect();
+        move |text| {
+            let mut edited: Option<String> = None;
+            for (finder, (value, placeholder)) in finders.iter().zip(&values) {
+                let current = edited.as_deref().unwrap_or(text);
+                if finder.find(current.as_bytes()).is_some() {
+                    edited = Some(current.replace(value.as_str(), placeholder));
+                }
+            }
+            edited
+        }
+    }
+
+    /// Like [`Redactor::edit_all`], for plain texts: a secret that its name gives away in one of them is masked in all.
+    pub fn edit_together(&mut self, scanner: &Scanner, mut texts: Vec<&mut String>) {
+        let mut apply = |edit: &mut dyn FnMut(&str) -> Option<String>| {
+            for text in &mut texts {
+                if let Some(edited) = edit(text) {
+                    **text = edited;
+                }
+            }
+        };
+        apply(&mut |text| self.edit(scanner, text, 0));
+        apply(&mut self.repetitions());
     }
 
     /// `text` from `from` on with its replacements; `None` if there are none. A value that blocks is masked too.
@@ -153,8 +173,10 @@ impl Redactor {
 
     pub(crate) fn edit_scan(&mut self, scanner: &Scanner, scan: Scan<'_>, mut placeholders: Placeholders<'_>) -> Option<String> {
         let (text, mut read) = (scan.text, scan.from);
-        for Hit { range, rule } in scanner.reported(scan) {
-            rule.and_then(|rule| self.found(&rule.guardrail, rule.detector.name(), rule.action, &text[range]));
+        if scanner.reports() {
+            for Hit { range, rule } in scanner.reported(scan) {
+                rule.and_then(|rule| self.found(&rule.guardrail, rule.detector.name(), rule.action, &text[range]));
+            }
         }
         let replacements = scanner.enforced(scan).filter_map(|Hit { range, rule }| {
             let value = &text[range.clone()];

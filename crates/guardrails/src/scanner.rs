@@ -112,6 +112,11 @@ impl Scanner {
         self.enforcing.hits(scan)
     }
 
+    /// Whether any rule only reports.
+    pub(crate) fn reports(&self) -> bool {
+        !self.reporting.rules.is_empty()
+    }
+
     /// What there is only to report.
     pub(crate) fn reported<'a>(&'a self, scan: Scan<'a>) -> impl Iterator<Item = Hit<'a>> {
         self.reporting.hits(scan)

@@ -5,12 +5,14 @@
 //!
 //! Signed reasoning must not change, and its signature comes last. So reasoning is held back from its first replacement on, until its choice gets a
 //! signature or goes on with something else.
+//!
+//! An event that differs from the one before it only in its delta is not parsed, and its other strings are not searched again.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use tidegate_json::scan::ScanError;
-use tidegate_wire::{Api, Framing, TextForm, TextInfo, TextRole, Texts};
+use tidegate_json::scan::{ScanError, Span};
+use tidegate_wire::{Api, EventTemplate, Framing, TextForm, TextInfo, TextRole, Texts};
 
 use crate::channel::Channel;
 use crate::quoting::Quoting;
@@ -25,23 +27,36 @@ pub struct StreamFilter {
     /// The number of the first event in `waiting`.
     first: usize,
     waiting_bytes: usize,
-    channels: HashMap<Id, Open>,
+    channels: BTreeMap<Id, Box<Open>>,
     /// The channels that are not JSON, by choice.
     texts: HashMap<u32, Vec<Id>>,
     /// Reasoning that has ended and waits for a signature, by choice.
     unsigned: HashMap<u32, Vec<Open>>,
+    /// That of the last event, unless a string other than its delta was edited.
+    template: Option<EventTemplate>,
 }
 
 struct Event {
-    texts: Texts,
+    content: Content,
     bytes: usize,
     /// How many channels may still append to it.
     holds: usize,
 }
 
+enum Content {
+    Parsed(Box<Texts>),
+    /// The event has matched the template. `text` is what its delta is to be.
+    Matched {
+        event: Bytes,
+        delta: Span,
+        text: String,
+        is_edited: bool,
+    },
+}
+
 struct Open {
     channel: Channel,
-    /// While something is held back: the event and text of the last delta, and what stands there so far.
+    /// While something is held back: the event and text of the last delta, and in a parsed event, what stands there so far.
     last: Option<(usize, usize, String)>,
 }
 
@@ -52,16 +67,16 @@ impl StreamFilter {
     /// For a stream of this API.
     pub fn new(api: Api, framing: Framing) -> Self {
         let (waiting, channels, texts, unsigned) = Default::default();
-        Self { api, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned }
+        Self { api, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None }
     }
 
     /// Takes whole events, and appends those that are ready to `out`. After a value that blocks, nothing more is appended.
     pub fn push(&mut self, chunk: &Bytes, scanner: &Scanner, redactor: &mut Redactor, out: &mut BytesMut) -> Result<(), ScanError> {
         for event in self.framing.events(chunk) {
-            let bytes = event.len();
-            let texts = self.api.stream_texts(event)?.with_other_strings();
-            self.waiting_bytes += bytes;
-            self.take(Event { texts, bytes, holds: 0 }, scanner, redactor);
+            self.waiting_bytes += event.len();
+            if let Err(event) = self.take_matching(event, scanner, redactor) {
+                self.take(self.api.stream_texts(event)?.with_other_strings(), scanner, redactor);
+            }
             self.release(redactor, out);
         }
         Ok(())
@@ -83,13 +98,35 @@ impl StreamFilter {
         self.waiting_bytes
     }
 
-    fn take(&mut self, mut event: Event, scanner: &Scanner, redactor: &mut Redactor) {
+    /// Does what [`Self::take`] would, or gives the event back. The event before it has ended all other texts of the choice.
+    fn take_matching(&mut self, event: Bytes, scanner: &Scanner, redactor: &mut Redactor) -> Result<(), Bytes> {
+        let Some(template) = &self.template else { return Err(event) };
+        let TextInfo { role, item, block, .. } = template.info;
+        let (Some(found), Some(open)) = (template.read(&event), self.channels.get_mut(&(role, item, block))) else { return Err(event) };
+        if found.text.is_empty() || (!found.padding.is_empty() && redactor.edit(scanner, &found.padding, 0).is_some()) {
+            return Err(event);
+        }
+        self.waiting_bytes -= open.channel.held_bytes();
+        let (text, delta) = (open.channel.push(&found.text, scanner, redactor), found.span);
+        self.waiting_bytes += open.channel.held_bytes();
+        let last = (open.channel.held_bytes() > 0).then(|| (self.first + self.waiting.len(), 0, String::new()));
+        if let Some((earlier, ..)) = std::mem::replace(&mut open.last, last) {
+            self.waiting[earlier - self.first].holds -= 1;
+        }
+        let (bytes, holds, is_edited) = (event.len(), usize::from(open.last.is_some()), text != found.text);
+        self.waiting.push_back(Event { content: Content::Matched { event, delta, text, is_edited }, bytes, holds });
+        Ok(())
+    }
+
+    fn take(&mut self, mut texts: Texts, scanner: &Scanner, redactor: &mut Redactor) {
+        self.template = texts.template();
+        let mut holds = 0;
         let (number, mut edits, mut continued) = (self.first + self.waiting.len(), Vec::new(), Vec::new());
         let (mut released, mut repeated, mut fields) = (Vec::new(), Vec::new(), Fields::default());
-        for choice in event.texts.signed_items() {
+        for choice in texts.signed_items() {
             self.sign(*choice);
         }
-        for text in event.texts.iter().filter(|text| !text.text.is_empty()) {
+        for text in texts.iter().filter(|text| !text.text.is_empty()) {
             let TextInfo { role, form, item, block, is_editable, signing } = text.info;
             let (id, field) = ((role, item, block), fields.next(&text));
             let is_whole = matches!(form, TextForm::Whole | TextForm::FieldName);
@@ -100,6 +137,7 @@ impl StreamFilter {
             if is_whole && signing.is_none() {
                 let scan = Scan { field, ..Scan::of(&text.text, 0) };
                 let edited = redactor.edit_scan(scanner, scan, Placeholders::Restore(&mut Quoting::default()));
+                self.template.take_if(|_| edited.is_some());
                 edits.extend(edited.map(|edited| (text.index, edited)));
                 continue;
             }
@@ -107,9 +145,9 @@ impl StreamFilter {
             let open = if is_whole {
                 alone.insert(Open { channel: Channel::text(signing), last: None })
             } else {
-                self.channels.entry(id).or_insert_with(|| {
+                &mut **self.channels.entry(id).or_insert_with(|| {
                     self.texts.entry(item).or_default().extend((form == TextForm::Delta).then_some(id));
-                    Open { channel: if form == TextForm::Delta { Channel::text(signing) } else { Channel::json() }, last: None }
+                    Box::new(Open { channel: if form == TextForm::Delta { Channel::text(signing) } else { Channel::json() }, last: None })
                 })
             };
             self.waiting_bytes -= open.channel.held_bytes();
@@ -118,7 +156,7 @@ impl StreamFilter {
             released.extend(open.last.take().map(|(earlier, ..)| earlier));
             if open.channel.held_bytes() > 0 {
                 open.last = Some((number, text.index, edited.clone()));
-                event.holds += 1;
+                holds += 1;
             }
             repeated.extend(alone.map(|open| (item, open)));
             if edited != text.text {
@@ -127,9 +165,9 @@ impl StreamFilter {
         }
         for (index, edited) in edits {
             // Only editable texts were edited.
-            let _ = event.texts.replace(index, &edited);
+            let _ = texts.replace(index, &edited);
         }
-        self.waiting.push_back(event);
+        self.waiting.push_back(Event { bytes: texts.document_len(), content: Content::Parsed(Box::new(texts)), holds });
         released.into_iter().for_each(|earlier| self.waiting[earlier - self.first].holds -= 1);
         for (choice, open) in repeated {
             self.end(choice, open, scanner, redactor);
@@ -155,7 +193,7 @@ impl StreamFilter {
             ids.extract_if(.., |id| self.channels.get(id).is_some_and(|open| open.channel.may_be_signed())).collect::<Vec<_>>()
         });
         for id in ids.collect::<Vec<_>>() {
-            self.unsigned.entry(choice).or_default().extend(self.channels.remove(&id));
+            self.unsigned.entry(choice).or_default().extend(self.channels.remove(&id).map(|open| *open));
         }
         for open in self.unsigned.remove(&choice).into_iter().flatten() {
             self.put_back(open, Channel::finish_signed);
@@ -164,7 +202,7 @@ impl StreamFilter {
 
     fn close(&mut self, id @ (_, choice, _): Id, scanner: &Scanner, redactor: &mut Redactor) {
         if let Some(open) = self.channels.remove(&id) {
-            self.end(choice, open, scanner, redactor);
+            self.end(choice, *open, scanner, redactor);
         }
     }
 
@@ -180,14 +218,28 @@ impl StreamFilter {
         let Open { channel, last: Some((number, index, text)) } = open else { return };
         self.waiting_bytes -= channel.held_bytes();
         let event = &mut self.waiting[number - self.first];
-        let _ = event.texts.replace(index, &(text + &rest(channel)));
+        match &mut event.content {
+            Content::Parsed(texts) => _ = texts.replace(index, &(text + &rest(channel))),
+            Content::Matched { text, is_edited, .. } => {
+                text.push_str(&rest(channel));
+                *is_edited = true;
+            }
+        }
         event.holds -= 1;
     }
 
     fn release(&mut self, redactor: &Redactor, out: &mut BytesMut) {
         while let Some(event) = self.waiting.pop_front_if(|event| event.holds == 0 && redactor.blocked().is_none()) {
             (self.first, self.waiting_bytes) = (self.first + 1, self.waiting_bytes - event.bytes);
-            out.extend_from_slice(&event.texts.finish());
+            match event.content {
+                Content::Parsed(texts) => out.extend_from_slice(&texts.finish()),
+                Content::Matched { event, is_edited: false, .. } => out.extend_from_slice(&event),
+                Content::Matched { event, delta, text, is_edited: true } => {
+                    out.extend_from_slice(&event[..delta.start]);
+                    tidegate_json::escape(&text, out);
+                    out.extend_from_slice(&event[delta.end..]);
+                }
+            }
         }
     }
 }

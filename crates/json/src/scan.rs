@@ -627,7 +627,7 @@ pub fn string_end(bytes: &[u8], start: usize) -> Result<(usize, bool), ScanError
 
 /// The next quote or backslash. Keys, short values and text with many escape sequences end within two dozen bytes. For these, reading eight bytes
 /// at a time into a register is faster than setting up a vector search.
-#[inline]
+#[inline(always)]
 fn next_special(bytes: &[u8], start: usize) -> Option<usize> {
     const NEAR_WORDS: usize = 3;
     let mut at = start;
@@ -667,7 +667,8 @@ fn equal_bytes(word: [u8; 8], byte: u8) -> u64 {
 fn unescape(raw: &str) -> String {
     let mut out = String::with_capacity(raw.len());
     let mut rest = raw;
-    while let Some(index) = rest.find('\\') {
+    // Within a string, a quote comes only after a backslash.
+    while let Some(index) = next_special(rest.as_bytes(), 0) {
         out.push_str(&rest[..index]);
         let after = &rest[index + 1..];
         let Some(letter) = after.chars().next() else { return out };

@@ -40,7 +40,7 @@ pub use model::{
     replay::without_usage,
     target::{ResponseForm, Target, UpstreamRequest},
     tools::{ToolCalls, ToolVerdict, violates_schema},
-    visit::{ReplaceError, Signing, TextForm, TextInfo, TextRef, TextRole, Texts},
+    visit::{EventTemplate, ReplaceError, Signing, TemplateMatch, TextForm, TextInfo, TextRef, TextRole, Texts},
 };
 pub use prefetch::prefetch;
 pub use protocols::openai_chat::provider::text_completion::to_text_completion;

@@ -168,6 +168,21 @@ fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool,
     (str::from_utf8(&out).unwrap().split_terminator("\n\n").map(|event| delta(event).as_str().unwrap().to_owned()).collect(), early)
 }
 
+#[test]
+fn a_value_beside_the_delta_is_masked_in_every_event_that_has_it() {
+    let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
+    for field in ["note", "obfuscation"] {
+        let (mut filter, mut redactor, mut out) = (StreamFilter::new(Api::Chat, Framing::Events), Redactor::new([1; 32]), BytesMut::new());
+        for value in ["plain", "plain", "ann@example.com", "ann@example.com", "plain"] {
+            let mut event = event(Api::Chat, false, " word").0;
+            event[field] = value.into();
+            filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, &mut redactor, &mut out).unwrap();
+        }
+        filter.finish(&scanner, &mut redactor, &mut out);
+        assert_eq!(["TG_EMAIL", "plain", "word"].map(|text| str::from_utf8(&out).unwrap().matches(text).count()), [2, 3, 5], "{field}");
+    }
+}
+
 fn redactor_of_response(scanner: &Scanner) -> (Redactor, String) {
     let mut redactor = Redactor::new([1; 32]);
     let placeholder = redactor.edit(scanner, &values()[7].1, 0).unwrap();

@@ -10,6 +10,7 @@ mod collector;
 mod leaves;
 mod other;
 mod path;
+mod template;
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -17,16 +18,19 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_json::{
     Edits, quoted,
-    scan::{Cursor, Span},
+    scan::{Cursor, Outline, Span, StringToken},
 };
 
 pub(crate) use self::collector::{Collector, Node, Object, Signed};
 use self::leaves::Leaves;
+pub use self::template::{EventTemplate, TemplateMatch};
 
 /// The texts of one document, and the replacements for some of them.
 #[derive(Debug, Default)]
 pub struct Texts {
     document: Bytes,
+    /// Empty for a stream.
+    outline: Outline,
     /// Where each JSON value begins: one for a request or response, and one per event for a stream.
     roots: SmallVec<[usize; 2]>,
     entries: Vec<Entry>,
@@ -37,6 +41,8 @@ pub struct Texts {
     /// Tool arguments that the API writes as JSON inside a string: the span of that string, and its decoded JSON.
     embedded: Vec<(Span, Bytes)>,
     signed_items: Vec<u32>,
+    /// The name of each tool that is called, with the index of the next text.
+    tool_calls: Vec<(usize, Span)>,
     /// The first input that is given as token IDs.
     token_ids: Option<Span>,
 }
@@ -79,7 +85,7 @@ pub enum Signing {
 }
 
 /// Whose text it is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TextRole {
     /// A system or developer prompt.
     System,
@@ -152,9 +158,12 @@ impl Texts {
         (0..self.count).map(move |index| {
             let (entry, (span, form)) = texts.next().expect("`push` has counted the same leaves");
             let json = self.json(entry);
-            let text = match Cursor::resume(span.of(json), 0).string() {
-                Ok(string) => string.decode(span.of(json)),
-                Err(_) => span.text(json).into(),
+            // The document was checked, so a string needs no second search for its end.
+            let text = match span.of(json) {
+                [b'"', inner @ .., b'"'] => {
+                    StringToken::new(span.start + 1, span.end - 1, memchr::memchr(b'\\', inner).is_some()).decode(json)
+                }
+                _ => span.text(json).into(),
             };
             TextRef { index, text, info: TextInfo { form, ..entry.info } }
         })
@@ -186,6 +195,11 @@ impl Texts {
         &self.signed_items
     }
 
+    /// Outside a stream: the name in each tool call, as it is written, and the index of the text that follows it.
+    pub fn tool_calls(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.tool_calls.iter().map(|(next, name)| (*next, name.unquoted().text(&self.document)))
+    }
+
     /// Whether any text was replaced.
     pub fn is_edited(&self) -> bool {
         !self.replacements.is_empty()
@@ -199,6 +213,9 @@ impl Texts {
         let mut edits = Edits::default();
         let mut all = std::mem::take(&mut self.replacements);
         for entry in &self.entries {
+            if all.is_empty() {
+                break;
+            }
             let embedded = entry.within.map(|within| &self.embedded[within as usize]);
             let numbered = self.leaves(entry).zip(entry.first..);
             let mut replacements = numbered.filter_map(|((span, _), index)| Some((span, all.remove(&index)?))).peekable();

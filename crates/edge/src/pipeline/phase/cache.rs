@@ -84,6 +84,13 @@ pub(super) async fn look_up(request: &ModelRequest<'_>) -> Result<Lookup, EdgeEr
     let naming = key::of(request);
     let (worker, name) = (request.worker, naming.await);
     let (storage, deadline) = (&worker.shared.storage, Instant::now() + request.timeout.div_f64(2.0).min(LONGEST_WAIT));
+    // Saves a hit the rest. With Redis or a disk, it would cost every miss a second read.
+    if !clear
+        && storage.is_in_memory()
+        && let Some(hit) = stored(worker, &name).await
+    {
+        return Ok(hit);
+    }
     let done = loop {
         // The place is taken first: the request before this one stores its response, and only then gives the place up.
         let (done, waiting) = watch::channel(());

@@ -134,7 +134,8 @@ impl ResponseFilter {
             (Content::Events | Content::Elements, _) => {
                 let held = self.guard.as_ref().is_some_and(|guard| guard.needs_whole_response()).then(BytesMut::new);
                 let (events, source) = (StreamFilter::new(self.api, self.framing), Some(reply.body));
-                let filtering = Filtering { filter: self, source, events, held, sent_at: Instant::now(), has_begun: false };
+                // Boxed, because `unfold` moves its state for every chunk.
+                let filtering = Box::new(Filtering { filter: self, source, events, held, sent_at: Instant::now(), has_begun: false });
                 let chunks = futures_util::stream::unfold(filtering, async |mut filtering| Some((filtering.next().await?, filtering)));
                 Reply { body: EdgeBody::of_chunks(chunks), ..reply }
             }
@@ -199,6 +200,7 @@ impl Filtering {
         }
     }
 
+    /// Fills `out`, which is empty.
     async fn pass(&mut self, mut chunk: Bytes, is_last: bool, out: &mut BytesMut) -> Result<(), EdgeError> {
         let ResponseFilter { worker, api, cache, guard, .. } = &mut *self.filter;
         cache.iter_mut().for_each(|fill| fill.collect(&chunk));
@@ -214,7 +216,7 @@ impl Filtering {
                 let api = *api;
                 let texts = offload_if_large(held.len(), move || api.stream_texts(held.freeze()).map(|texts| texts.with_other_strings()));
                 let mut texts = texts.await.map_err(|_| Guard::unreadable())?;
-                guard.ask_services(&mut texts, Direction::Response).await?;
+                Box::pin(guard.ask_services(&mut texts, Direction::Response)).await?;
                 chunk = texts.finish();
             }
             let mut ready = BytesMut::with_capacity(self.events.waiting_bytes() + chunk.len());
@@ -222,17 +224,21 @@ impl Filtering {
             if is_last && guarded.is_ok() {
                 guarded = guard.filter(&mut self.events, None, &mut ready).await;
             }
+            if !is_last && self.filter.compaction.is_none() && self.filter.store.is_none() {
+                *out = ready;
+                return guarded;
+            }
             chunk = ready.freeze();
         }
         if let Some(compaction) = &mut self.filter.compaction {
             chunk = compaction.events(&chunk).map_err(no_summary)?;
         }
         if is_last && guarded.is_ok() {
-            self.filter.accept(true).await;
+            Box::pin(self.filter.accept(true)).await;
         }
         let ResponseFilter { worker, id, store, .. } = &*self.filter;
         match store {
-            Some(pending) => pending.pass_events(&worker.shared, id, &chunk, out).await,
+            Some(pending) => Box::pin(pending.pass_events(&worker.shared, id, &chunk, out)).await,
             None => out.extend_from_slice(&chunk),
         }
         guarded

@@ -37,6 +37,10 @@ impl Body {
         Ok(Self { outline: cursor.finish_outline()?, bytes })
     }
 
+    pub(crate) fn into_outline(self) -> Outline {
+        self.outline
+    }
+
     /// All of it as text. Safe code can only make text of bytes by a pass over them, so ask once.
     pub(crate) fn checked(&self) -> Checked<'_> {
         Checked::document(&self.bytes, &self.outline)

@@ -52,7 +52,7 @@ impl Collector {
         if let Some(root) = Node::root(&body)?.objects().next() {
             visit(&root, &mut collector);
         }
-        Ok(collector.texts)
+        Ok(Texts { outline: body.into_outline(), ..collector.texts })
     }
 
     /// The texts that `visit` finds in the events of `chunk`, which holds whole events as this crate writes them: the JSON of each on one line.
@@ -137,6 +137,15 @@ impl Collector {
                 Kind::Object => part(&element.object(), self),
                 _ => self.string(element, role, form),
             }
+        }
+    }
+
+    /// Notes the `name` of a tool call, if `object` has one, before its arguments are added.
+    pub(crate) fn tool_call(&mut self, object: &Object<'_>) {
+        if !self.is_stream
+            && let Some(name) = object.all("name").find(|name| name.kind == Kind::String)
+        {
+            self.texts.tool_calls.push((self.texts.count, name.span));
         }
     }
 
@@ -246,7 +255,10 @@ pub(crate) struct Object<'a> {
 impl<'a> Object<'a> {
     /// The values of the fields with this name, which is given in lower case.
     pub(crate) fn all(&self, name: &str) -> impl Iterator<Item = Node<'a>> {
-        let named = self.fields.iter().filter(move |field| letters(&field.key.decode(self.body)).eq(letters(name)));
+        let named = self.fields.iter().filter(move |field| match field.key.is_escaped() {
+            true => letters(field.key.decode(self.body).as_bytes()).eq(letters(name.as_bytes())),
+            false => letters(field.key.inner.of(self.body)).eq(letters(name.as_bytes())),
+        });
         named.map(|field| Node { body: self.body, span: field.value, kind: field.kind })
     }
 
@@ -277,6 +289,6 @@ impl<'a> Object<'a> {
     }
 }
 
-fn letters(name: &str) -> impl Iterator<Item = u8> {
-    name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
+fn letters(name: &[u8]) -> impl Iterator<Item = u8> {
+    name.iter().copied().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
 }

@@ -13,6 +13,7 @@ impl Texts {
         listed.sort_unstable_by_key(|span| span.start);
         let (mut listed, document, roots) = (listed.into_iter().peekable(), self.document.clone(), self.roots.clone());
         let info = TextInfo { role: TextRole::Other, form: TextForm::Whole, item: 0, block: 0, is_editable: true, signing: None };
+        let outline = std::mem::take(&mut self.outline);
         let known = self.entries.len();
         let mut add = |span: Span, role: TextRole| {
             // Strings are found in the order of the document.
@@ -31,7 +32,7 @@ impl Texts {
         };
         for root in roots {
             // The document was checked, so this cannot fail.
-            let _ = strings(&mut Cursor::resume(&document, root), [b"", b""], &OF_GATEWAY, &mut add);
+            let _ = strings(&mut Cursor::along(&document, &outline, root), [b"", b""], &OF_GATEWAY, &mut add);
         }
         self
     }

@@ -3,10 +3,12 @@
 //! Edges of different versions share entries through Redis, so the encoding is explicit and uses no Rust names. It consists of JSON arrays,
 //! because the order of an object's fields depends on a feature of `serde_json`. Any change to it makes all stored entries misses.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use http::HeaderValue;
-use serde_json::{Value, json};
+use serde::Serialize;
+use tidegate_json::scan;
 use tidegate_routing::{Cutoffs, DataCollection, MaxPrice, Mode, Preferences, Quantization};
 use tidegate_wire::{Api, Framing, InPath};
 
@@ -67,23 +69,23 @@ impl Context<'_> {
             Framing::Array => "array",
         };
         let allowed_models: Vec<&[String]> = self.restrictions.model_lists().collect();
-        json!([
-            [self.caller, self.organization, self.workspace],
-            [allowed_models, self.restrictions.deny_premium_tiers, self.restrictions.deny_paid_tools],
+        let fields = (
+            (self.caller, self.organization, self.workspace),
+            (allowed_models, self.restrictions.deny_premium_tiers, self.restrictions.deny_paid_tools),
             encode_preferences(self.preferences),
             self.mode.map(Mode::as_str),
             self.guardrails.map(|fingerprint| fingerprint.to_string()),
             self.models,
             self.preset,
-            [self.api.as_str(), model, stream, framing],
+            (self.api.as_str(), model, stream, framing),
             self.metadata_field,
-        ])
-        .to_string()
+        );
+        serde_json::to_string(&fields).expect("there are no maps, whose keys could be rejected")
     }
 }
 
 /// The patterns list every field, so that a new one does not compile until it is encoded.
-fn encode_preferences(preferences: &Preferences) -> Value {
+fn encode_preferences(preferences: &Preferences) -> impl Serialize {
     let Preferences {
         order,
         allow_fallbacks,
@@ -101,7 +103,7 @@ fn encode_preferences(preferences: &Preferences) -> Value {
         data_regions,
     } = preferences;
     let cutoffs = |Cutoffs { p50, p75, p90, p99 }| [p50, p75, p90, p99];
-    json!([
+    (
         order,
         allow_fallbacks,
         require_parameters,
@@ -116,17 +118,27 @@ fn encode_preferences(preferences: &Preferences) -> Value {
         preferred_max_latency.map(cutoffs),
         max_price.map(|MaxPrice { prompt, completion, request, image, audio }| [prompt, completion, request, image, audio]),
         data_regions,
-    ])
+    )
 }
 
-fn without_whitespace(json: &[u8]) -> Vec<u8> {
-    let (mut in_string, mut is_escaped) = (false, false);
-    let keep = |byte: &u8| {
-        in_string ^= *byte == b'"' && !is_escaped;
-        is_escaped = *byte == b'\\' && !is_escaped;
-        in_string || !byte.is_ascii_whitespace()
-    };
-    json.iter().copied().filter(keep).collect()
+/// Skips over strings, which are most of a body, and copies nothing if there is no whitespace between them.
+fn without_whitespace(json: &[u8]) -> Cow<'_, [u8]> {
+    let (mut compact, mut copied, mut at) = (Vec::new(), 0, 0);
+    while let Some(byte) = json.get(at) {
+        at += 1;
+        if *byte == b'"' {
+            at = scan::string_end(json, at).map_or(json.len(), |(end, _)| end + 1);
+        } else if byte.is_ascii_whitespace() {
+            compact.reserve(json.len() - copied);
+            compact.extend_from_slice(&json[copied..at - 1]);
+            copied = at;
+        }
+    }
+    if copied == 0 {
+        return json.into();
+    }
+    compact.extend_from_slice(&json[copied..]);
+    compact.into()
 }
 
 #[cfg(test)]
@@ -167,6 +179,6 @@ mod tests {
 
     #[test]
     fn only_whitespace_between_tokens_is_ignored() {
-        assert_eq!(without_whitespace(b"{ \"a b\\\" \\\\\" :\n[ 1 ] }"), br#"{"a b\" \\":[1]}"#);
+        assert_eq!(&*without_whitespace(b"{ \"a b\\\" \\\\\" :\n[ 1 ] }"), br#"{"a b\" \\":[1]}"#);
     }
 }

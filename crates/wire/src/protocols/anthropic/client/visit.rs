@@ -43,6 +43,7 @@ fn block(block: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Collect
     texts.reasoning(block, &["thinking"], block.signed(&["signature"]).or_later(Signing::InBlock), form);
     texts.add(block, &["title", "context", "stdout", "stderr"], role, TextForm::Whole);
     texts.add(block, &["text"], role, form);
+    texts.tool_call(block);
     block.all("input").for_each(|input| texts.values(input, TextRole::ToolArguments));
     content(block, "content", role, texts);
     for source in block.objects("source") {

@@ -39,6 +39,7 @@ fn content(content: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Col
         } else {
             texts.add(&part, &["text"], role, form);
         }
+        part.objects("function_call").for_each(|call| texts.tool_call(&call));
         for (name, field, role) in VALUES {
             part.objects(name).for_each(|object| object.all(field).for_each(|value| texts.values(value, role)));
         }

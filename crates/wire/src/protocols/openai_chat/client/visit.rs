@@ -50,11 +50,15 @@ fn message(message: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Col
     for call in message.objects("tool_calls") {
         texts.block = call.number("index").unwrap_or(0);
         call.objects("function").for_each(|function| arguments(&function, form, texts));
-        call.objects("custom").for_each(|custom| texts.add(&custom, &["input"], TextRole::ToolArguments, form));
+        for custom in call.objects("custom") {
+            texts.tool_call(&custom);
+            texts.add(&custom, &["input"], TextRole::ToolArguments, form);
+        }
     }
 }
 
 fn arguments(function: &Object<'_>, form: TextForm, texts: &mut Collector) {
+    texts.tool_call(function);
     match form {
         TextForm::Whole | TextForm::FieldName => function.all("arguments").for_each(|arguments| texts.arguments(arguments)),
         TextForm::Delta | TextForm::JsonDelta => texts.add(function, &["arguments"], TextRole::ToolArguments, TextForm::JsonDelta),

@@ -70,6 +70,9 @@ fn item(item: &Object<'_>, texts: &mut Collector) {
         };
         content(item, "content", role, texts);
     }
+    if item.word("type").ends_with("_call") {
+        texts.tool_call(item);
+    }
     item.all("arguments").for_each(|arguments| texts.arguments(arguments));
     texts.add(item, &["input", "code"], TextRole::ToolArguments, TextForm::Whole);
     // The arguments of built-in tools: shell, patches, search.

@@ -57,7 +57,11 @@ impl Generation {
 
     /// Notes what a completion or a chunk says for the end, and returns the rest.
     fn read<'a>(&mut self, completion: Checked<'a>, part: &str) -> Output<'a> {
-        let [choices, usage] = completion.pick(["choices", "usage"]);
+        let [choices, usage, model] = completion.pick(["choices", "usage", "model"]);
+        // The client's own spelling stays, unless another model has served.
+        if let Some(served) = model.text().filter(|served| served != self.model.trim_end_matches(":latest")) {
+            self.model = served.into_owned();
+        }
         if let Some(usage) = given(usage) {
             self.tokens = usage.pick(["prompt_tokens", "completion_tokens"]).map(count).into();
         }
