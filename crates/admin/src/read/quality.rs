@@ -81,6 +81,11 @@ impl QualityTable {
             Some(ValidRow { endpoint, provider, counts, share: counts.share(), cost_per_valid_usd: counts.cost_per_valid() })
         };
         let mut table = Self { findings: findings.filter_map(finding).collect(), endpoints: valid.filter_map(endpoint).collect() };
+        // Once an endpoint is demoted for everybody, a tenant's comparison no longer decides where its requests go.
+        let is_open = |row: &FindingRow, action| row.ended_ms.is_none() && row.action == action;
+        let demoted = table.findings.iter().filter(|row| is_open(row, Action::Demote) && row.tenant.is_none());
+        let demoted: std::collections::HashSet<_> = demoted.map(|row| (row.endpoint.clone(), row.check)).collect();
+        table.findings.retain(|row| !is_open(row, Action::Compare) || !demoted.contains(&(row.endpoint.clone(), row.check)));
         table.findings.sort_by_key(|row| (row.ended_ms.is_some(), std::cmp::Reverse(row.since_ms)));
         table.endpoints.sort_by(|a, b| (&a.provider, &a.endpoint).cmp(&(&b.provider, &b.endpoint)));
         table

@@ -85,14 +85,15 @@ impl Drop for Recording {
 }
 
 /// Replaces secrets, personal data and the matches of the tenant's own patterns by placeholders. `None` if that cannot be done.
-pub(crate) fn masker<'a>(
+pub(crate) fn masked<const N: usize>(
     shared: &Shared,
     tenant: u64,
-    guardrails: Option<&'a Guardrails>,
-) -> Option<impl FnMut(String) -> String + use<'a>> {
-    let (scanner, mut redactor) =
-        (Guardrails::masking(guardrails)?, Redactor::new(shared.storage.derive(&[b"copies", &tenant.to_le_bytes()])));
-    Some(move |text: String| redactor.edit(scanner, &text, 0).unwrap_or(text))
+    guardrails: Option<&Guardrails>,
+    mut transcripts: [Transcript; N],
+) -> Option<[Transcript; N]> {
+    let texts = transcripts.iter_mut().flat_map(|transcript| &mut transcript.0).map(|message| &mut message.content).collect();
+    Redactor::new(shared.storage.derive(&[b"copies", &tenant.to_le_bytes()])).edit_together(Guardrails::masking(guardrails)?, texts);
+    Some(transcripts)
 }
 
 const MAX_OF_ONE: usize = 4 << 20;

@@ -14,7 +14,7 @@ use super::attempt_input::AttemptInput;
 use super::enrollment::Enrollment;
 use super::generation::{Ended, Part};
 use super::phase::internal::{self, Internal};
-use super::recording::{Recording, masker};
+use super::recording::{Recording, masked};
 use crate::active_config::rules::Guardrails;
 use crate::active_config::state::ActiveExperiment;
 use crate::context::RequestContext;
@@ -96,12 +96,10 @@ impl Shadow {
             if guardrails.is_some_and(Guardrails::has_response_service) {
                 return None;
             }
+            let all = [Transcript::of_request(&original.input.call), original.response()?, copy.response()?];
             // The responses have not passed the guardrails.
-            let mut mask = masker(&shared, account.tenant, guardrails)?;
-            let mut bounded =
-                |transcript: Transcript, bytes| transcript.bounded(bytes, |text| if guardrails.is_some() { mask(text) } else { text });
-            let conversation = bounded(Transcript::of_request(&original.input.call), CONVERSATION_BYTES);
-            let [one, other] = [original.response()?, copy.response()?].map(|response| bounded(response, RESPONSE_BYTES));
+            let [conversation, responses @ ..] = if guardrails.is_some() { masked(&shared, account.tenant, guardrails, all)? } else { all };
+            let (conversation, [one, other]) = (conversation.bounded(CONVERSATION_BYTES), responses.map(|one| one.bounded(RESPONSE_BYTES)));
             Some([question(&conversation, &one, &other)?, question(&conversation, &other, &one)?])
         };
         let [first, second] = tokio::task::spawn_blocking(prepare).await.ok()??;

@@ -14,7 +14,7 @@ use tidegate_routing::{AttemptEnd, Timestamp};
 use tidegate_runtime::telemetry::{FinishedSpan, KeyValue, SpanKind, Telemetry, TraceContext, TraceEnd, parse_traceparent};
 use tidegate_wire::{Api, Facts};
 
-use super::recording::{Recording, masker};
+use super::recording::{Recording, masked};
 use crate::active_config::auth::Account;
 use crate::active_config::rules::Guardrails;
 use crate::pipeline::generation::Generation;
@@ -98,14 +98,15 @@ pub(crate) fn export_with_content(
     finish_reason: Option<&str>,
 ) {
     let guardrails = account.rules.as_ref().and_then(|rules| rules.guardrails.as_deref());
-    if let Some(mut mask) = masker(shared, account.tenant, guardrails) {
-        let response =
-            finish_reason.filter(|_| !guardrails.is_some_and(Guardrails::has_response_service)).and_then(|_| recording.response());
-        let request = Some(Transcript::of_request(&recording.input.call));
+    let response = finish_reason.filter(|_| !guardrails.is_some_and(Guardrails::has_response_service)).and_then(|_| recording.response());
+    let both = [Transcript::of_request(&recording.input.call), response.unwrap_or_default()];
+    if let Some([request, response]) = masked(shared, account.tenant, guardrails, both) {
         for (name, transcript, finish_reason) in
             [("gen_ai.input.messages", request, None), ("gen_ai.output.messages", response, finish_reason)]
         {
-            let Some(transcript) = transcript else { continue };
+            if transcript.0.is_empty() {
+                continue;
+            }
             let message = |one: Message| {
                 let mut message = json!({ "role": one.role, "parts": [{ "type": "text", "content": one.content }] });
                 if let Some(reason) = finish_reason {
@@ -113,7 +114,7 @@ pub(crate) fn export_with_content(
                 }
                 message
             };
-            let messages: Value = transcript.bounded(CONTENT_BYTES, &mut mask).0.into_iter().map(message).collect();
+            let messages: Value = transcript.bounded(CONTENT_BYTES).0.into_iter().map(message).collect();
             span.attributes.push(KeyValue::new(name, messages.to_string()));
         }
     }

@@ -106,7 +106,14 @@ impl Generation {
         let model = self.context.state.model(self.context.state.endpoint(current.plan.endpoint).model());
         let place = (model.as_limited(), target.provider.info.slug.as_str());
         let (quotas, number) = (&self.worker.shared.quotas, current.plan.number);
-        current.held = quotas.reserve_attempt(limits, &self.context.caller, place, number, &mut self.held_by_last).await?;
+        let reserved = quotas.reserve_attempt(limits, &self.context.caller, place, number, &mut self.held_by_last).await;
+        current.held = match reserved {
+            Ok(held) => held,
+            Err(refused) => {
+                self.leave_experiment();
+                return Err(refused);
+            }
+        };
         if let Some(reservation) = current.held.as_ref().and_then(|held| held.to_remember()) {
             self.worker.shared.ledger.hold(self.ticket, &self.context.arrived.id, &target.provider.name, &reservation);
         }

@@ -12,6 +12,7 @@ use tidegate_wire::{Facts, ToolCalls};
 use tokio::sync::oneshot;
 
 use super::Generation;
+use crate::active_config::state::RoutingState;
 use crate::context::RequestContext;
 use crate::health::sampler::Wanted;
 use crate::pipeline::attempt_input::AttemptInput;
@@ -56,6 +57,13 @@ impl Part {
         !matches!(self, Self::Split(_))
     }
 
+    /// A limit of the caller has changed where the request goes. That is no fault of a variant.
+    pub(crate) fn skip(&self, worker: &Worker, state: &RoutingState) {
+        if let Some(enrollment) = self.enrollment() {
+            worker.shared.quality.tally(enrollment.experiment(state).id, |tally| tally.skipped += 1);
+        }
+    }
+
     fn enrollment(&self) -> Option<Enrollment> {
         match self {
             Self::Split(enrollment) | Self::Original(enrollment, _) => Some(*enrollment),
@@ -69,6 +77,14 @@ impl Generation {
     pub(crate) fn observe(&mut self, input: &Arc<AttemptInput>, part: Option<Box<Part>>, is_traced: bool) {
         let recording = self.context.is_recorded.then(|| Recording::begin(&self.worker.shared, input, true)).flatten();
         self.observed = Some(Box::new(Observed { recording, sampling: Sampling::default(), part, is_traced }));
+    }
+
+    /// See [`Part::skip`].
+    #[cold]
+    pub(super) fn leave_experiment(&mut self) {
+        if let Some(part) = self.observed.as_mut().and_then(|observed| observed.part.take_if(|part| !matches!(**part, Part::Copy(..)))) {
+            part.skip(&self.worker, &self.context.state);
+        }
     }
 
     /// For a response that was sampled, before any of it is delivered.

@@ -55,8 +55,7 @@ async fn with_other_models(request: &mut ModelRequest<'_>, mut refused: Box<Refu
                 let limit = &full[0].limit;
                 request.note(format!("the {} limit {} has no room for {asked}: {next} takes its place", limit.scope, limit.dimension));
                 request.worker.shared.metrics.policy("limit_fallback", asked, next);
-                // The caller's limit is no fault of a variant.
-                request.part = None;
+                request.part.take().inspect(|part| part.skip(request.worker, &state));
                 request.filter().header("x-tidegate-fallback", &format!("limit={}; from={asked}; to={next}", limit.dimension));
                 return Ok(held);
             }

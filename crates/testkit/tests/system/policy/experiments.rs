@@ -134,13 +134,26 @@ async fn a_split_whose_candidate_fails_serves_everybody_and_stays_stopped() {
 #[tokio::test]
 async fn a_callers_own_limit_is_no_error_of_the_candidate() {
     let world = World::new();
-    let limited = json!({ "keys": { "bob": { "limits": [{ "model": "test/chat", "spend_per_day": 0.000_001 }] } } });
-    let edge = world.edge(with(experiment(json!({ "share": 1 })), limited)).await;
-    for (key, model) in [("bob", "test/claude"), ("bob", "test/claude"), ("ann", "test/chat")] {
-        assert_eq!(edge.key(key).post(CHAT, &conversation(0)).await.json()["model"], model);
+    for limit in [json!({ "model": "test/chat" }), json!({ "provider": "chat" })] {
+        let limited = json!({ "keys": { "bob": { "limits": [with(limit, json!({ "spend_per_day": 0.000_001 }))] } } });
+        let edge = world.edge(with(experiment(json!({ "share": 1 })), limited)).await;
+        for (key, model) in [("bob", "test/claude"), ("bob", "test/claude"), ("ann", "test/chat")] {
+            assert_eq!(edge.key(key).post(CHAT, &conversation(0)).await.json()["model"], model);
+        }
+        let report = report_when(&edge, |report| report["candidate"]["requests"] != 0).await;
+        assert_eq!([&report["candidate"]["requests"], &report["skipped"]], [1, 2]);
+        edge.stop().await;
     }
-    let report = report_when(&edge, |report| report["candidate"]["requests"] != 0).await;
-    assert_eq!(report["candidate"]["requests"], 1);
+}
+
+#[tokio::test]
+async fn an_ollama_client_sees_which_model_has_served() {
+    let world = World::new();
+    let edge = world.edge(experiment(json!({ "share": 1 }))).await;
+    let request = json!({ "model": "test/claude:latest", "prompt": "Hi", "stream": false });
+    for (key, model) in [("ann", "test/chat"), ("eve", "test/claude:latest")] {
+        assert_eq!(edge.key(key).post("/api/generate", &request).await.json()["model"], model);
+    }
     edge.stop().await;
 }
 

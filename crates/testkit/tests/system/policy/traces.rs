@@ -18,8 +18,15 @@ async fn content_is_exported_only_by_choice_masked_bounded_and_not_under_zero_re
 
     edge.key("eve").post(CHAT, &chat("test/claude", "not chosen")).await;
     edge.key("ann").post(CHAT, &with(chat("test/claude", "not retained"), json!({ "provider": { "zdr": true } }))).await;
-    world.sims["claude"].push_script(Script::text("Sent to bob@example.com. Goodbye."));
-    edge.key("ann").post(CHAT, &chat("test/claude", &format!("Write to ann@example.com. {}", "tide ".repeat(20_000)))).await;
+    // Only its name gives it away.
+    let password = "Xk9mQ2vLp8Rt5Wz7Nb4c";
+    world.sims["claude"].push_script(Script::text(format!("Sent {password} to bob@example.com. Goodbye.")));
+    edge.key("ann")
+        .post(
+            CHAT,
+            &chat("test/claude", &format!("Write to ann@example.com: {password}\nDB_PASSWORD={password}\n{}", "tide ".repeat(20_000))),
+        )
+        .await;
 
     let mut exported = String::new();
     while !exported.contains("Goodbye.") {
@@ -33,7 +40,7 @@ async fn content_is_exported_only_by_choice_masked_bounded_and_not_under_zero_re
         "{}",
         exported.len()
     );
-    for text in ["not chosen", "not retained", "@example.com"] {
+    for text in ["not chosen", "not retained", "@example.com", password] {
         assert!(!exported.contains(text), "{text}");
     }
     edge.stop().await;

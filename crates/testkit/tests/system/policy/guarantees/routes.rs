@@ -136,7 +136,7 @@ pub(super) fn of(method: &Method, path: &str) -> Result<Vec<Variant>, &'static s
             );
         }
         ("POST", "/generation/feedback") => {
-            return Err("It calls no provider. Its comment goes only to the access log, and not under zero data retention.");
+            return Err("It calls no provider. Its comment goes only to the access log, and not if the key has zero data retention.");
         }
         (_, "/keys" | "/keys/{hash}") => return Err("They manage keys at the control plane, and take no prompts."),
         (
