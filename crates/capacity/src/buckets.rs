@@ -32,6 +32,11 @@ impl Buckets {
         }
     }
 
+    /// Gives this rate to each class that has none, apart from a rounding error.
+    pub(crate) fn open_closed_classes(&mut self, rate: f64) {
+        self.classes.iter_mut().filter(|bucket| bucket.rate < 1e-6).for_each(|bucket| bucket.rate = rate);
+    }
+
     /// Adds `seconds` of each rate. `burst` is the most that all classes can have saved together.
     pub(crate) fn refill(&mut self, seconds: f64, burst: f64) {
         self.classes.iter_mut().zip(BURST_PARTS).for_each(|(bucket, part)| bucket.refill(seconds, burst * part));

@@ -71,6 +71,8 @@ pub struct Limiter<T> {
     was_empty: [Duration; 3],
     now: Duration,
     ticked: Duration,
+    /// When the last lease came.
+    leased: Duration,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,6 +103,7 @@ impl<T> Limiter<T> {
             was_empty: [now; 3],
             now,
             ticked: now,
+            leased: now,
         }
     }
 
@@ -117,7 +120,7 @@ impl<T> Limiter<T> {
     /// It holds until the next one, however long that takes.
     pub fn take_lease(&mut self, lease: &Lease, now: Duration) {
         self.advance(now);
-        self.source = Source::Leader;
+        (self.source, self.leased) = (Source::Leader, now);
         self.buckets.set(lease);
     }
 
@@ -321,6 +324,9 @@ impl<T> Limiter<T> {
         }
         self.meters.advance(now.saturating_sub(self.ticked).as_secs_f64());
         self.ticked = now;
+        if self.source == Source::Leader && now > self.leased + STALE_LEASE {
+            self.buckets.open_closed_classes(SHARE_WITHOUT_LEADER);
+        }
         if let Some(limit) = self.limit.filter(|_| self.source != Source::Leader) {
             divide(1.0, &[&self.demands_of(limit)]).iter().for_each(|lease| self.buckets.set(lease));
         }
@@ -331,6 +337,10 @@ impl<T> Limiter<T> {
 const TARGET: f64 = 0.98;
 const TICK: Duration = Duration::from_millis(250);
 const LEASE_DELAY: Duration = Duration::from_secs(2);
+/// Three missed reports of an idle edge.
+const STALE_LEASE: Duration = Duration::from_secs(10);
+/// For a class that the last lease gave nothing, because it was idle here. It would otherwise wait for as long as there is no leader.
+const SHARE_WITHOUT_LEADER: f64 = 1.0 - TARGET;
 const MOST_DEMANDS: usize = 64;
 /// Per second. One request stays above it for about 20 seconds.
 const LEAST_REQUESTS: f64 = 0.002;
@@ -344,6 +354,20 @@ const LONGEST_WAIT: f64 = 60.0;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_edge_that_was_idle_gets_a_trickle_once_the_leader_is_gone() {
+        let pool = Pool { limits: Limits { requests: Some(3_000), ..Limits::default() }, ..Pool::default() };
+        let mut limiter = Limiter::<()>::new(pool, Duration::ZERO);
+        limiter.take_lease(&Lease::default(), Duration::ZERO);
+        let mut passes = |tenth: &u64| {
+            let now = Duration::from_millis(tenth * 100);
+            let claim = limiter.offer(Flow::default(), 1, None, now);
+            limiter.try_pass(claim, now).is_some()
+        };
+        assert_eq!((0..100).filter(&mut passes).count(), 0);
+        assert!((55..=60).contains(&(100..700).filter(passes).count()));
+    }
 
     #[test]
     fn a_burst_is_rejected_at_once_beyond_what_the_whole_pool_could_serve() {

@@ -14,6 +14,7 @@ mod vendor;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
@@ -32,11 +33,23 @@ use crate::worker::Workers;
 pub(crate) async fn schedule(files: Arc<Files>, workers: Arc<Workers>, stop: Shutdown) {
     let mut scheduler = Scheduler { files: Arc::clone(&files), workers, running: Arc::default(), seen: HashMap::new() };
     let rounds = async {
-        let mut is_failing = false;
-        while let Some(takeover_after) = scheduler.workers.any().map(|(worker, _)| worker.shared.config.files.takeover_after) {
-            let round = scheduler.round(takeover_after).await;
-            if let (Err(error), false) = (&round, std::mem::replace(&mut is_failing, round.is_err())) {
-                tracing::warn!(%error, "batches cannot be listed; check `files`");
+        let mut is_first = true;
+        while let Some(shared) = scheduler.workers.any().map(|(worker, _)| Arc::clone(&worker.shared)) {
+            // Without its configuration, an edge knows no budget to reserve from.
+            if shared.config.control.is_some() && shared.state.load().config.revision == 0 {
+                tokio::time::sleep(CONFIGURATION_POLL).await;
+                continue;
+            }
+            // A directory has no other edge, so a start continues its batches, and reserves their cost again, at once.
+            let is_restart = std::mem::take(&mut is_first) && shared.config.files.directory.is_some();
+            let (takeover_after, problem) = (shared.config.files.takeover_after, &shared.problems.files);
+            match scheduler.round(if is_restart { Duration::ZERO } else { takeover_after }).await {
+                Ok(()) => problem.ends(),
+                Err(_) if problem.get().is_some() => {}
+                Err(error) => {
+                    tracing::warn!(%error, "batches cannot be listed; check `files`");
+                    problem.holds(shared.clock.unix_seconds());
+                }
             }
             let _ = tokio::time::timeout(takeover_after / 3, files.changed.notified()).await;
         }
@@ -60,7 +73,7 @@ struct Scheduler {
 struct Running(Arc<Mutex<Vec<String>>>, String);
 
 impl Scheduler {
-    async fn round(&mut self, takeover_after: std::time::Duration) -> Result<()> {
+    async fn round(&mut self, takeover_after: Duration) -> Result<()> {
         let (mut open, now) = (self.files.list("open").await?, Instant::now());
         // Oldest first.
         open.sort_by(|a, b| id_of(&a.name).cmp(id_of(&b.name)));
@@ -120,4 +133,5 @@ fn id_of(name: &str) -> &str {
 /// At one edge, as is the next. Others wait.
 const MOST_RUNNING: usize = 16;
 const MOST_RUNNING_OF_WORKSPACE: usize = 4;
+const CONFIGURATION_POLL: Duration = Duration::from_millis(10);
 const MOST_LISTED: usize = 200;

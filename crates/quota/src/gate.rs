@@ -59,6 +59,13 @@ pub struct Gate {
     back: Notify,
 }
 
+/// Where a reservation may come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Any,
+    Store,
+}
+
 /// How a gate is set up.
 #[derive(Debug, Clone, Copy)]
 pub struct GateOptions {
@@ -223,11 +230,24 @@ impl Gate {
     /// The decision, after at most one round trip to the store; when this region's share of a global limit is too small, after a short wait in which
     /// home may enlarge the share. Dropping the future before it is ready gives back what it may have taken.
     pub async fn reserve(&self, request: &ReserveRequest<'_>) -> Decision {
-        let mut decision = self.once(request).await;
+        self.reserve_from(request, Source::Any).await
+    }
+
+    /// Instead of [`Gate::reserve_now`] and [`Gate::reserve`], for a reservation that another process may have to settle. It never comes from a
+    /// slice, which only this process knows.
+    pub async fn reserve_in_store(&self, request: &ReserveRequest<'_>) -> Decision {
+        if request.limits.is_shared {
+            request.limits.note_demand(request.selection, &request.estimate);
+        }
+        self.reserve_from(request, Source::Store).await
+    }
+
+    async fn reserve_from(&self, request: &ReserveRequest<'_>, source: Source) -> Decision {
+        let mut decision = self.once(request, source).await;
         if request.limits.is_shared {
             if let Some(share) = shortage(&decision, &request.estimate, self.now()) {
                 // Boxed, because few requests wait, and otherwise the future of every request would be as large as this one.
-                decision = Box::pin(self.wait_for_share(request, decision, share)).await;
+                decision = Box::pin(self.wait_for_share(request, source, decision, share)).await;
             }
             decision = unknown_budget(decision, &request.estimate, self.now());
         }
@@ -235,7 +255,7 @@ impl Gate {
     }
 
     /// Asks again whenever a share has changed, for a second and a half.
-    async fn wait_for_share(&self, request: &ReserveRequest<'_>, refused: Decision, share: Arc<Share>) -> Decision {
+    async fn wait_for_share(&self, request: &ReserveRequest<'_>, source: Source, refused: Decision, share: Arc<Share>) -> Decision {
         let mut decision = refused;
         let deadline = Instant::now() + SHARE_TIMEOUT;
         let leader = share.leader().clone();
@@ -250,19 +270,22 @@ impl Gate {
             if tokio::time::timeout_at(deadline, changed).await.is_err() {
                 break;
             }
-            decision = self.once(request).await;
+            decision = self.once(request, source).await;
         }
         decision
     }
 
-    async fn once(&self, request: &ReserveRequest<'_>) -> Decision {
-        if let Some(decision) = self.without_waiting(request) {
+    async fn once(&self, request: &ReserveRequest<'_>, source: Source) -> Decision {
+        let at_once = if source == Source::Any { self.without_waiting(request) } else { self.store.reserve_now(request) };
+        if let Some(decision) = at_once {
             return decision;
         }
         let now = self.now();
         let owner = Owner::of(request);
-        self.wallets.note(&owner, &request.estimate, now);
-        if self.slices && self.wallets.may_reserve(&owner, now) {
+        if source == Source::Any {
+            self.wallets.note(&owner, &request.estimate, now);
+        }
+        if source == Source::Any && self.slices && self.wallets.may_reserve(&owner, now) {
             self.reserve_and_take(&owner, request, now).await
         } else {
             self.ask_store(&owner, request, now).await

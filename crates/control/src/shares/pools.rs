@@ -18,9 +18,11 @@ impl Pools {
     pub(super) fn report(&mut self, state: &State, reports: &ShareReports, now: Duration) -> Vec<PoolLease> {
         let is_declared = |name: &str| state.get(Kind::Pool, name).is_some();
         self.0.retain(|name, _| reports.pools.is_empty() || is_declared(name));
+        // Two edges that have the same name by mistake must not both get its lease.
+        let process = format!("{}#{}", reports.edge, reports.instance);
         let leases = reports.pools.iter().filter(|report| is_declared(&report.pool)).filter_map(|report| {
             let allocator = self.0.entry(report.pool.clone()).or_insert_with(|| Allocator::new(now));
-            Some(PoolLease::of(&report.pool, &allocator.report(&reports.region, &reports.edge, report.to_demands(), now)?))
+            Some(PoolLease::of(&report.pool, &allocator.report(&reports.region, &process, report.to_demands(), now)?))
         });
         leases.collect()
     }

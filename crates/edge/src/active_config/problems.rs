@@ -11,6 +11,8 @@ pub(crate) struct StatusProblems {
     pub(crate) revision: Since,
     /// No control node is followed.
     pub(crate) control_lost: Since,
+    /// The store of files and batches cannot be read.
+    pub(crate) files: Since,
 }
 
 /// The beginning of something that lasts.

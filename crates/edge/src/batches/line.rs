@@ -62,7 +62,10 @@ pub(crate) fn refusal(shared: &Shared, account: &Account) -> Option<RequestError
             "zero data retention applies to this API key, and files and batches are stored. Send the requests one by one".to_owned()
         }
         Some(region) => {
-            format!("the data of this API key must stay in `{region}`, and this edge keeps files in `{here}`. Use an edge in that region")
+            format!(
+                "the data of this API key must stay in `{region}`, and this edge keeps files in `{here}`. Use an edge in that region, \
+             or ask an operator to set `files.data_region`"
+            )
         }
         None => return None,
     };

@@ -168,6 +168,7 @@ impl Run<'_> {
             self.advance(&mut jobs).await?;
         }
         if !jobs.is_empty() {
+            jobs.into_iter().for_each(native::Job::hand_over);
             return Ok(false);
         }
         self.send_lines(&HashSet::new()).await?;

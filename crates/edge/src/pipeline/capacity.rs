@@ -133,7 +133,11 @@ fn soonest(generation: &mut Generation, call: &Call, full: &[(AttemptPlan, Limit
 async fn wait(generation: &mut Generation, call: &Call, attempt: &AttemptPlan, limit: &Limit) -> Result<Pass, NoCapacity> {
     let (claim, max_wait, began) = (generation.claim(limit, call.max_output()), max_wait(generation, limit), generation.now());
     let deferral = generation.deferral();
-    let is_outdated = || deferral.as_ref().is_some_and(|line| (line.is_outdated)());
+    let (shared, caller) = (Arc::clone(&generation.worker.shared), Arc::clone(&generation.context.caller));
+    let key_failure = || shared.keys.load().usable(&caller.public_id, shared.clock.unix_seconds()).err();
+    // The holder of a token is not among the keys.
+    let has_key = key_failure().is_none();
+    let is_outdated = || deferral.as_ref().map_or_else(|| has_key && key_failure().is_some(), |line| (line.is_outdated)());
     let outdated = async {
         while !is_outdated() {
             tokio::time::sleep(LOOK_EVERY).await;
@@ -146,7 +150,7 @@ async fn wait(generation: &mut Generation, call: &Call, attempt: &AttemptPlan, l
             }
             let pass = tokio::select! {
                 pass = wait.at_most(max_wait) => pass,
-                () = outdated, if deferral.is_some() => None,
+                () = outdated => None,
             };
             pass.ok_or_else(|| limit.gate.with(|limiter, now| limiter.wait_of(&claim, now)))
         }
@@ -155,6 +159,9 @@ async fn wait(generation: &mut Generation, call: &Call, attempt: &AttemptPlan, l
     generation.waited(generation.now().since(began).max(LEAST_WAIT));
     // Its batch admits such a line again, or not at all.
     let is_recalled = is_outdated();
+    if is_recalled && deferral.is_none() {
+        generation.passes().revoked = key_failure();
+    }
     if is_recalled { Err(Duration::ZERO) } else { pass }.map_err(|retry_after| {
         if !is_recalled {
             count(generation, attempt, limit, Outcome::Rejected);
@@ -186,7 +193,7 @@ async fn outlast_block(generation: &mut Generation, call: &Call) -> Option<Optio
     Some(limit.pool.is_none().then(|| limit.gate.pass(claim)))
 }
 
-/// How often a waiting line looks at its batch.
+/// How often a waiting request looks at its key, or a line at its batch.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 const WAIT_WITHOUT_POOL: Duration = Duration::from_secs(1);
 /// Each round uses up some of the time that a request may wait, so that the rounds end.

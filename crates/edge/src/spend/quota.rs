@@ -196,7 +196,12 @@ impl Quotas {
             return Ok(ReservationGuard::nothing(self));
         };
         let estimate = Usage { micro_dollars, ..Usage::default() };
-        self.decide(&ReserveRequest { id, limits, selection, estimate, lifetime: lifetime + RESERVATION_GRACE }, caller).await
+        let request = ReserveRequest { id, limits, selection, estimate, lifetime: lifetime + RESERVATION_GRACE };
+        if micro_dollars == 0 {
+            return self.decide(&request, caller).await;
+        }
+        // The edge that takes the batch over must be able to release it.
+        self.guard(self.gate.reserve_in_store(&request).await, &request, caller)
     }
 
     async fn decide(self: &Arc<Self>, request: &ReserveRequest<'_>, caller: &Caller) -> Result<ReservationGuard, Box<Refused>> {
@@ -205,6 +210,16 @@ impl Quotas {
             // Boxed: most requests never come here, and every request's future would carry its state.
             None => Box::pin(self.ask(request, caller)).await,
         };
+        self.guard(decision, request, caller)
+    }
+
+    #[inline]
+    fn guard(
+        self: &Arc<Self>,
+        decision: Decision,
+        request: &ReserveRequest<'_>,
+        caller: &Caller,
+    ) -> Result<ReservationGuard, Box<Refused>> {
         match decision {
             Decision::Allowed(reservation) => {
                 self.notice(&reservation, request, caller);

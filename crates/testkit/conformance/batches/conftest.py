@@ -2,6 +2,7 @@
 
 import os
 import re
+import socket
 import threading
 import time
 import urllib.request
@@ -35,6 +36,15 @@ def vendor():
         yield server
         server.responds.set()
         server.shutdown()
+
+
+@pytest.fixture
+def redis():
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    with harness.started(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", ""], None) as server:
+        server.wait_for(lambda log: re.search("Ready to accept", log))
+        yield {"address": f"127.0.0.1:{port}"}
 
 
 @pytest.fixture

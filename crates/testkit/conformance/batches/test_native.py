@@ -1,6 +1,7 @@
 """Lines that go to a vendor's own batch API."""
 
 import json
+import urllib.request
 
 import pytest
 from batch import create, ended, line, texts
@@ -66,6 +67,38 @@ def test_the_whole_cost_is_reserved_first(start, vendor):
     vendor.ends_batches = True
     ended(edge, created)
     until(lambda: edge.post("/v1/chat/completions", request).status == 200)
+
+
+def remaining(edge):
+    return harness.exchange(urllib.request.Request(f"{edge.url}/v1/key", headers=edge.headers)).json()["data"]["tidegate"]["spend_remaining"]
+
+
+@pytest.mark.parametrize("stop", ["kill", "terminate"])
+def test_a_reservation_in_redis_passes_to_the_next_edge(start, vendor, redis, stop):
+    settings = {"key": {"limits": [{"spend_total": 0.01}]}, "quota": {"redis": {**redis, "call_timeout": "5s"}}}
+    first, second = start(NATIVE, **settings), start(NATIVE, **settings)
+    vendor.ends_batches = False
+    # So many lines make the key a busy one, whose other reservations stay in the edge.
+    created = create(first, map(line, range(40)))
+    until(lambda: vendor.polls)
+    until(lambda: remaining(second) > 0.0055)
+    getattr(first.process.child, stop)()
+    first.process.child.wait()
+    assert remaining(second) < 0.006
+    vendor.ends_batches = True
+    ended(second, created)
+    until(lambda: remaining(second) > 0.009)
+
+
+def test_a_restart_on_a_directory_reserves_the_cost_again_without_waiting_for_a_takeover(start, vendor, tmp_path):
+    settings = {"key": {"limits": [{"spend_total": 0.001}]}, "files": {"directory": str(tmp_path), "takeover_after": "10m"}}
+    first = start(NATIVE, **settings)
+    vendor.ends_batches = False
+    create(first, map(line, range(9)))
+    until(lambda: vendor.batches)
+    first.process.child.kill()
+    second = start(NATIVE, **settings)
+    until(lambda: remaining(second) < 0.0001)
 
 
 def test_a_revoked_key_cancels_the_batch_at_the_vendor(start, vendor):

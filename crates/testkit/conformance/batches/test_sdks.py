@@ -98,12 +98,8 @@ def test_lines_that_run_when_their_key_is_disabled_are_charged(start, vendor):
 
 
 @pytest.fixture
-def storing():
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    with harness.started(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", ""], None) as server:
-        server.wait_for(lambda log: re.search("Ready to accept", log))
-        yield {"storage": {"redis": {"address": f"127.0.0.1:{port}"}}, "key": {"rules": {"store_responses": True}}}
+def storing(redis):
+    return {"storage": {"redis": redis}, "key": {"rules": {"store_responses": True}}}
 
 
 def test_a_background_stream_resumes_at_another_edge(start, storing, vendor):

@@ -59,6 +59,15 @@ impl World {
 
     /// An edge with the keys `ann` and `bob` in the workspace `lab`, and `eve` in `other`. `more` is merged into its configuration.
     async fn edge(&self, more: Value) -> Gateway {
+        let config = self.config(more);
+        let mut services = Services::default();
+        if let Some(telemetry) = &config.process.telemetry {
+            services.telemetry = Telemetry::start(telemetry, &services.registry, &self.exports).expect("an exporter");
+        }
+        Gateway(Box::pin(Edge::start(config.edge, config.mesh, services)).await.expect("the edge starts"))
+    }
+
+    fn config(&self, more: Value) -> tidegate_spec::Config {
         let secret = self.folder.path().join("secret");
         std::fs::write(&secret, "the same on every edge").expect("a file");
         let key = |name: &str, workspace: &str| json!({ "digest": format_digest(&tidegate_edge::auth::digest(name, None)), "workspace": workspace });
@@ -84,12 +93,7 @@ impl World {
         merge(&mut file, more);
         let (config, report) =
             tidegate_config::parse("test.yaml", file.to_string(), &Environment::default(), Secrets::Required, tidegate_edge::check);
-        let config = config.unwrap_or_else(|| panic!("{}", report.render(false)));
-        let mut services = Services::default();
-        if let Some(telemetry) = &config.process.telemetry {
-            services.telemetry = Telemetry::start(telemetry, &services.registry, &self.exports).expect("an exporter");
-        }
-        Gateway(Box::pin(Edge::start(config.edge, config.mesh, services)).await.expect("the edge starts"))
+        config.unwrap_or_else(|| panic!("{}", report.render(false)))
     }
 
     /// The body of the last request to a provider.

@@ -32,11 +32,11 @@ pub(super) fn run(args: &BatchesArgs, output: &mut Output) -> anyhow::Result<Exi
     }
     let BatchList { batches, missing } = serde_json::from_value(list).context("cannot read the list")?;
     if !missing.is_empty() {
-        output.note(format!("No list from {}.", missing.join(", ")));
-    }
-    if batches.is_empty() {
+        output.note(format!("No list from {}: its edges or its store of files do not respond.", missing.join(", ")));
+    } else if batches.is_empty() {
         output.note("There are no batches. Clients create them with OpenAI's or Anthropic's SDK: see docs/batches.md.");
-    } else {
+    }
+    if !batches.is_empty() {
         output.line(table(
             &["batch", "region", "key", "status", "completed", "failed", "lines", "discounted", "cost"],
             batches.into_iter().map(row),

@@ -26,6 +26,7 @@ struct Edge {
     requests: u64,
     counters: Counters,
     ledger: Ledger,
+    files_failing_since: Option<u64>,
     #[serde(default)]
     credentials_out: Vec<CredentialOut>,
     control_plane: Option<ControlPlane>,
@@ -239,6 +240,7 @@ impl Edge {
             };
             what.to_owned()
         }));
+        problems.extend(self.files_failing_since.map(|_| "the store of files does not respond: uploads fail, and batches wait".to_owned()));
         problems.extend(self.credentials_out.iter().map(|out| {
             let what = refusal(&out.reason);
             let again = match out.again_in_seconds {
@@ -328,6 +330,8 @@ mod tests {
         refused["credentials_out"] = json!([{ "provider": "acme", "credential": "old", "reason": "key_leaked", "again_in_seconds": 90 }]);
         let lines = Edge::deserialize(&refused).unwrap().lines();
         assert!(lines[1].contains("acme rejects the credential `old`: it was leaked") && lines[1].contains("90 s"), "{lines:?}");
+        refused["files_failing_since"] = 1.into();
+        assert!(Edge::deserialize(&refused).unwrap().problems()[0].contains("store of files"));
         let mut differs = json!({
             "version": "0.1.0", "region": "eu", "revision": 7, "unready": [], "requests": 1,
             "file": { "refused": "tidegate.yaml:3:1: unknown key `regoin`", "restart": ["listeners", "quota"] },

@@ -29,6 +29,8 @@ pub(super) struct EdgeStatus {
     requests: usize,
     counters: QuotaStoreStatus,
     ledger: LedgerStatus,
+    /// Since when the store of files and batches cannot be read, in Unix seconds.
+    files_failing_since: Option<u64>,
     /// Credentials that providers reject.
     credentials_out: Vec<BlockedCredential>,
     /// Request fields that endpoints reject.
@@ -134,6 +136,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
             failing: shared.ledger.failing().into_iter().map(Destination::as_str).collect(),
             only_in_redis,
         },
+        files_failing_since: problems.files.get(),
         credentials_out: credentials_out.collect(),
         refusals: refusals.collect(),
         control_plane: shared.config.control.is_some().then(|| ControlPlaneStatus {

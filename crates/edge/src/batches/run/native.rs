@@ -54,6 +54,13 @@ struct Draft {
 
 type Step<T> = std::result::Result<T, VendorError>;
 
+impl Job {
+    /// Its cost stays reserved until the next edge has the batch.
+    pub(super) fn hand_over(self) {
+        self.held.into_iter().for_each(ReservationGuard::hand_over);
+    }
+}
+
 impl Run<'_> {
     /// The jobs that are not done, with their cost reserved. The first run makes them.
     pub(super) async fn jobs(&self) -> Result<Vec<Job>> {
@@ -138,7 +145,11 @@ impl Run<'_> {
     /// False if a budget has no room for it.
     async fn reserve(&self, job: &mut Job) -> Result<bool> {
         let (shared, state) = (&self.worker.shared, self.worker.shared.state.load_full());
-        job.reservation.take().into_iter().for_each(|earlier| shared.quotas.gate().cancel(earlier));
+        if let Some(earlier) = job.reservation.take() {
+            shared.quotas.gate().cancel(earlier);
+            // A budget may have no room for both.
+            shared.quotas.gate().all_settled(RELEASE_TIMEOUT).await;
+        }
         let (caller, Some((endpoint, _))) = (line::payer(shared, self.batch), job.destination.find(&state)) else { return Ok(true) };
         let place = (state.model(state.endpoint(endpoint).model()), &*state.target(endpoint).provider.info.slug);
         let id = ulid::Ulid::from_parts(shared.clock.unix_millis(), fastrand::u128(..));
@@ -306,6 +317,7 @@ impl Run<'_> {
 /// Both forms of all lines that wait for their job.
 const DRAFT_BYTES: usize = 8 << 20;
 const MOST_DESTINATIONS: usize = 16;
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 const MOST_TRIES: u32 = 5;
 /// Seconds after a batch's expiry in which a vendor's results are still waited for.
 const LATE_RESULTS: u64 = 3_600;

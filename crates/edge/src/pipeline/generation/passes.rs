@@ -7,6 +7,7 @@ use tidegate_capacity::{Claim, Tokens};
 use tidegate_routing::{AttemptEnd, AttemptPlan, RateHint};
 
 use super::Generation;
+use crate::active_config::auth::AuthFailure;
 use crate::capacity::{ActivePool, Gate, Limit, Pass};
 use crate::health::failure::AttemptFailure;
 use crate::spend::bill::Bill;
@@ -21,6 +22,8 @@ pub(crate) struct Passes {
     claims: Vec<(Arc<Gate>, Claim)>,
     /// The time that it has waited.
     pub(crate) waited: Duration,
+    /// Why its API key has stopped working meanwhile.
+    pub(crate) revoked: Option<AuthFailure>,
     /// The pool that had no room for it.
     pub(crate) spilled_from: Option<Arc<ActivePool>>,
 }

@@ -33,7 +33,8 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptIn
             next = match Box::pin(capacity::admit(&mut generation, &ask.call, proposed)).await {
                 Ok(next) => Some(next),
                 Err(full) => {
-                    let error = failures.without_capacity(full, requested(&generation));
+                    let revoked = generation.passes().revoked.take().map(EdgeError::Auth);
+                    let error = revoked.unwrap_or_else(|| failures.without_capacity(full, requested(&generation)));
                     return Err((generation, error));
                 }
             };

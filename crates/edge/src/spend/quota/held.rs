@@ -45,6 +45,11 @@ impl ReservationGuard {
         self.reservation.as_ref().filter(|reservation| self.quotas.is_journalled(reservation)).cloned()
     }
 
+    /// Leaves what [`Self::to_remember`] has returned in the store, for another process to release.
+    pub(crate) fn hand_over(mut self) {
+        self.reservation.take_if(|reservation| self.quotas.is_journalled(reservation));
+    }
+
     /// Less than a tenth of a spend budget is left.
     pub(super) fn runs_low(&self) -> bool {
         let entries = self.reservation.iter().flat_map(|reservation| &reservation.entries);

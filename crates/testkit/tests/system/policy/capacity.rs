@@ -93,6 +93,20 @@ async fn waiting_requests_pass_in_their_turn_and_a_client_that_leaves_is_never_s
 }
 
 #[tokio::test]
+async fn a_waiting_request_is_never_sent_once_its_key_is_disabled() {
+    let (world, pool) = (World::new(), json!({ "standard": { "wait": "120s" } }));
+    let gateway = world.edge(pooled(pool.clone(), json!({}))).await;
+    let (ann, request) = (gateway.key("ann"), only_pooled());
+    assert_eq!(ann.post(CHAT, &request).await.status, 200);
+    let (queued, ()) = tokio::join!(ann.post(CHAT, &request), async {
+        waiting(&gateway, 1.0).await;
+        gateway.0.reload(world.config(pooled(pool, json!({ "keys": { "ann": { "disabled": true } } }))).mesh).expect("a valid file");
+    });
+    assert_eq!((queued.status, world.hits("chat")), (401, 1), "{}", queued.text());
+    gateway.stop().await;
+}
+
+#[tokio::test]
 async fn a_full_queue_rejects_its_heaviest_user_first() {
     let world = World::new();
     let pool = json!({ "queue_bytes": "48KiB", "standard": { "wait": "120s" } });
