@@ -112,6 +112,8 @@ pub(super) struct Inner {
     /// Reports and lookups take turns separately, so that a long report does not delay `GET /key`.
     pub(super) reports: Semaphore,
     pub(super) lookups: Semaphore,
+    /// Without a bound, every edge that reports at once would get a thread, and each thread keeps memory.
+    pub(super) validations: Semaphore,
     pub(super) stopping: Shutdown,
     /// What the last round of the upkeep has found.
     problem: Mutex<Option<UsageError>>,
@@ -136,6 +138,7 @@ impl MeshUsage {
             caught_up: Mutex::default(),
             reports: Semaphore::new(REPORTS_AT_ONCE),
             lookups: Semaphore::new(LOOKUPS_AT_ONCE),
+            validations: Semaphore::new(VALIDATIONS_AT_ONCE),
             stopping: Shutdown::new(),
             problem: Mutex::default(),
         })))
@@ -320,6 +323,7 @@ impl From<io::Error> for UsageError {
 }
 
 const REPORTS_AT_ONCE: usize = 2;
+const VALIDATIONS_AT_ONCE: usize = 2;
 const LOOKUPS_AT_ONCE: usize = 4;
 /// At most 10 flushes of the disk per second, however many edges report.
 const COMMIT_PAUSE: Duration = Duration::from_millis(100);

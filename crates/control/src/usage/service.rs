@@ -6,8 +6,8 @@ use bytes::Bytes;
 use tidegate_ledger::Facet;
 use tidegate_proto::v1::usage_store_server::{UsageStore, UsageStoreServer};
 use tidegate_proto::v1::{
-    AlertClaim, AlertClaimed, RollupPeriod, RollupRow, UsageBatches, UsageChunk, UsageEmpty, UsageFetch, UsageFound, UsageLookup,
-    UsageQuestion, UsageResult, UsageRows, UsageSources, UsageSourcesRequest, UsageTail, UsageTailRequest, UsageUpload,
+    AlertClaim, AlertClaimed, RollupPeriod, RollupRow, UsageBatch, UsageBatches, UsageChunk, UsageEmpty, UsageFetch, UsageFound,
+    UsageLookup, UsageQuestion, UsageResult, UsageRows, UsageSources, UsageSourcesRequest, UsageTail, UsageTailRequest, UsageUpload,
 };
 use tidegate_runtime::mesh::{MeshName, Peer, Role};
 use tonic::{Request, Response, Status};
@@ -52,13 +52,9 @@ impl UsageStore for MeshUsage {
             // A clock that is ahead must not hide the later reports of this edge.
             edge.until_ms = edge.until_ms.min(self.0.parts.clock.unix_millis());
         }
-        let is_usage = |rows: UsageRows| rows.erasures.is_empty() && rows.revoked_keys.is_empty();
-        let valid = move |_: &_| {
-            let is_valid =
-                batches.iter().all(|batch| batch.source.len() == SOURCE_BYTES && UsageRows::unpack(&batch.rows).is_ok_and(is_usage));
-            Ok(is_valid.then_some(batches))
-        };
+        let (valid, turn) = (move |_: &_| Ok(batches.iter().all(is_usage).then_some(batches)), self.0.validations.acquire().await);
         let batches = self.blocking(valid).await?.ok_or_else(|| Status::invalid_argument("a batch is not well-formed usage"))?;
+        drop(turn);
         self.0.metrics.batches.with_label_values(&["edge"]).inc_by(batches.len() as u64);
         self.replicate(batches).await?;
         Ok(Response::new(UsageEmpty {}))
@@ -141,6 +137,12 @@ fn admit<T>(request: &Request<T>, role: Role) -> Result<Option<&MeshName>, Statu
         Some(name) if name.role() != role => Err(Status::permission_denied(format!("{name} may not make this call"))),
         name => Ok(name),
     }
+}
+
+/// Whether an edge may send this batch. Nodes of every version must be able to read it, so the generated code does.
+fn is_usage(batch: &UsageBatch) -> bool {
+    batch.source.len() == SOURCE_BYTES
+        && UsageRows::unpack(&batch.rows).is_ok_and(|rows| rows.erasures.is_empty() && rows.revoked_keys.is_empty())
 }
 
 fn question(asked: &UsageQuestion) -> Question {

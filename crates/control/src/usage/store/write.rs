@@ -345,7 +345,7 @@ pub(super) fn require_format(head: &UsageStoreHead) -> io::Result<()> {
 const FORMAT: u32 = 1;
 /// More than the clocks of two nodes differ when both are right.
 const CLOCK_SKEW_MS: u64 = 60_000;
-/// About a million rows. Only a mesh with tens of thousands of requests per second reaches this between two rounds of the upkeep.
+/// About a million rows. Below this, the upkeep flushes them.
 const MAX_UNFLUSHED_BYTES: usize = 96 << 20;
 /// About 14 MB. Readers wait while these rows are added up.
 pub(super) const MAX_STAGED_ROWS: usize = 30_000;
