@@ -5,7 +5,9 @@ mod text;
 use bytes::Bytes;
 use serde_json::Value;
 use serde_json::value::RawValue;
-use tidegate_wire::{Call, Facts, FinishReason, ResponseFormat, TextForm, TextRole, ToolVerdict, violates_schema};
+use tidegate_wire::{
+    Call, EventTemplate, Facts, FinishReason, Framing, ResponseFormat, TextForm, TextInfo, TextRole, ToolVerdict, violates_schema,
+};
 
 use crate::sample::Defect;
 
@@ -58,14 +60,27 @@ pub fn inspect(call: &Call, response: &Response<'_>) -> Option<Inspection> {
 
 /// The text and the reasoning.
 pub(crate) fn output(call: &Call, body: &Bytes) -> Option<(String, String)> {
-    let texts = if call.stream() { call.api().stream_texts(body.clone()) } else { call.api().response_texts(body.clone()) }.ok()?;
     let (mut text, mut reasoning) = (String::new(), String::new());
-    for part in texts.iter().filter(|part| !call.stream() || part.info.form == TextForm::Delta) {
-        if part.info.role == TextRole::Assistant {
-            text.push_str(&part.text);
-        } else if part.info.role == TextRole::Reasoning {
-            reasoning.push_str(&part.text);
+    let mut add = |info: TextInfo, part: &str| match info.role {
+        _ if call.stream() && info.form != TextForm::Delta => {}
+        TextRole::Assistant => text.push_str(part),
+        TextRole::Reasoning => reasoning.push_str(part),
+        _ => {}
+    };
+    if call.stream() {
+        // The JSON of an event is on one line. Most are like the one before, and need no parsing.
+        let mut template: Option<EventTemplate> = None;
+        for line in Framing::Array.events(body).filter(|line| line.contains(&b'{')) {
+            if let Some((info, found)) = template.as_ref().and_then(|template| Some((template.info, template.read(&line)?))) {
+                add(info, &found.text);
+                continue;
+            }
+            let texts = call.api().stream_texts(line).ok()?;
+            texts.iter().for_each(|part| add(part.info, &part.text));
+            template = texts.template();
         }
+    } else {
+        call.api().response_texts(body.clone()).ok()?.iter().for_each(|part| add(part.info, &part.text));
     }
     Some((text, reasoning))
 }
