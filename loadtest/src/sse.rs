@@ -4,7 +4,7 @@
 //! Mock and generator share one machine, so the difference is the time the chunk spent on its way, however a gateway re-framed it
 //! and whatever dialect it came from. Sixteen zeros mark chunks that are counted but not timed.
 
-use memchr::{memchr, memchr_iter};
+use memchr::memchr_iter;
 
 /// Digits of a stamp; enough for microseconds until the year 2286.
 pub(crate) const STAMP_DIGITS: usize = 16;
@@ -32,7 +32,7 @@ pub(crate) struct EventScanner {
 }
 
 impl EventScanner {
-    /// Reads the next bytes of the body; calls `event` for each `data:` line that they complete.
+    /// Reads the next bytes of the body; calls `event` for each `data:` line that they complete, or for each of its stamps.
     pub(crate) fn feed(&mut self, bytes: &[u8], mut event: impl FnMut(Event)) {
         let mut start = 0;
         for end in memchr_iter(b'\n', bytes) {
@@ -62,24 +62,19 @@ fn classify(line: &[u8], event: &mut impl FnMut(Event)) {
         return;
     };
     let data = data.trim_ascii();
-    event(match stamp(data) {
-        Some(sent) => Event::Chunk(sent),
-        None if data == b"[DONE]" => Event::Done,
-        None => Event::Other,
-    });
+    let mut stamps = stamps(data).peekable();
+    if stamps.peek().is_none() {
+        event(if data == b"[DONE]" { Event::Done } else { Event::Other });
+    }
+    // A guardrail holds the last word of a chunk back, so the last event has the stamps of two.
+    stamps.for_each(|sent| event(Event::Chunk(sent)));
 }
 
-/// The number behind the first mark that has enough digits behind it.
-fn stamp(mut data: &[u8]) -> Option<u64> {
-    while let Some(at) = memchr(STAMP_MARK, data) {
-        data = &data[at + 1..];
-        if let Some(digits) = data.get(..STAMP_DIGITS)
-            && digits.iter().all(u8::is_ascii_digit)
-        {
-            return Some(digits.iter().fold(0, |value, digit| value * 10 + u64::from(digit - b'0')));
-        }
-    }
-    None
+/// The number behind each mark that has enough digits behind it.
+fn stamps(data: &[u8]) -> impl Iterator<Item = u64> {
+    let numbers = memchr_iter(STAMP_MARK, data).filter_map(|at| data[at + 1..].get(..STAMP_DIGITS));
+    let numbers = numbers.filter(|digits| digits.iter().all(u8::is_ascii_digit));
+    numbers.map(|digits| digits.iter().fold(0, |value, digit| value * 10 + u64::from(digit - b'0')))
 }
 
 /// Writes a stamp over sixteen bytes.

@@ -70,7 +70,9 @@ def test_the_whole_cost_is_reserved_first(start, vendor):
 
 
 def remaining(edge):
-    return harness.exchange(urllib.request.Request(f"{edge.url}/v1/key", headers=edge.headers)).json()["data"]["tidegate"]["spend_remaining"]
+    return harness.exchange(urllib.request.Request(f"{edge.url}/v1/key", headers=edge.headers)).json()["data"]["tidegate"][
+        "spend_remaining"
+    ]
 
 
 @pytest.mark.parametrize("stop", ["kill", "terminate"])

@@ -1,7 +1,5 @@
 """Files, batches and background responses by the official SDKs. One edge gets the work, and another is asked about it."""
 
-import re
-import socket
 from pathlib import Path
 
 import anthropic

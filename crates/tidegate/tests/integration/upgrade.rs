@@ -2,7 +2,7 @@
 //!
 //! `fixtures` opens data that they wrote and runs with every change. `released` runs the binaries themselves: `bash .ci/test upgrade`.
 //! `import` moves usage from Redis to control nodes in unusual orders. `usage` takes parts of the same mesh away.
-//! `from_serve` moves the data of `tidegate serve` into it.
+//! `from_serve` moves the data of `tidegate serve` into it. `soak` kills its processes for half an hour.
 
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and reports what it tried")]
 
@@ -11,6 +11,7 @@ mod from_serve;
 mod import;
 mod mesh;
 mod released;
+mod soak;
 mod usage;
 
 /// A released binary that a mesh may be upgraded from.

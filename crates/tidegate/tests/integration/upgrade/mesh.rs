@@ -152,12 +152,17 @@ impl Mesh {
 
     /// Loads `dump.rdb` at the start and saves it at the end.
     pub(crate) fn start_redis(&self) {
-        let address = self.address("redis-1", 0);
+        self.start_redis_named("redis-1");
+    }
+
+    pub(crate) fn start_redis_named(&self, name: &str) {
+        let (address, directory) = (self.address(name, 0), format!("data/{name}"));
+        fs::create_dir_all(self.path(&directory)).unwrap();
         let (_, port) = address.split_once(':').unwrap();
-        let arguments = ["--bind", "127.0.0.1", "--port", port, "--dir", "data/redis-1", "--save", "3600 1"];
-        let starts = || self.log("redis-1").matches("Ready to accept").count();
+        let arguments = ["--bind", "127.0.0.1", "--port", port, "--dir", &directory, "--save", "3600 1"];
+        let starts = || self.log(name).matches("Ready to accept").count();
         let before = starts();
-        self.run_in_background("redis-1", Command::new("redis-server").args(arguments));
+        self.run_in_background(name, Command::new("redis-server").args(arguments));
         until("Redis", || starts() > before);
     }
 
@@ -174,6 +179,12 @@ impl Mesh {
         let mut process = self.running.lock().remove(name).unwrap();
         assert!(Command::new("kill").args(["-s", signal, &process.child.id().to_string()]).status().unwrap().success());
         process.child.wait().unwrap().code()
+    }
+
+    /// The resident memory of a process without the pages of files, in MiB.
+    pub(crate) fn memory(&self, name: &str) -> u64 {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.running.lock()[name].child.id())).unwrap();
+        status.split_once("RssAnon:").unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap() >> 10
     }
 
     /// The exit code of a process that has exited by itself; it can be started again then.
@@ -302,7 +313,7 @@ impl Drop for Mesh {
 }
 
 /// The status and the JSON body of one request; status 0 when there is no response.
-fn exchange(address: &str, request: &str, key: &str, body: &str) -> (u16, Value) {
+pub(crate) fn exchange(address: &str, request: &str, key: &str, body: &str) -> (u16, Value) {
     let send = || -> std::io::Result<String> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_read_timeout(Some(Duration::from_secs(60)))?;
