@@ -179,9 +179,9 @@ impl Followers {
     }
 
     /// Gives an edge its shares of limits, after those that were not sent yet. When too many wait already, these are dropped, and the edge reports
-    /// again.
-    pub fn offer_shares(&self, edge: &str, assign: &Assign) {
-        for follower in self.named(edge) {
+    /// again. They belong to the process that has reported, and not to another of the same name.
+    pub fn offer_shares(&self, edge: &str, instance: u64, assign: &Assign) {
+        for follower in self.named(edge).into_iter().filter(|follower| follower.introduction.instance == instance) {
             let mut outbox = follower.outbox.lock();
             match &mut outbox.assign {
                 Some(waiting) if waiting.shares.len() + waiting.unknown.len() < SHARES_WAITING => {
@@ -386,3 +386,19 @@ const QUALITY_EVERY: Duration = Duration::from_secs(5);
 const SHARES_WAITING: usize = 2_000;
 /// Responses that wait for an edge that does not read.
 const MAX_QUEUED_RESPONSES: usize = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_reaches_one_of_two_edges_of_the_same_name() {
+        let followers = Followers::default();
+        let twins = [1, 2].map(|instance| {
+            let (region, build, address) = Default::default();
+            followers.join(Introduction { edge: "edge".into(), region, build, max_feature_level: None, address, instance }, 0)
+        });
+        followers.offer_shares("edge", 2, &Assign::default());
+        assert_eq!(twins.map(|twin| twin.take_mail().is_some()), [false, true]);
+    }
+}

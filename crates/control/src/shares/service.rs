@@ -92,13 +92,13 @@ impl ShareService {
         let Ok(permit) = Arc::clone(&inner.on_their_way).try_acquire_owned() else {
             return inner.metrics.passed(Passed::Dropped);
         };
-        let edge = introduction.edge.clone();
-        let reports = ShareReports { region: introduction.region.clone(), edge: edge.clone(), instance: introduction.instance, ..reports };
+        let (edge, instance) = (introduction.edge.clone(), introduction.instance);
+        let reports = ShareReports { region: introduction.region.clone(), edge: edge.clone(), instance, ..reports };
         let tasks = inner.parts.tasks.clone();
         tasks.spawn("share-reports", async move {
             match inner.ask_leader(reports).await {
                 Some(assign) => {
-                    inner.parts.followers.offer_shares(&edge, &assign);
+                    inner.parts.followers.offer_shares(&edge, instance, &assign);
                     inner.metrics.passed(Passed::Responded);
                 }
                 None => inner.metrics.passed(Passed::NoResponse),
