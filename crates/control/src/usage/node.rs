@@ -16,7 +16,7 @@ use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{UsageBatch, UsageErasure, UsageLogPosition, UsageRows};
 use tidegate_runtime::{Clock, Shutdown};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::metrics::UsageMetrics;
 use super::progress;
@@ -35,6 +35,8 @@ pub struct UsageConfig {
     pub max_bytes: u64,
     /// How long hours and days are kept otherwise.
     pub retention: Retention,
+    /// Rows that take this much memory are flushed before their time.
+    pub buffer_bytes: u64,
 }
 
 impl Default for UsageConfig {
@@ -45,7 +47,8 @@ impl Default for UsageConfig {
 
 impl From<&UsageSettings> for UsageConfig {
     fn from(settings: &UsageSettings) -> Self {
-        Self { max_bytes: settings.max_bytes, retention: retention(settings.keep_hours, settings.keep_days) }
+        let UsageSettings { max_bytes, buffer_bytes, keep_hours, keep_days } = *settings;
+        Self { max_bytes, retention: retention(keep_hours, keep_days), buffer_bytes }
     }
 }
 
@@ -128,7 +131,7 @@ impl MeshUsage {
     /// A metric of these names exists in the registry.
     pub fn new(parts: UsageParts, registry: &Registry) -> prometheus::Result<Self> {
         Ok(Self(Arc::new(Inner {
-            store: Store::new(parts.directory.clone()),
+            store: Store::new(parts.directory.clone(), parts.config.buffer_bytes),
             parts,
             metrics: UsageMetrics::register(registry)?,
             waiting: Mutex::default(),
@@ -255,6 +258,7 @@ impl MeshUsage {
                 () = stop.requested() => return self.0.stopping.request(),
                 () = self.0.arrived.notified() => {}
             }
+            let next_commit = Instant::now() + COMMIT_PAUSE;
             let (batches, callers): (Vec<_>, Vec<_>) = std::mem::take(&mut *self.0.waiting.lock()).into_iter().unzip();
             let (batches, now_ms, max_bytes) = (batches.concat(), self.0.parts.clock.unix_millis(), self.0.parts.config.max_bytes);
             let has_room = self.0.parts.agreement.room() != Room::None;
@@ -265,7 +269,7 @@ impl MeshUsage {
                 // A caller that has left sends its batches again.
                 let _ = caller.send(outcome.clone());
             }
-            sleep(COMMIT_PAUSE).await;
+            sleep_until(next_commit).await;
         }
     }
 
@@ -283,7 +287,7 @@ impl MeshUsage {
                 let all = self.0.copied.borrow();
                 self.others().iter().map(|member| all.get(&member.id).copied().unwrap_or_default()).collect()
             };
-            let (UsageConfig { max_bytes, retention }, now_ms) = (self.0.parts.config, self.0.parts.clock.unix_millis());
+            let (UsageConfig { max_bytes, retention, .. }, now_ms) = (self.0.parts.config, self.0.parts.clock.unix_millis());
             let monotonic_ms = self.0.parts.clock.micros() / 1_000;
             let round = move |store: &Store| {
                 let mut clock = match retention_clock {

@@ -34,14 +34,15 @@ use write::OpenStore;
 /// One node's store. The file is opened at the first call, and again after an error.
 pub(crate) struct Store {
     directory: PathBuf,
+    buffer_bytes: u64,
     /// That of `open`, for readers.
     view: Mutex<Option<Arc<RwLock<View>>>>,
     open: Mutex<Option<OpenStore>>,
 }
 
 impl Store {
-    pub(super) fn new(directory: PathBuf) -> Self {
-        Self { directory, view: Mutex::default(), open: Mutex::default() }
+    pub(super) fn new(directory: PathBuf, buffer_bytes: u64) -> Self {
+        Self { directory, buffer_bytes, view: Mutex::default(), open: Mutex::default() }
     }
 
     /// Adds the batches that are new, durably. Returns a position of the log that includes all of them.
@@ -181,7 +182,7 @@ impl Store {
     pub(super) fn replace(&self, dump: &[u8]) -> io::Result<()> {
         let path = self.directory.join(INCOMING);
         dump::load(dump, &path)?;
-        let mut incoming = OpenStore::open(&path)?;
+        let mut incoming = OpenStore::open(&path, self.buffer_bytes)?;
         self.with(|open| {
             let (table, head) = {
                 let view = open.view.read();
@@ -203,7 +204,7 @@ impl Store {
         fs::create_dir_all(&self.directory)?;
         let path = self.directory.join(INCOMING);
         dump::load(dump, &path)?;
-        adopt::adopt(&mut OpenStore::open(&path)?, region)?;
+        adopt::adopt(&mut OpenStore::open(&path, self.buffer_bytes)?, region)?;
         self.rename(INCOMING, STAGED)
     }
 
@@ -232,7 +233,7 @@ impl Store {
                 }
                 // After a panic, it would keep the file locked.
                 *self.view.lock() = None;
-                let open = OpenStore::open(&self.directory.join(FILE))?;
+                let open = OpenStore::open(&self.directory.join(FILE), self.buffer_bytes)?;
                 *self.view.lock() = Some(Arc::clone(&open.view));
                 open
             }

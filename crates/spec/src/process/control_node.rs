@@ -144,6 +144,13 @@ impl Validator<'_> {
                 "use `1MiB` or more, or leave it out for the default",
             );
         }
+        if usage.buffer_bytes < 1 << 20 {
+            self.error(
+                place.get("buffer_bytes"),
+                "every report would rewrite totals",
+                "use `1MiB` or more, or leave it out for the default",
+            );
+        }
         if retention(usage.keep_hours, usage.keep_days).days < 32 {
             self.error(place.get("keep_days"), "monthly budgets are restored from daily totals", "use `32d` or more");
         }

@@ -10,7 +10,7 @@ const NOW_MS: u64 = HOUR as u64 * 3_600_000;
 
 fn store() -> (TempDir, Store) {
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::new(folder.path().join("usage"));
+    let store = Store::new(folder.path().join("usage"), u64::MAX);
     (folder, store)
 }
 
@@ -53,13 +53,25 @@ fn a_batch_counts_once_in_any_order_and_over_restarts_flushes_and_trimming() {
         store.insert(vec![batches[number].clone()], NOW_MS).unwrap();
         expected |= 1 << number;
         match step % 5 {
-            1 => store = Store::new(folder.path().join("usage")),
+            1 => store = Store::new(folder.path().join("usage"), u64::MAX),
             3 => maintain(&store, u64::MAX, NOW_MS + 3_600_000, Vec::new()),
             _ => {}
         }
         assert_eq!(all(&store), [expected; 3], "step {step}");
     }
     assert!(store.head().unwrap().trimmed > 0);
+}
+
+#[test]
+fn a_full_buffer_is_flushed_with_the_next_commit() {
+    for (buffer_bytes, flushed) in [(1, 2), (1 << 20, 0)] {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::new(folder.path().join("usage"), buffer_bytes);
+        for sequence in 1..=3 {
+            store.insert(vec![added(0, sequence, vec![row(Period::Hour(HOUR), "o", "k", 1)])], NOW_MS).unwrap();
+        }
+        assert_eq!((store.head().unwrap().flushed, all(&store)), (flushed, [3; 3]));
+    }
 }
 
 #[test]
@@ -99,7 +111,7 @@ fn every_series_has_the_same_rows_in_memory_after_a_restart_and_on_disk() {
     store.insert(vec![batch(1, 1, &rows), batch(1, 2, &rows)], NOW_MS).unwrap();
     check(&store, 2);
     drop(store);
-    let store = Store::new(folder.path().join("usage"));
+    let store = Store::new(folder.path().join("usage"), u64::MAX);
     for times in [2, 3] {
         store.insert(vec![batch(1, times as u64, &rows)], NOW_MS).unwrap();
         check(&store, times);
@@ -141,7 +153,7 @@ fn a_flush_in_the_middle_of_a_start_loses_nothing_and_counts_nothing_twice() {
     store.with(|open| open.write_each(log, append)).unwrap();
     drop(store);
     for _ in 0..2 {
-        let (store, rows) = (Store::new(folder.path().join("usage")), write::MAX_STAGED_ROWS as u64);
+        let (store, rows) = (Store::new(folder.path().join("usage"), u64::MAX), write::MAX_STAGED_ROWS as u64);
         assert_eq!((all(&store), store.head().unwrap().flushed), ([rows + 2, rows + 1, rows + 1], 1));
     }
 }
@@ -192,7 +204,7 @@ fn imports_from_redis_count_as_the_largest_of_them() {
         .insert(vec![import(1, 5), added(9, 1, vec![row(Period::Hour(HOUR), "o", "k", 100)]), import(2, 7), import(3, 6)], NOW_MS)
         .unwrap();
     drop(store);
-    assert_eq!(all(&Store::new(folder.path().join("usage"))), [107; 3]);
+    assert_eq!(all(&Store::new(folder.path().join("usage"), u64::MAX)), [107; 3]);
 }
 
 #[test]

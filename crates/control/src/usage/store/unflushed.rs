@@ -8,7 +8,7 @@ use std::io;
 
 use foldhash::HashMap;
 use foldhash::quality::RandomState;
-use indexmap::IndexSet;
+use indexmap::{IndexMap, IndexSet};
 use tidegate_ledger::{Facet, Period, UsageTotals};
 use tidegate_proto::{BorrowedRow, write_totals};
 
@@ -17,7 +17,9 @@ use super::layout::{self, END, OWNER_NAMES, PERIOD_BYTES, Series};
 /// A row's key is taken apart into its *owner* (organisation, API key and workspace) and its *subject* (series, period and the other names).
 #[derive(Default)]
 pub(super) struct Unflushed {
-    owners: BTreeMap<Vec<u8>, Rows>,
+    owners: IndexMap<Box<[u8]>, Rows, RandomState>,
+    /// The index of each owner, in the order of the keys on disk.
+    sorted: BTreeMap<Vec<u8>, usize>,
     subjects: IndexSet<Box<[u8]>, RandomState>,
     /// The key of each owner in [`Series::Keys`].
     by_key: BTreeSet<Vec<u8>>,
@@ -62,36 +64,51 @@ impl Unflushed {
     }
 
     pub(super) fn add(&mut self, staged: &Staged) -> io::Result<()> {
-        let (mut start, mut encoded) = (0, Vec::new());
-        for ([owner_end, end], totals) in &staged.rows {
-            let (owner, subject) = (&staged.names[start..*owner_end], &staged.names[*owner_end..*end]);
-            start = *end;
-            let subject = self.subjects.get_index_of(subject).unwrap_or_else(|| {
-                self.bytes += subject.len() + SUBJECT_OVERHEAD;
-                self.subjects.insert_full(subject.into()).0
-            });
-            let rows = match self.owners.get_mut(owner) {
-                Some(rows) => rows,
-                None => {
-                    self.bytes += 2 * owner.len() + OWNER_OVERHEAD;
-                    self.by_key.insert(in_series_of_keys(owner));
-                    self.owners.entry(owner.to_vec()).or_default()
-                }
-            };
-            let kept = rows.entry(subject as u32).or_insert_with(|| {
-                self.bytes += ROW_OVERHEAD;
-                Box::default()
-            });
-            let mut sum = layout::totals(kept)?;
-            sum += *totals;
-            encoded.clear();
-            write_totals(&sum, &mut encoded);
-            if kept.len() == encoded.len() {
-                kept.copy_from_slice(&encoded);
-            } else {
-                self.bytes = self.bytes + encoded.len() - kept.len();
-                *kept = encoded.as_slice().into();
+        // Nearly every lookup misses the CPU's caches. In short loops of their own, the misses of several rows overlap.
+        let (mut start, mut encoded, mut places) = (0, Vec::new(), Vec::with_capacity(GROUP));
+        for group in staged.rows.chunks(GROUP) {
+            places.clear();
+            for ([owner_end, end], _) in group {
+                places.push((self.owner(&staged.names[start..*owner_end]), self.subject(&staged.names[*owner_end..*end])));
+                start = *end;
             }
+            places.iter().filter_map(|(owner, subject)| self.owners[*owner].get(subject)).for_each(|counts| prefetch(counts));
+            places.iter().zip(group).try_for_each(|(place, (_, totals))| self.add_row(*place, totals, &mut encoded))?;
+        }
+        Ok(())
+    }
+
+    fn owner(&mut self, owner: &[u8]) -> usize {
+        self.owners.get_index_of(owner).unwrap_or_else(|| {
+            self.bytes += 3 * owner.len() + OWNER_OVERHEAD;
+            self.by_key.insert(in_series_of_keys(owner));
+            self.sorted.insert(owner.to_vec(), self.owners.len());
+            self.owners.insert_full(owner.into(), Rows::default()).0
+        })
+    }
+
+    fn subject(&mut self, subject: &[u8]) -> u32 {
+        self.subjects.get_index_of(subject).unwrap_or_else(|| {
+            self.bytes += subject.len() + SUBJECT_OVERHEAD;
+            self.subjects.insert_full(subject.into()).0
+        }) as u32
+    }
+
+    /// `encoded` is a buffer.
+    fn add_row(&mut self, (owner, subject): (usize, u32), totals: &UsageTotals, encoded: &mut Vec<u8>) -> io::Result<()> {
+        let kept = self.owners[owner].entry(subject).or_insert_with(|| {
+            self.bytes += ROW_OVERHEAD;
+            Box::default()
+        });
+        let mut sum = layout::totals(kept)?;
+        sum += *totals;
+        encoded.clear();
+        write_totals(&sum, encoded);
+        if kept.len() == encoded.len() {
+            kept.copy_from_slice(encoded);
+        } else {
+            self.bytes = self.bytes + encoded.len() - kept.len();
+            *kept = encoded.as_slice().into();
         }
         Ok(())
     }
@@ -106,7 +123,12 @@ impl Unflushed {
         let (prefix, mut key) = (Series::Lifetime.prefix(0, owner.iter().copied()).split_off(PERIOD_BYTES), Vec::new());
         let wants = |wanted| series.contains(&wanted);
         let wants_all_time = wants(Series::Lifetime) || wants(Series::Keys);
-        for (owner, rows) in self.owners.range(layout::under(prefix)) {
+        for (owner, index) in self.sorted.range(layout::under(prefix)) {
+            let rows = &self.owners[*index];
+            for (subject, counts) in rows.iter().take(GROUP) {
+                prefetch(counts);
+                prefetch(&self.subjects[*subject as usize]);
+            }
             let mut emit = |of: Series, number: u32, names: &[u8], totals: &UsageTotals| {
                 key.clear();
                 [&of.start(number)[..], owner, names].into_iter().for_each(|part| key.extend_from_slice(part));
@@ -145,6 +167,12 @@ impl Unflushed {
     }
 }
 
+/// Asks the processor to load the beginning of these bytes, and does not wait.
+#[inline]
+fn prefetch(bytes: &[u8]) {
+    branches::prefetch_read_data::<u8, 0>(bytes.as_ptr());
+}
+
 fn in_series_of_keys(owner: &[u8]) -> Vec<u8> {
     let mut names = each_name(owner);
     let [organisation, key] = std::array::from_fn(|_| names.next().unwrap_or_default());
@@ -155,7 +183,9 @@ fn each_name(names: &[u8]) -> impl Iterator<Item = &[u8]> {
     names.split_inclusive(|byte| *byte == END)
 }
 
+/// Rows that are prefetched together.
+const GROUP: usize = 256;
 /// Bytes that the tables and the allocator add to each entry.
 const ROW_OVERHEAD: usize = 48;
 const SUBJECT_OVERHEAD: usize = 56;
-const OWNER_OVERHEAD: usize = 200;
+const OWNER_OVERHEAD: usize = 280;

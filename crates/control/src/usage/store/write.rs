@@ -19,6 +19,8 @@ use super::view::{Changes, View};
 pub(super) struct OpenStore {
     pub(super) view: Arc<RwLock<View>>,
     database: Database,
+    /// Below this size, rows stay in memory until the upkeep flushes them.
+    buffer_bytes: u64,
 }
 
 /// One transaction.
@@ -31,13 +33,13 @@ pub(super) struct Writer<'a> {
     /// The last batch whose rows are counted. Below `head.last` only while the file is being opened.
     counted: u64,
     changes: Changes,
-    /// A batch has changed the totals on disk, so a start must not count it again.
+    /// The buffer is full, or a batch has changed the totals on disk, so that a start must not count it again.
     must_flush: bool,
 }
 
 impl OpenStore {
     /// Opens or creates the file, and counts the part of the log again that was not flushed.
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
+    pub(super) fn open(path: &Path, buffer_bytes: u64) -> io::Result<Self> {
         let database = database(path)?;
         let transaction = database.begin_write().map_err(failed)?;
         let head = transaction.open_table(TABLE).map_err(failed)?.message(HEAD)?;
@@ -47,7 +49,7 @@ impl OpenStore {
         transaction.commit().map_err(failed)?;
         let (table, epoch) = (snapshot(&database)?, fastrand::u64(1..));
         let view = View { table, head, epoch, unflushed: Unflushed::default(), changes: Changes::default() };
-        let mut open = Self { view: Arc::new(RwLock::new(view)), database };
+        let mut open = Self { view: Arc::new(RwLock::new(view)), database, buffer_bytes };
         open.write_each(head.flushed + 1..=head.last, |writer, index| {
             writer.counted = index;
             writer.count(&layout::batch(&writer.table, index)?).map(drop)
@@ -76,7 +78,7 @@ impl OpenStore {
                 staged: Staged::default(),
                 counted: before.head.last,
                 changes: Changes::default(),
-                must_flush: false,
+                must_flush: before.unflushed.bytes() as u64 >= self.buffer_bytes,
             };
             let done = work(&mut writer)?;
             writer.finish()?;
@@ -308,7 +310,7 @@ impl Writer<'_> {
     }
 
     fn finish(&mut self) -> io::Result<()> {
-        if self.must_flush || self.unflushed.is_some_and(|rows| rows.bytes() >= MAX_UNFLUSHED_BYTES) {
+        if self.must_flush {
             self.flush()?;
         }
         self.table.insert(HEAD, self.head.encode_to_vec().as_slice()).map(drop).map_err(failed)
@@ -345,8 +347,6 @@ pub(super) fn require_format(head: &UsageStoreHead) -> io::Result<()> {
 const FORMAT: u32 = 1;
 /// More than the clocks of two nodes differ when both are right.
 const CLOCK_SKEW_MS: u64 = 60_000;
-/// About a million rows. Below this, the upkeep flushes them.
-const MAX_UNFLUSHED_BYTES: usize = 96 << 20;
 /// About 14 MB. Readers wait while these rows are added up.
 pub(super) const MAX_STAGED_ROWS: usize = 30_000;
 /// The operating system caches the rest.

@@ -170,6 +170,10 @@ pub struct UsageSettings {
     #[serde(with = "As::<Size>")]
     #[default(3 << 30)]
     pub max_bytes: u64,
+    /// Memory in which usage is added up before it is written, at least `1MiB`. Raise it, and the node's memory, above 50,000 requests/s in the mesh.
+    #[serde(with = "As::<Size>")]
+    #[default(96 << 20)]
+    pub buffer_bytes: u64,
     /// How long hourly totals are kept.
     #[default(default_keep_hours())]
     pub keep_hours: Duration,
