@@ -126,6 +126,6 @@ async fn begin(
             Begun::Responded(Box::new(Box::pin(phase::background::start(request, (permit, held), plan)).await))
         }
         Source::Providers(plan) => phase::attempt::start(request, (permit, held), plan),
-        Source::Cache(hit) => Begun::Responded(Box::new(Box::pin(settle::from_cache(request, (permit, held), hit)).await)),
+        Source::Cache(hit) => Begun::Responded(Box::new(Box::pin(settle::from_cache(request, (permit, held), *hit)).await)),
     })
 }

@@ -50,6 +50,10 @@ impl Channel {
         Self { text: Pending::default(), json: Some(JsonState::default()) }
     }
 
+    pub(crate) fn prefetch(&self) {
+        tidegate_wire::prefetch(&*self.text.text);
+    }
+
     /// Takes a delta, and returns what may be sent in its place.
     pub(crate) fn push(&mut self, delta: &str, scanner: &Scanner, redactor: &mut Redactor) -> String {
         let Some(json) = &mut self.json else {

@@ -71,6 +71,12 @@ pub(crate) fn finders(enabled: Builtins) -> Vec<Finder> {
     all.into_iter().filter(|(_, serves)| serves.iter().any(|builtin| enabled.contains(*builtin))).map(|(finder, _)| finder).collect()
 }
 
+/// Whether no search can find anything in the rest of a text. That holds for most deltas, field names and keywords of schemas.
+#[inline]
+pub(crate) fn is_trivial(rest: &[u8]) -> bool {
+    rest.len() < prefilter::MIN_TOKEN && !rest.iter().any(|byte| matches!(byte, b'0'..=b'9' | b'@'))
+}
+
 /// A pattern that is partly matched wherever a value may be incomplete. Some end with a NUL, because a full match would hold back one more byte.
 pub(crate) fn in_progress(builtin: Builtin) -> &'static str {
     match builtin {
@@ -78,7 +84,7 @@ pub(crate) fn in_progress(builtin: Builtin) -> &'static str {
         Builtin::ApiKey => r#"[!#-~\x1b]+\x00|:(?://|\\/\\/)[!-.0-?A-~]*\x00|[A-Za-z0-9+/]{40}[ \t\r\n"',]{1,8}A"#,
         Builtin::PrivateKey => r"[!#-~\x1b]+\x00|---- BEGIN|LS0tLS1CRUdJTi[!#-~\x1b\r\n]*\x00",
         Builtin::Email => email::IN_PROGRESS,
-        Builtin::CardNumber => number::CARD,
+        Builtin::CardNumber => number::CARD_IN_PROGRESS,
         Builtin::Iban => number::IBAN,
         Builtin::Phone => number::PHONE,
     }

@@ -139,10 +139,10 @@ impl Scanner {
             if cache.clear_count() != clears {
                 (idle, clears) = (idle_states(cache), cache.clear_count());
             }
-            while keys.next_if(|reading| reading.end <= end).is_some() {}
-            let is_in_key = keys.peek().is_some_and(|reading| reading.start < end);
-            if idle.contains(&Some(state)) && text.is_char_boundary(end) && !is_in_key {
-                settled = end;
+            if idle.contains(&Some(state)) && text.is_char_boundary(end) {
+                while keys.next_if(|reading| reading.end <= end).is_some() {}
+                let is_in_key = keys.peek().is_some_and(|reading| reading.start < end);
+                settled = if is_in_key { settled } else { end };
             }
         }
         settled
@@ -176,8 +176,8 @@ impl RuleSet {
                 ahead.push((first, source));
             }
         };
-        for finder in &self.finders {
-            begin(Source::Builtin(*finder));
+        if !detect::is_trivial(&text.as_bytes()[from..]) {
+            self.finders.iter().for_each(|finder| begin(Source::Builtin(*finder)));
         }
         if let Some((patterns, positions)) = &self.patterns {
             begin(Source::Patterns(patterns.search(text), positions));
@@ -233,4 +233,21 @@ impl RuleSet {
 
 fn is_numeric(rule: &Rule) -> bool {
     matches!(rule.detector, Detector::Builtin(builtin) if builtin.is_numeric())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_of_long_numbers_needs_few_states() {
+        let rules = Builtin::ALL.map(|builtin| Rule { guardrail: "g".into(), detector: Detector::Builtin(builtin), action: Action::Mask });
+        let scanner = Scanner::restoring(&rules).unwrap();
+        for number in 1..500_u64 {
+            let text = format!("{}, ", number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+            assert_eq!(scanner.settled(&text, 0), text.len());
+        }
+        let cache = scanner.caches.get().take().unwrap();
+        assert!(cache.clear_count() == 0 && cache.memory_usage() < 256 << 10, "{} bytes", cache.memory_usage());
+    }
 }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use tidegate_json::scan::{ScanError, Span};
-use tidegate_wire::{Api, EventTemplate, Framing, TextForm, TextInfo, TextRole, Texts};
+use tidegate_wire::{Api, EventTemplate, Framing, TextForm, TextInfo, TextRole, Texts, prefetch};
 
 use crate::channel::Channel;
 use crate::quoting::Quoting;
@@ -68,6 +68,20 @@ impl StreamFilter {
     pub fn new(api: Api, framing: Framing) -> Self {
         let (waiting, channels, texts, unsigned) = Default::default();
         Self { api, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None }
+    }
+
+    /// An event may be about to come: see [`tidegate_wire::prefetch`].
+    pub fn prefetch(&self) {
+        let Some(template) = &self.template else { return };
+        template.prefetch();
+        if let Some((_, open)) = self.channels.last_key_value() {
+            prefetch(&**open);
+            if let Some(Event { content: Content::Matched { event, text, .. }, .. }) = self.waiting.front() {
+                prefetch(&**event);
+                prefetch(&**text);
+            }
+            open.channel.prefetch();
+        }
     }
 
     /// Takes whole events, and appends those that are ready to `out`. After a value that blocks, nothing more is appended.

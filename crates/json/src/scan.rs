@@ -16,6 +16,7 @@ mod checked;
 mod outline;
 mod survey;
 mod typed;
+mod unescape;
 
 use std::borrow::Cow;
 
@@ -24,6 +25,7 @@ pub use self::{checked::Checked, outline::Outline};
 use self::{
     outline::{Ahead, Notes},
     survey::Survey,
+    unescape::unescape,
 };
 
 /// Deepest nesting that is accepted. Sixty-four levels fit into the bits of one word, and no honest request needs twenty.
@@ -662,47 +664,6 @@ fn equal_bytes(word: [u8; 8], byte: u8) -> u64 {
     const ONES: u64 = 0x0101_0101_0101_0101;
     let difference = u64::from_le_bytes(word) ^ (ONES * u64::from(byte));
     difference.wrapping_sub(ONES) & !difference & (ONES << 7)
-}
-
-fn unescape(raw: &str) -> String {
-    let mut out = String::with_capacity(raw.len());
-    let mut rest = raw;
-    // Within a string, a quote comes only after a backslash.
-    while let Some(index) = next_special(rest.as_bytes(), 0) {
-        out.push_str(&rest[..index]);
-        let after = &rest[index + 1..];
-        let Some(letter) = after.chars().next() else { return out };
-        rest = &after[letter.len_utf8()..];
-        match letter {
-            'b' => out.push('\u{8}'),
-            'f' => out.push('\u{c}'),
-            'n' => out.push('\n'),
-            'r' => out.push('\r'),
-            't' => out.push('\t'),
-            'u' => {
-                let (unit, tail) = hex_unit(rest);
-                rest = tail;
-                let low = rest.strip_prefix("\\u").map(hex_unit).filter(|(low, _)| (0xDC00..0xE000).contains(low));
-                let (code, tail) = match low {
-                    Some((low, tail)) if (0xD800..0xDC00).contains(&unit) => (0x10000 + ((unit - 0xD800) << 10) + (low - 0xDC00), tail),
-                    _ => (unit, rest),
-                };
-                rest = tail;
-                out.push(char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER));
-            }
-            other => out.push(other),
-        }
-    }
-    out.push_str(rest);
-    out
-}
-
-/// Reads four hexadecimal digits; the scanner has checked that they are there.
-fn hex_unit(text: &str) -> (u32, &str) {
-    match (text.get(..4), text.get(4..)) {
-        (Some(digits), Some(rest)) => (u32::from_str_radix(digits, 16).unwrap_or(0xFFFD), rest),
-        _ => (0xFFFD, ""),
-    }
 }
 
 #[cfg(test)]

@@ -56,9 +56,13 @@ impl EdgeBody {
 
     /// For code that reads a body in place of the connection.
     pub(crate) async fn next_chunk(&mut self) -> Option<Bytes> {
+        std::future::poll_fn(|context| self.poll_chunk(context)).await
+    }
+
+    pub(crate) fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
         match &mut self.kind {
-            Kind::Full(bytes) => Some(std::mem::take(bytes)).filter(|bytes| !bytes.is_empty()),
-            Kind::Stream(chunks) => std::future::poll_fn(|context| chunks.poll_next(context)).await,
+            Kind::Full(bytes) => Poll::Ready(Some(std::mem::take(bytes)).filter(|bytes| !bytes.is_empty())),
+            Kind::Stream(chunks) => chunks.poll_next(context),
         }
     }
 

@@ -212,5 +212,5 @@ impl Drop for Guard {
 }
 
 /// From this many bytes on, a text full of candidates takes milliseconds.
-const LONG_SCAN: usize = 64 * 1024;
+pub(crate) const LONG_SCAN: usize = 64 * 1024;
 const MAX_LISTED: usize = 16;

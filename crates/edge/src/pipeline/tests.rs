@@ -81,7 +81,7 @@ fn chat(text: &str) -> Value {
 async fn respond(mut request: ModelRequest<'_>, body: &'static str) -> Reply {
     let hit = cache::Hit { body: Bytes::from_static(body.as_bytes()), saved: Money::from_picodollars(7) };
     let Admitted { permit, held, .. } = admit(&mut request).await.unwrap();
-    Box::pin(settle::from_cache(request, (permit, held), Box::new(hit))).await
+    Box::pin(settle::from_cache(request, (permit, held), hit)).await
 }
 
 #[tokio::test]

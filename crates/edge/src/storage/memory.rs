@@ -41,6 +41,14 @@ impl Memory {
 
     /// With `expires`, the value also gets this new expiry.
     pub(super) fn get(&mut self, name: &Name, now: Instant, expires: Option<Instant>) -> Option<Bytes> {
+        // Without a new expiry, only the order of eviction changes.
+        if let Some(entry) = self.entries.get_mut(name).filter(|entry| expires.is_none() && entry.expires > now) {
+            let (values, kind) = (&mut self.shares.get_mut(&entry.owner.name)?.values, entry.owner.kind);
+            self.uses += 1;
+            values.remove(&(kind, std::mem::replace(&mut entry.used, self.uses)));
+            values.insert((kind, self.uses), *name);
+            return Some(entry.value.clone());
+        }
         let entry = self.remove(name).filter(|entry| entry.expires > now)?;
         self.insert(*name, entry.owner, entry.value.clone(), expires.unwrap_or(entry.expires));
         Some(entry.value)

@@ -98,7 +98,9 @@ const IBAN_LENGTHS: [(usize, &str); 18] = [
     (33, "RU"),
 ];
 
-pub(super) const CARD: &str = r"(?-u:[2-6]\d{3}(?:[ -]?\d{4}){3}\b|3\d{3}[ -]?\d{6}[ -]?\d{4,5}\b)";
+/// [`CARD`] with any first digit. Otherwise the automaton needs a state for each set of digits at which a card may have begun: 2¹⁶ and more.
+pub(super) const CARD_IN_PROGRESS: &str = r"(?-u:\d{4}(?:[ -]?\d{4}){3}\b|\d{4}[ -]?\d{6}[ -]?\d{4,5}\b)";
+const CARD: &str = r"(?-u:[2-6]\d{3}(?:[ -]?\d{4}){3}\b|3\d{3}[ -]?\d{6}[ -]?\d{4,5}\b)";
 pub(super) const IBAN: &str = r"(?-u:[A-Z]{2}\d\d(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,3})?\b)";
 pub(super) const PHONE: &str = concat!(
     r"(?-u:\+[1-9](?:[ .-]?\(\d{1,4}\))?(?:[ .-]?\d){1,3}(?: ?\(\d{1,4}\))?(?:[ .-]?\d){3,13}\b|\([2-9]\d\d\) ?\d{3}[ .-]\d{4}\b|",

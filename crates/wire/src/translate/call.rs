@@ -140,8 +140,12 @@ impl Call {
 
     /// The texts of the request, with those of its preset. Pass them to [`Call::with_texts`] after editing.
     pub fn texts(&self) -> Result<Texts, RequestError> {
-        let (api, body) = if self.is_as_sent() { (self.api(), self.as_sent()) } else { (Api::Chat, self.body()) };
-        api.request_texts(body.clone()).map_err(not_json)
+        let body = match self {
+            Self::Native(call) if self.is_as_sent() => call.as_sent().clone(),
+            Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) => self.outlined().clone(),
+            Self::Native(_) | Self::Media(_) => Body::check(self.body().clone()).map_err(not_json)?,
+        };
+        if self.is_as_sent() { self.api() } else { Api::Chat }.request_texts(body).map_err(not_json)
     }
 
     /// The request with the replacements in `texts`, and with facts that match. The limits on size do not apply to the result.

@@ -6,6 +6,7 @@ use tidegate_json::scan::ScanError;
 use crate::{
     model::{
         api::Api,
+        call::Body,
         visit::{Collector, Texts},
     },
     protocols::{
@@ -21,7 +22,7 @@ use crate::{
 
 impl Api {
     /// The texts of a request; see [`crate::Call::texts`].
-    pub(crate) fn request_texts(self, body: Bytes) -> Result<Texts, ScanError> {
+    pub(crate) fn request_texts(self, body: Body) -> Result<Texts, ScanError> {
         Collector::document(body, |request, texts| match self {
             Self::Chat => chat::request(request, texts),
             Self::Responses => responses::request(request, texts),
@@ -38,7 +39,7 @@ impl Api {
 
     /// The texts of a whole response to a client of this API, as [`crate::Completion::write`] returns it.
     pub fn response_texts(self, body: Bytes) -> Result<Texts, ScanError> {
-        Collector::document(body, |response, texts| match self {
+        Collector::document(Body::check(body)?, |response, texts| match self {
             Self::Chat => chat::response(response, texts),
             Self::Responses => responses::response(response, texts),
             Self::Messages => messages::response(response, texts),

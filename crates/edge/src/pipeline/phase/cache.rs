@@ -141,15 +141,29 @@ fn hit(request: &mut ModelRequest<'_>, entry: &Entry, body: &[u8]) -> Hit {
     if let Some(served) = request.state.snapshot.model(&entry.model) {
         request.models[0] = served;
     }
-    // The IDs of responses, items and tool calls are made of the generation's ULID.
-    let ulid = |id: &str| id.trim_start_matches("gen-").to_owned();
-    let body = String::from_utf8_lossy(body).replace(&ulid(&entry.source), &ulid(&request.arrived.id));
+    let body = with_new_ids(body, &entry.source, &request.arrived.id);
     let filter = request.filter();
     filter.header("x-openrouter-cache-age", &age.to_string());
     filter.header("x-openrouter-cache-ttl", &entry.ttl.saturating_sub(age).to_string());
     filter.header("x-openrouter-cache-source-id", &entry.source);
     entry.changed.iter().for_each(|changed| filter.header("x-tidegate-changed", changed));
     Hit { body: body.into(), saved }
+}
+
+/// The IDs of responses, items and tool calls are made of the generation's ULID.
+fn with_new_ids(body: &[u8], source: &str, id: &str) -> Vec<u8> {
+    let [old, new] = [source, id].map(|id| id.strip_prefix("gen-").unwrap_or(id).as_bytes());
+    let (mut out, mut copied) = (Vec::with_capacity(body.len()), 0);
+    // A substring searcher takes longer to build than a short response to search.
+    for at in old.last().into_iter().flat_map(|last| memchr::memchr_iter(*last, body)) {
+        if let Some(before) = body[copied..=at].strip_suffix(old) {
+            out.extend_from_slice(before);
+            out.extend_from_slice(new);
+            copied = at + 1;
+        }
+    }
+    out.extend_from_slice(&body[copied..]);
+    out
 }
 
 fn flag(header: &str, value: Option<String>) -> Result<Option<bool>, RequestError> {

@@ -86,7 +86,7 @@ pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) ->
 }
 
 /// Responds from the cache. The request is logged, counted and recorded like any other, with no tokens, no cost, and what it has saved.
-pub(crate) async fn from_cache(request: ModelRequest<'_>, granted: Granted, hit: Box<Hit>) -> Reply {
+pub(crate) fn from_cache(request: ModelRequest<'_>, granted: Granted, hit: Hit) -> impl Future<Output = Reply> + use<> {
     let content = if request.call.stream() { Content::of_stream(request.arrived.path.framing) } else { Content::Json };
     let (mut generation, _, mut headers) = request.open(granted, None);
     let facts = Facts { usage: Some(Usage::default()), ..Facts::default() };
@@ -96,9 +96,11 @@ pub(crate) async fn from_cache(request: ModelRequest<'_>, granted: Granted, hit:
     generation.await_review();
     let filter = headers.filter.take();
     let reply = headers.add_to(Reply::whole(http::StatusCode::OK, content, hit.body));
-    match filter {
-        Some(filter) => filter.apply(reply).await,
-        None => reply,
+    async move {
+        match filter {
+            Some(filter) => filter.apply(reply).await,
+            None => reply,
+        }
     }
 }
 

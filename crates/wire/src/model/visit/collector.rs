@@ -44,9 +44,8 @@ impl Signed {
 
 impl Collector {
     /// The texts that `visit` finds in a JSON document.
-    pub(crate) fn document(document: Bytes, visit: impl FnOnce(&Object<'_>, &mut Self)) -> Result<Texts, ScanError> {
-        let body = Body::check(document.clone())?;
-        let mut collector = Self::new(document);
+    pub(crate) fn document(body: Body, visit: impl FnOnce(&Object<'_>, &mut Self)) -> Result<Texts, ScanError> {
+        let mut collector = Self::new(Bytes::clone(&body));
         collector.texts.roots.push(0);
         // Some hosts of Google's API put a response into a list.
         if let Some(root) = Node::root(&body)?.objects().next() {

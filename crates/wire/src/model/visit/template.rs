@@ -61,6 +61,11 @@ impl Texts {
 }
 
 impl EventTemplate {
+    /// See [`crate::prefetch`].
+    pub fn prefetch(&self) {
+        crate::prefetch(&*self.event);
+    }
+
     /// `None` if the event differs anywhere else, or is not well-formed.
     pub fn read<'a>(&self, event: &'a [u8]) -> Option<TemplateMatch<'a>> {
         let (mut found, mut compared, mut end) = (TemplateMatch::default(), 0, 0);

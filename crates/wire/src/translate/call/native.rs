@@ -15,7 +15,7 @@ use super::{Call, OfferedTools};
 use crate::{
     model::{
         api::{Api, InPath},
-        call::{ChatCall, ReadLimits, RequestFacts, Scanned, Source, Translation, fields},
+        call::{Body, ChatCall, ReadLimits, RequestFacts, Scanned, Source, Translation, fields},
         context::History,
         dialect::Dialect,
         error::RequestError,
@@ -112,7 +112,7 @@ impl NativeCall {
         }
     }
 
-    pub(super) fn as_sent(&self) -> &Bytes {
+    pub(super) fn as_sent(&self) -> &Body {
         &self.source.body
     }
 
