@@ -159,7 +159,7 @@ fn print(measurement: &Measurement) {
     let failures = measurement.failures;
     line("failures", failures.total().to_string());
     if failures.total() > 0 {
-        line("", format!("{failures:?}"));
+        line("", failures.to_string());
         line("first error", measurement.first_error.clone().unwrap_or_default());
     }
 }

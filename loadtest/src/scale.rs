@@ -38,7 +38,7 @@ pub(crate) struct Arguments {
     /// The `tidegate` binary, built with `--release`.
     #[arg(long, default_value = "target/release/tidegate")]
     binary: PathBuf,
-    /// Simulated edges. A third of them follow each control node.
+    /// Simulated edges, at least 10. A third of them follow each control node.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(10..=5_000))]
     edges: u64,
     /// API keys in the cluster.
@@ -47,14 +47,14 @@ pub(crate) struct Arguments {
     /// Endpoints in the cluster, 10 for each model.
     #[arg(long, default_value_t = 4_000, value_parser = clap::value_parser!(u64).range(10..=10_000))]
     endpoints: u64,
-    /// Requests per second that each edge reports.
+    /// Requests per second that each edge reports, at least 4.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(4..=5_000))]
     rate: u64,
     /// Seconds between the arrival of the last edge and the measurement of the steady state.
     #[arg(long, default_value_t = 15)]
     warm_up: u64,
     /// Seconds of steady state to measure. Control nodes write usage totals every 30 s and uptime every 60 s.
-    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
 }
 
@@ -62,7 +62,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let Arguments { edges, keys, endpoints, rate, .. } = *arguments;
     let directory = tempfile::tempdir().context("create a temporary folder")?;
     console::progress(format!("starting 3 control nodes with {endpoints} endpoints and {keys} keys"));
-    let cluster = Cluster::start(&arguments.binary, directory.path(), NODES, (endpoints, keys), &cluster::pools())?;
+    let cluster = Cluster::start(
+        &arguments.binary,
+        directory.path(),
+        NODES,
+        (endpoints, keys),
+        &cluster::More { mesh: cluster::pools(), node: String::new() },
+    )?;
     let traffic = Arc::new(Traffic::new(endpoints, keys, rate));
     console::result(format!("{edges} edges at {rate} requests/s each, {keys} keys, {endpoints} endpoints"));
     console::result(format!("memory without edges: {}", memory(&cluster.usage())));

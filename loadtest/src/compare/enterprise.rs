@@ -55,8 +55,9 @@ pub(super) fn start(binary: &Path, setup: &Setup<'_>, folder: &Path, more: &str)
     let (issuer, token) = start_issuer()?;
     fs::write(folder.join("mesh.yaml"), tidegate::catalog(setup) + &policies(&issuer) + more)?;
     output_of(&mut tidegate(&["apply", "-f", "mesh.yaml", "--yes", "--immediate"]))?;
+    // Under valgrind, the default timeouts would make the edge give Redis up, and count in its memory.
     let edge_config = format!(
-        "{}control: {{ endpoints: [\"http://{sync}\"], kek: {} }}\nquota: {{ redis: {{ address: \"{redis}\" }} }}\n",
+        "{}control: {{ endpoints: [\"http://{sync}\"], kek: {} }}\nquota: {{ redis: {{ address: \"{redis}\", call_timeout: 5s, connect_timeout: 5s }} }}\n",
         tidegate::process(setup),
         quoted(&folder.join("kek"))
     );
@@ -65,7 +66,6 @@ pub(super) fn start(binary: &Path, setup: &Setup<'_>, folder: &Path, more: &str)
 
 /// Limits and the pool are counted for every request, and never reached.
 fn policies(issuer: &str) -> String {
-    let providers = tidegate::providers().collect::<Vec<_>>().join(", ");
     format!(
         r#"organisations: {{ acme: {{}} }}
 workspaces:
@@ -73,13 +73,21 @@ workspaces:
     organisation: acme
     limits: [{{ tokens_per_minute: 1000000000000 }}, {{ spend_per_day: 100000000, per_user: true }}]
     rules: {{ guardrails: [everything] }}
-guardrails:
-  everything: {{ action: mask, detect: [api_key, private_key, card_number, iban, email, phone] }}
 issuers:
   company: {{ issuer: "{issuer}", jwks: "{issuer}/keys", audiences: [{AUDIENCE}], mappings: [{{ workspace: load }}] }}
+"#
+    ) + &guardrail_and_pool()
+}
+
+/// The policies that need no other process.
+pub(super) fn guardrail_and_pool() -> String {
+    let providers = tidegate::providers().collect::<Vec<_>>().join(", ");
+    format!(
+        "guardrails:
+  everything: {{ action: mask, detect: [api_key, private_key, card_number, iban, email, phone] }}
 pools:
   account: {{ providers: [{providers}], requests_per_minute: 1000000000, tokens_per_minute: 1000000000000 }}
-"#
+"
     )
 }
 

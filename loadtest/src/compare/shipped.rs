@@ -14,13 +14,17 @@ use anyhow::{Context, Result, bail};
 
 use super::cases::{self, CASES, SCENARIOS};
 use super::certificate::Certificate;
+use super::enterprise;
 use super::fleet::{self, Kind, LaunchContext};
 use super::launch::find_program;
-use crate::{console, interrupt, load};
+use crate::{console, interrupt, load, scale};
 
 /// Orders the blocks of a function so that its usual path has the fewest jumps (Newell and Pupyrev, "Improved Basic Block Reordering", 2018). LLVM
 /// has this, but leaves it off for most programs.
 const FEWER_JUMPS: &str = " -Cllvm-args=-enable-ext-tsp-block-placement";
+
+/// Takes one bit instead of 24 bytes for most pointers in constants. Only glibc 2.36 and newer can load the result.
+const PACKED_RELOCATIONS: &str = " -Clink-arg=-Wl,-z,pack-relative-relocs";
 
 /// Turns link-time optimisation off for the program that only counts: it takes half of the build, and counts are taken before it. These are flags and
 /// not another profile, because cargo names functions by the profile.
@@ -73,6 +77,7 @@ pub(super) fn build(out: &Path) -> Result<PathBuf> {
     console::progress("building Tidegate with those counts (2 of 2)");
     let mut flags = flag("-Cprofile-use=", &merged);
     flags.push(FEWER_JUMPS);
+    flags.push(if glibc_version().is_some_and(|version| version >= (2, 36)) { PACKED_RELOCATIONS } else { "" });
     cargo(&flags, "shipped", &commit())
 }
 
@@ -82,12 +87,13 @@ pub(super) fn plain() -> Result<PathBuf> {
     cargo(&OsString::new(), "", &commit())
 }
 
-/// Sends a number of every kind of request, most of them small ones, through a build that counts.
+/// Sends a number of every kind of request, most of them small ones, through a build that counts. Code that never runs here is
+/// optimized for size, so policies and usage accounting get a turn too.
 fn exercise(binary: &Path, out: &Path) -> Result<()> {
     let certificate = Certificate::create(out)?;
     let (_mock, upstream) = fleet::start_mock(out, None)?;
     let (_secure_mock, secure_upstream) = fleet::start_secure_mock(out, &certificate)?;
-    let ground = LaunchContext {
+    let mut ground = LaunchContext {
         directory: out,
         started: Cell::new(0),
         upstream,
@@ -101,14 +107,18 @@ fn exercise(binary: &Path, out: &Path) -> Result<()> {
         valgrind: None,
     };
     let tls = load::tls_client(&certificate.cert)?;
-    // Tidegate ends with this function, and writes its counts then.
-    let tidegate = ground.start(Kind::Tidegate)?;
-    for case in CASES {
-        interrupt::check()?;
-        let plan = case.plan(&tidegate, &tls).context("Tidegate serves every case")?;
-        cases::send(&plan, case.requests * REQUEST_FACTOR)?;
+    let guarded = enterprise::guardrail_and_pool() + "defaults: { rules: { guardrails: [everything] } }\n";
+    for (more_config, factor) in [("", REQUEST_FACTOR), (&guarded, POLICY_FACTOR), (CACHED, POLICY_FACTOR)] {
+        ground.more_config = more_config;
+        // Tidegate ends with this block, and writes its counts then.
+        let tidegate = ground.start(Kind::Tidegate)?;
+        for case in CASES.iter().filter(|case| more_config.is_empty() || WITH_POLICIES.contains(&case.name)) {
+            interrupt::check()?;
+            let plan = case.plan(&tidegate, &tls).context("Tidegate serves every case")?;
+            cases::send(&plan, case.requests * factor)?;
+        }
     }
-    Ok(())
+    scale::usage::train(binary)
 }
 
 /// Builds Tidegate with further flags for the compiler and returns the binary. Each kind of build has a folder of its own below the target folder, so
@@ -167,6 +177,13 @@ fn major(program: &Path) -> Option<u8> {
     text.split_once("version ")?.1.split('.').next()?.parse().ok()
 }
 
+/// `None` with another C library.
+fn glibc_version() -> Option<(u32, u32)> {
+    let text = String::from_utf8(Command::new("getconf").arg("GNU_LIBC_VERSION").output().ok()?.stdout).ok()?;
+    let mut numbers = text.strip_prefix("glibc ")?.trim_end().split('.').map(|number| number.parse().ok());
+    numbers.next()?.zip(numbers.next()?)
+}
+
 /// The triple of this machine.
 fn host() -> Result<String> {
     let version = rustc(&["--version", "--verbose"])?;
@@ -183,6 +200,10 @@ fn rustc(arguments: &[&str]) -> Result<String> {
 const SEEDS_OF_THE_SYSTEM: &str = "AWS_LC_SYS_NO_JITTER_ENTROPY";
 /// Without valgrind, this many times more requests are sent than are counted under it.
 const REQUEST_FACTOR: u64 = 10;
+/// Fewer with policies, whose loops would otherwise outweigh the path of a small request.
+const POLICY_FACTOR: u64 = 3;
+const WITH_POLICIES: [&str; 4] = ["json", "agent", "agent-messages", "agent-responses"];
+const CACHED: &str = "defaults: { rules: { cache: always } }\n";
 /// The first version of the system's tool that reads what rustc 1.85 and newer write.
 const OLDEST: u8 = 19;
 /// The last version that is looked for by its number.

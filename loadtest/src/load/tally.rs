@@ -24,6 +24,21 @@ pub(crate) struct Failures {
     pub(crate) unanswered: u64,
 }
 
+impl std::fmt::Display for Failures {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let kinds = [
+            (self.connect, "without a connection"),
+            (self.status, "with an error status"),
+            (self.broken, "broken"),
+            (self.short_streams, "with the wrong number of chunks"),
+            (self.stalled_streams, "stalled"),
+            (self.unanswered, "unanswered"),
+        ];
+        let seen: Vec<_> = kinds.iter().filter(|(count, _)| *count > 0).map(|(count, kind)| format!("{count} {kind}")).collect();
+        formatter.write_str(&seen.join(", "))
+    }
+}
+
 impl Failures {
     /// All kinds together.
     pub(crate) fn total(&self) -> u64 {

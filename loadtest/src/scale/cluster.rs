@@ -22,6 +22,13 @@ pub(super) struct Cluster {
     key: String,
 }
 
+/// YAML that is appended to the generated files.
+#[derive(Default)]
+pub(super) struct More {
+    pub(super) mesh: String,
+    pub(super) node: String,
+}
+
 struct Node {
     process: Process,
     binary: PathBuf,
@@ -34,12 +41,12 @@ struct Node {
 
 impl Cluster {
     /// Starts `count` nodes. `more` is appended to their configuration.
-    pub(super) fn start(binary: &Path, directory: &Path, count: u64, (endpoints, keys): (u64, u64), more: &str) -> Result<Self> {
+    pub(super) fn start(binary: &Path, directory: &Path, count: u64, (endpoints, keys): (u64, u64), more: &More) -> Result<Self> {
         let binary = binary.canonicalize().with_context(|| format!("find {}", binary.display()))?;
-        fs::write(directory.join("mesh.yaml"), mesh(endpoints) + more)?;
+        fs::write(directory.join("mesh.yaml"), mesh(endpoints) + &more.mesh)?;
         fs::write(directory.join("policy.json"), r#"{"limits": [{"spend_per_month": 100}, {"requests_per_minute": 600}]}"#)?;
         fs::write(directory.join("session-key"), format!("{:032x}", fastrand::u128(..)))?;
-        let seed = Node::start(&binary, directory, "seed", 0, None)?;
+        let seed = Node::start(&binary, directory, "seed", 0, None, more)?;
         seed.command(&["control", "init", "--cluster-id", "seed"])?;
         seed.command(&["apply", "-f", "mesh.yaml", "--yes", "--immediate"])?;
         seed.command(&["keys", "create", "--name", "first", "--organisation", "org-0", "--policy", "policy.json"])?;
@@ -48,10 +55,10 @@ impl Cluster {
         let (backup, key) = keys::multiply(&fs::read(directory.join("seed.backup"))?, keys).context("add keys to the backup")?;
         fs::write(directory.join("keys.backup"), backup)?;
 
-        let mut nodes = vec![Node::start(&binary, directory, "control-0", 0, None)?];
+        let mut nodes = vec![Node::start(&binary, directory, "control-0", 0, None, more)?];
         nodes[0].command(&["control", "restore", "keys.backup", "--cluster-id", CLUSTER_ID])?;
         for number in 1..count {
-            let node = Node::start(&binary, directory, &format!("control-{number}"), number, Some(nodes[0].raft))?;
+            let node = Node::start(&binary, directory, &format!("control-{number}"), number, Some(nodes[0].raft), more)?;
             node.command(&["control", "join"])?;
             nodes.push(node);
         }
@@ -89,7 +96,7 @@ impl Cluster {
 }
 
 impl Node {
-    fn start(binary: &Path, directory: &Path, name: &str, region: u64, peer: Option<SocketAddr>) -> Result<Self> {
+    fn start(binary: &Path, directory: &Path, name: &str, region: u64, peer: Option<SocketAddr>, more: &More) -> Result<Self> {
         let (raft, sync, admin, console) = (free_address()?, free_address()?, free_address()?, free_address()?);
         let (peers, file) = (peer.map(|peer| format!("\"{peer}\"")).unwrap_or_default(), format!("{name}.yaml"));
         let config = format!(
@@ -98,7 +105,7 @@ impl Node {
              console: {{listen: \"{console}\", url: \"http://{console}\", session_key: \"file:session-key\"}}\n",
             directory.display()
         );
-        fs::write(directory.join(&file), config)?;
+        fs::write(directory.join(&file), config + &more.node)?;
         let mut process =
             Process::start(name, Command::new(binary).args(["control", "--config", &file]).current_dir(directory), directory)?;
         process.wait_for_response(admin, request(admin, "/status").as_bytes(), TIMEOUT)?;

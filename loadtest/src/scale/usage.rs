@@ -2,7 +2,7 @@
 //!
 //! Every node of a cluster adds up every row, so one node's limit is that of the mesh.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -11,7 +11,7 @@ use prost::Message;
 use tidegate_proto::v1::{UsageBatch, UsageEdge, UsageFound, UsageLookup, UsageQuestion, UsageUpload};
 use tokio::task::JoinSet;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, More};
 use super::grpc::Connection;
 use super::traffic::{Traffic, USAGE_EVERY, unix_millis};
 use super::{CLUSTER_ID, REGIONS, keys};
@@ -25,15 +25,18 @@ pub(crate) struct Arguments {
     /// Simulated edges, in 20 regions.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     edges: u64,
-    /// Requests per second of each edge. A report has those of 2 s.
+    /// Requests per second of each edge, at least 4. A report has those of 2 s.
     #[arg(long, default_value_t = 750, value_parser = clap::value_parser!(u64).range(4..=5_000))]
     rate: u64,
     /// API keys that have traffic.
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=1_100_000))]
     keys: u64,
-    /// Reports of each edge.
-    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    /// Reports of each edge. The node writes its totals every 30 s, so a shorter run leaves that work out.
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     reports: u64,
+    /// The node's `usage.buffer_bytes`, such as 256MiB [default: that of the node].
+    #[arg(long, value_name = "SIZE")]
+    buffer: Option<String>,
 }
 
 /// Numbers the batches of one edge.
@@ -61,6 +64,15 @@ impl Source {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
+    report(arguments).map(console::result)
+}
+
+/// A short run with flushes, for the profile of a PGO build.
+pub(crate) fn train(binary: &Path) -> Result<()> {
+    report(&Arguments { binary: binary.to_owned(), edges: 20, rate: 250, keys: 500, reports: 10, buffer: Some("4MiB".into()) }).map(drop)
+}
+
+fn report(arguments: &Arguments) -> Result<String> {
     let Arguments { edges, rate, keys, reports, .. } = *arguments;
     let (traffic, per_report) = (Traffic::new(ENDPOINTS, keys, rate), rate * USAGE_EVERY.as_secs());
     let (requests, mut rows, mut all) = (edges * reports * per_report, 0, Vec::new());
@@ -76,13 +88,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         all.push((0..reports).map(upload).collect::<Result<Vec<_>>>()?);
     }
     let directory = tempfile::tempdir().context("create a temporary folder")?;
-    let cluster = Cluster::start(&arguments.binary, directory.path(), 1, (ENDPOINTS, keys), "")?;
+    let node = arguments.buffer.as_ref().map(|size| format!("usage: {{buffer_bytes: {size:?}}}\n")).unwrap_or_default();
+    let cluster = Cluster::start(&arguments.binary, directory.path(), 1, (ENDPOINTS, keys), &More { node, mesh: String::new() })?;
     console::progress(format!("reporting {rows} rows"));
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(&cluster, all, requests, rows))
 }
 
 /// `uploads` has those of each edge.
-async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, rows: usize) -> Result<()> {
+async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, rows: usize) -> Result<String> {
     let (node, mut edges) = (cluster.sync_addresses()[0], JoinSet::new());
     let (reader, before, began) = (Connection::open(node).await?, cluster.usage()[0], Instant::now());
     for uploads in uploads {
@@ -110,15 +123,13 @@ async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, r
     let stored = stored_requests(&reader, None).await?;
     ensure!(stored == requests, "the node has {stored} of {requests} requests");
     lookups.sort_unstable();
-    console::result(format!("stored: {:.0} requests/s", requests as f64 / seconds));
-    console::result(format!("CPU of all threads: {:.2} µs per request, {:.2} µs per row", micros / requests as f64, micros / rows as f64));
-    console::result(format!(
-        "lookup of a key meanwhile: median {:.1?}, longest {:.1?}",
-        lookups[lookups.len() / 2],
-        lookups[lookups.len() - 1]
-    ));
-    console::result(format!("peak memory: {} MB", memory / 1_000_000));
-    Ok(())
+    let lines = [
+        format!("stored: {:.0} requests/s, for {seconds:.0} s", requests as f64 / seconds),
+        format!("CPU of all threads: {:.2} µs per request, {:.2} µs per row", micros / requests as f64, micros / rows as f64),
+        format!("lookup of a key meanwhile: median {:.1?}, longest {:.1?}", lookups[lookups.len() / 2], lookups[lookups.len() - 1]),
+        format!("peak memory: {} MB", memory / 1_000_000),
+    ];
+    Ok(lines.join("\n"))
 }
 
 async fn stored_requests(connection: &Connection, key: Option<String>) -> Result<u64> {
