@@ -70,7 +70,7 @@ impl StreamFilter {
         Self { api, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None }
     }
 
-    /// An event may be about to come: see [`tidegate_wire::prefetch`].
+    /// An event may be about to come: see [`tidegate_wire::prefetch()`].
     pub fn prefetch(&self) {
         let Some(template) = &self.template else { return };
         template.prefetch();

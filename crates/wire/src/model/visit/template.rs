@@ -61,7 +61,7 @@ impl Texts {
 }
 
 impl EventTemplate {
-    /// See [`crate::prefetch`].
+    /// See [`crate::prefetch()`].
     pub fn prefetch(&self) {
         crate::prefetch(&*self.event);
     }
