@@ -79,6 +79,7 @@ mod tests {
     use super::unescape;
 
     #[test]
+    #[expect(clippy::disallowed_methods, reason = "serde_json is the reference")]
     fn any_two_parts_decode_as_in_serde_json_at_every_place_in_a_block() {
         let parts = [r"\n", r"\\", r#"\""#, r"\/", r"\b\f\r\t", r"\u00e9", r"\ud83d\ude00", "n", "é", "語", "😀"];
         for (first, second) in parts.iter().flat_map(|first| parts.map(|second| (first, second))) {
