@@ -1,7 +1,10 @@
 //! Traffic with many features on, while edges, the leader and Redis are killed in turn: `bash .ci/test soak`.
 //!
 //! A vendor bills all of a response that a killed edge has cut, and the ledger only what was delivered. So there are two vendors. The clients of
-//! `exact` leave an edge just before it is killed, and its invoice must equal the ledger. The streams and batches of `cut` are always running.
+//! `exact` and of the [`SERVICES`] leave an edge just before it is killed, and their invoices must equal the ledger. The streams and batches of `cut`
+//! are always running.
+
+mod services;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,6 +17,7 @@ use serde_json::{Value, json};
 use tidegate_provider_sim::{RateCard, Sim, SimHandle, SimSpec, Timing};
 use tidegate_testkit::processes::until;
 
+use self::services::{SERVICES, Services};
 use super::mesh::{Mesh, current, exchange};
 use crate::mesh::StopOnDrop;
 
@@ -35,11 +39,12 @@ fn memory_levels_off_and_the_ledger_equals_the_invoice() {
     let vendors = [Timing::instant(), Timing { first_token: 4 * PAUSE, ..Timing::instant() }].map(|timing| {
         runtime.block_on(async { Sim::start(SimSpec { rates: RateCard::named("mistral"), timing, ..SimSpec::default() }).unwrap() })
     });
-    let mesh = Mesh::prepare(3);
-    configure(&mesh, &vendors);
+    let (mesh, services) = (Mesh::prepare(3), runtime.block_on(Services::start()));
+    let declared = configure(&mesh, &vendors);
     mesh.start_redis_named("redis-2");
     let key = mesh.install(&binary, 3);
     mesh.start(EDGES[2], &binary);
+    let unguarded_key = add_services(&mesh, declared, &services);
 
     let (is_over, served, failed) = (AtomicBool::new(false), AtomicU64::new(0), Mutex::new(Vec::new()));
     let (in_service, mut invoices, mut memory) = (EDGES.map(|_| RwLock::new(())), VENDORS.map(|_| BTreeMap::new()), Vec::new());
@@ -59,19 +64,22 @@ fn memory_levels_off_and_the_ledger_equals_the_invoice() {
         let (_stop, repeat, served, failed) = (StopOnDrop(&is_over), &repeat, &served, &failed);
         scope.spawn(|| repeat(10 * PAUSE, &mut collect));
         for (edge, in_service) in EDGES.into_iter().zip(&in_service) {
-            let (mesh, key) = (&mesh, &key);
-            let send = move |(path, body): (&str, Value)| exchange(&mesh.address(edge, 0), &format!("POST {path}"), key, &body.to_string());
-            scope.spawn(move || {
-                repeat(PAUSE, &mut || {
-                    let _in_service = in_service.read();
-                    match send(request("exact/large")) {
-                        (200, _) => _ = served.fetch_add(1, Relaxed),
-                        other => failed.lock().push(other),
-                    }
-                });
-            });
-            scope.spawn(move || repeat(PAUSE, &mut || drop(send(request("cut/large")))));
-            scope.spawn(move || repeat(KILL_EVERY / 3, &mut || assert!(matches!(send(batch()), (0 | 200, _)))));
+            let (mesh, key, services, unguarded_key) = (&mesh, &key, &services, &unguarded_key);
+            let send = move |key: &str, (path, body): (&str, Value)| {
+                exchange(&mesh.address(edge, 0), &format!("POST {path}"), key, &body.to_string())
+            };
+            let must_succeed = move |call: &dyn Fn() -> (u16, Value)| {
+                let _in_service = in_service.read();
+                match call() {
+                    (200, _) => _ = served.fetch_add(1, Relaxed),
+                    other => failed.lock().push(other),
+                }
+            };
+            let key_or_token = move || if fastrand::bool() { key.clone() } else { services.token() };
+            scope.spawn(move || repeat(PAUSE, &mut || must_succeed(&|| send(&key_or_token(), request("exact/large")))));
+            scope.spawn(move || repeat(2 * PAUSE, &mut || must_succeed(&|| services.call(&mesh.address(edge, 0), unguarded_key))));
+            scope.spawn(move || repeat(PAUSE, &mut || drop(send(key, request("cut/large")))));
+            scope.spawn(move || repeat(KILL_EVERY / 3, &mut || assert!(matches!(send(key, batch()), (0 | 200, _)))));
         }
         let began = Instant::now();
         for turn in 1..=(minutes * 60 / KILL_EVERY.as_secs()) as u32 {
@@ -86,10 +94,12 @@ fn memory_levels_off_and_the_ledger_equals_the_invoice() {
     // A stopping edge finishes its work, and reports all of it.
     EDGES.into_iter().for_each(|edge| assert_eq!(mesh.stop(edge, "TERM"), Some(0)));
     collect();
-    until("the same totals on all nodes", || (2..=3).all(|node| ledger(&mesh, node) == ledger(&mesh, 1)));
-    let (charged, billed) = (ledger(&mesh, 1), invoices.each_ref().map(|all| all.values().sum::<u64>()));
+    until("the same totals on all nodes", || (2..=3).all(|node| ledger(&mesh, node, VENDORS) == ledger(&mesh, 1, VENDORS)));
+    let (charged, billed) = (ledger(&mesh, 1, VENDORS), invoices.each_ref().map(|all| all.values().sum::<u64>()));
     println!("picodollars of {VENDORS:?}: {charged:?} in the ledger, {billed:?} on {:?} invoices", invoices.each_ref().map(BTreeMap::len));
+    println!("picodollars of {SERVICES:?}: {:?} in the ledger, {:?} on invoices", ledger(&mesh, 1, SERVICES), services.invoices());
     assert_eq!(failed.into_inner(), []);
+    assert!(!services.invoices().contains(&0) && ledger(&mesh, 1, SERVICES) == services.invoices());
     assert!(billed[0] > 0 && charged[0] == billed[0]);
     assert!(charged[1].abs_diff(billed[1]) < billed[1] / 50);
     // Caches take some minutes to fill.
@@ -129,9 +139,9 @@ fn kill_and_start(mesh: &Mesh, binary: &Path, turn: usize, in_service: &[RwLock<
 }
 
 /// Picodollars for each vendor.
-fn ledger(mesh: &Mesh, node: u16) -> [u64; 2] {
+fn ledger<const N: usize>(mesh: &Mesh, node: u16, vendors: [&str; N]) -> [u64; N] {
     let report = mesh.admin(node, "/usage?period=day&by=provider");
-    VENDORS.map(|vendor| {
+    vendors.map(|vendor| {
         let rows = report["rows"].as_array().unwrap().iter().filter(|row| row["provider"] == vendor);
         rows.map(|row| (row["cost_usd"].as_str().unwrap().parse::<f64>().unwrap() * 1e12).round() as u64).sum()
     })
@@ -163,7 +173,8 @@ fn batch() -> (&'static str, Value) {
     ("/v1/messages/batches", json!({"requests": (0..10).map(line).collect::<Vec<_>>()}))
 }
 
-fn configure(mesh: &Mesh, vendors: &[SimHandle; 2]) {
+/// Writes the files of the edges and of the mesh, and returns the latter.
+fn configure(mesh: &Mesh, vendors: &[SimHandle; 2]) -> Value {
     mesh.write("storage-secret", "made-up-0123456789-abcdefghij-0123456789");
     let first = fs::read_to_string(mesh.path("edge-1.yaml")).unwrap().replace("ledger: {", "ledger: {end_users: true, ");
     for edge in EDGES {
@@ -174,27 +185,44 @@ fn configure(mesh: &Mesh, vendors: &[SimHandle; 2]) {
     }
     let [exact, cut] =
         vendors.each_ref().map(|vendor| json!({"base_url": format!("{}/v1", vendor.url()), "credentials": ["env:PROVIDER_KEY"]}));
-    let large = "upstream_model: mistral-large-2512, prices: {prompt: 0.5, completion: 1.5}, context_length: 200000, max_output: 1000";
-    let small = "upstream_model: mistral-small-2603, prices: {prompt: 0.15, completion: 0.6}, context_length: 200000, max_output: 1000";
-    let experiment = r#"workspaces: ["*"], share: 0.1"#;
-    let declared = format!(
-        "providers: {{exact: {exact}, cut: {cut}}}
-models: {{exact/large: {{}}, exact/small: {{}}, cut/large: {{}}, cut/small: {{}}}}
-endpoints:
-  - {{provider: exact, model: exact/large, {large}}}
-  - {{provider: exact, model: exact/small, {small}}}
-  - {{provider: cut, model: cut/large, {large}}}
-  - {{provider: cut, model: cut/small, {small}}}
-guardrails: {{everything: {{action: mask, detect: [api_key, private_key, card_number, iban, email, phone]}}}}
-organisations:
-  acme:
-    limits: [{{spend_per_day: 100, per_user: true}}]
-    rules: {{guardrails: [everything], cache: always, store_responses: true}}
-pools: {{account: {{providers: [exact, cut], requests_per_minute: 60000}}}}
-experiments:
-  split: {{model: cut/large, candidate: cut/small, {experiment}}}
-  shadow: {{model: exact/large, candidate: exact/small, {experiment}, shadow: {{budget: 100, until: 2100-01-01}}}}
-"
-    );
-    mesh.write("mesh.yaml", &declared);
+    let sizes = [("large", "mistral-large-2512", 0.5, 1.5), ("small", "mistral-small-2603", 0.15, 0.6)];
+    let endpoints = VENDORS.map(|vendor| {
+        sizes.map(|(size, upstream, prompt, completion)| {
+            json!({
+                "provider": vendor, "model": format!("{vendor}/{size}"), "upstream_model": upstream,
+                "prices": {"prompt": prompt, "completion": completion}, "context_length": 200_000, "max_output": 1000,
+            })
+        })
+    });
+    let rules = json!({"guardrails": ["everything"], "cache": "always", "store_responses": true});
+    let shadow = json!({"budget": 100, "until": "2100-01-01"});
+    let declared = json!({
+        "providers": {"exact": exact, "cut": cut},
+        "models": {"exact/large": {}, "exact/small": {}, "cut/large": {}, "cut/small": {}},
+        "endpoints": endpoints.as_flattened(),
+        "guardrails": {"everything": {"action": "mask", "detect": ["api_key", "private_key", "card_number", "iban", "email", "phone"]}},
+        "organisations": {
+            "acme": {"limits": [{"spend_per_day": 100, "per_user": true}], "rules": rules},
+            "unguarded": {"limits": [{"spend_per_day": 10_000}]},
+        },
+        "workspaces": {"people": {"organisation": "acme"}, "apps": {"organisation": "unguarded"}},
+        "pools": {"account": {"providers": VENDORS, "requests_per_minute": 60_000}},
+        "experiments": {
+            "split": {"model": "cut/large", "candidate": "cut/small", "workspaces": ["*"], "share": 0.1},
+            "shadow": {"model": "exact/large", "candidate": "exact/small", "workspaces": ["*"], "share": 0.1, "shadow": shadow},
+        },
+    });
+    mesh.write("mesh.yaml", &declared.to_string());
+    declared
+}
+
+/// Returns the API key for [`Services::call`]. It must exist before pass-through can be granted to it.
+fn add_services(mesh: &Mesh, mut declared: Value, services: &Services) -> String {
+    let created = mesh.command(1, &["keys", "create", "--name", "app", "--organisation", "unguarded", "--workspace", "apps", "--json"]);
+    let created: Value = serde_json::from_str(&created).unwrap();
+    services.declare(&mut declared, created["id"].as_str().unwrap());
+    mesh.write("mesh.yaml", &declared.to_string());
+    mesh.command(1, &["apply", "-f", "mesh.yaml", "--yes", "--immediate"]);
+    until("all edges to accept JWTs", || EDGES.into_iter().all(|edge| mesh.get(edge, 0, "/v1/key", &services.token()).0 == 200));
+    created["key"].as_str().unwrap().to_owned()
 }
