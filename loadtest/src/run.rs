@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::console;
 use crate::load::{self, Measurement, Plan, RequestStyle, Shape};
@@ -67,7 +67,7 @@ pub(crate) struct Arguments {
     pub(crate) json: bool,
 }
 
-/// Measures and prints.
+/// Measures and prints. Some failures are a result; nothing but failures is an error.
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let measurement = plan(arguments)?.run()?;
     if arguments.json {
@@ -75,6 +75,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     } else {
         print(&measurement);
     }
+    let Measurement { completed, open_streams, failures, first_error, .. } = measurement;
+    ensure!(
+        completed + open_streams > 0 || failures.total() == 0,
+        "all requests failed: {}",
+        first_error.unwrap_or_else(|| failures.to_string())
+    );
     Ok(())
 }
 

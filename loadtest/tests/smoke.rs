@@ -88,7 +88,11 @@ fn an_open_loop_keeps_its_rate() {
 #[test]
 fn a_dead_target_is_reported_and_a_foreign_one_refused() {
     let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port");
-    let measured = load(&free.to_string(), &["--connections", "1", "--seconds", "0.2"]);
+    let mut command = Command::new(BINARY);
+    command.args(["run", &format!("http://{free}/v1"), "--json", "--warm-up", "0.1", "--connections", "1", "--seconds", "0.2"]);
+    let output = command.output().expect("the generator starts");
+    assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("all requests failed"), "{output:?}");
+    let measured: Value = serde_json::from_slice(&output.stdout).expect("the result is JSON");
     assert!(measured["failures"]["connect"].as_u64() > Some(0), "{measured:#}");
     assert_eq!(measured["completed"], 0);
 

@@ -43,6 +43,8 @@ pub(crate) fn litellm(setup: &Setup<'_>, scenarios: &[Scenario]) -> Result<Comma
     command.args(["--port", &listen.port().to_string()]);
     command.env("LITELLM_LOG", "ERROR").env("LITELLM_MASTER_KEY", super::fleet::PEER_KEY).env("LITELLM_LOCAL_MODEL_COST_MAP", "True");
     command.env("PATH", path_with(&venv.join("bin"))).env("DISABLE_ADMIN_UI", "True").env("SSL_CERT_FILE", &certificate.cert);
+    // On a busy machine, a worker's imports outlast the default, and it is killed and started again without end.
+    command.env("TIMEOUT_WORKER_HEALTHCHECK", "120");
     Ok(command)
 }
 
