@@ -88,8 +88,20 @@ pub(crate) async fn run<'a>(
         filter.get_or_insert_with(|| Box::new(ResponseFilter::new(worker, &arrived))).compaction = Some(Compaction::default());
     }
     let requested = hints.metadata_field.and_then(|_| requested(&call));
-    let (call, preset) = if purpose == Purpose::Generate { with_preset(call, &state).map_err(rejected)? } else { (call, None) };
-    let call = if purpose == Purpose::Generate { with_default_parameters(call, &state).map_err(rejected)? } else { call };
+    let mut preset = None;
+    if purpose == Purpose::Generate {
+        preset = named_preset(&call);
+        if let Some(slug) = &preset {
+            let found = state.preset(slug).ok_or_else(|| rejected(EdgeError::UnknownPreset { preset: slug.to_string() }))?;
+            call = call.with_preset(&found.fields).map_err(|error| rejected(error.into()))?;
+        }
+        // They fill in what neither the request nor its preset has set.
+        if let Some(fields) = state.default_parameters(|| first_model(&call).map(|name| ModelName::parse(name).slug))
+            && call.api().task() == Task::Converse
+        {
+            call = call.with_preset(fields).map_err(|error| rejected(error.into()))?;
+        }
+    }
     let mut policy = EffectivePolicy::of(&account);
     call.provider().map(|provider| policy.narrow_by_json(provider)).transpose().map_err(rejected)?;
     if let Some(options) = &arrived.bedrock {
@@ -140,29 +152,16 @@ fn compacts_by_itself(call: &Call, state: &RoutingState) -> bool {
 
 /// The model as the caller names it, before aliases, variants and presets are looked up; `None` when it is left to the configuration.
 fn requested(call: &Call) -> Option<Box<str>> {
-    let named = call.model().or_else(|| call.models().first().map(String::as_str));
     let preset = || call.preset().map(|preset| format!("@preset/{}", preset.trim_start_matches("@preset/")).into());
-    named.map(Into::into).or_else(preset)
+    first_model(call).map(Into::into).or_else(preset)
 }
 
-/// The call with its preset merged in, if it names one in any of the three ways.
-fn with_preset(call: Call, state: &RoutingState) -> Result<(Call, Option<Arc<str>>), EdgeError> {
-    let named = match call.preset() {
-        Some(preset) => Some(preset.to_owned()),
-        None => call.model().and_then(|model| ModelName::parse(model).preset).map(str::to_owned),
-    };
-    let Some(slug) = named else { return Ok((call, None)) };
-    let slug = slug.strip_prefix("@preset/").unwrap_or(&slug);
-    let Some(preset) = state.preset(slug) else { return Err(EdgeError::UnknownPreset { preset: slug.to_owned() }) };
-    let id: Arc<str> = slug.into();
-    Ok((call.with_preset(&preset.fields)?, Some(id)))
+fn first_model(call: &Call) -> Option<&str> {
+    call.model().or_else(|| call.models().first().map(String::as_str))
 }
 
-/// The call with the `default_parameters` of its first model, which neither the request nor its preset has set.
-fn with_default_parameters(call: Call, state: &RoutingState) -> Result<Call, EdgeError> {
-    let name = || call.model().or_else(|| call.models().first().map(String::as_str)).map(|name| ModelName::parse(name).slug);
-    match state.default_parameters(name) {
-        Some(fields) if call.api().task() == Task::Converse => Ok(call.with_preset(fields)?),
-        _ => Ok(call),
-    }
+/// The slug of the call's preset, if it names one in any of the three ways.
+fn named_preset(call: &Call) -> Option<Arc<str>> {
+    let named = call.preset().or_else(|| ModelName::parse(call.model()?).preset)?;
+    Some(named.strip_prefix("@preset/").unwrap_or(named).into())
 }
