@@ -48,7 +48,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// No transparent huge pages: the allocator asks for them, and clearing two megabytes for a few objects costs start-up time, ten
+/// No transparent huge pages: a kernel may use them unasked, and clearing two megabytes for a few objects costs start-up time, ten
 /// megabytes of idle memory and a quarter of the memory per stream.
 fn keep_pages_small() {
     // This fails where the kernel has no such pages; then nothing needs to be done.

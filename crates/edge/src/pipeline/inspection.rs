@@ -68,9 +68,9 @@ impl Case {
             .unwrap_or(u32::MAX)
             .min(endpoint.context_length.saturating_sub(prompt_tokens.max(call.prompt_tokens_estimate())));
         let max_output = call.max_output().map(|asked| asked.min(room));
-        let body = recording.body().filter(|_| wanted == Wanted::Inspection && self.writes_only_text());
+        let body = (wanted == Wanted::Inspection && self.writes_only_text()).then(|| recording.body()).flatten();
         let inspection =
-            body.and_then(|body| inspect(call, &Response { body, facts, tool_calls, max_output, has_format: sampled.has_format }));
+            body.as_ref().and_then(|body| inspect(call, &Response { body, facts, tool_calls, max_output, has_format: sampled.has_format }));
         if let Some((enrollment, inspection)) = enrollment.zip(inspection) {
             shared
                 .quality

@@ -1,26 +1,49 @@
 //! A request and its response, kept for work after the delivery. All recordings of an edge share one budget of memory.
 
+mod events;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use tidegate_guardrails::Redactor;
 use tidegate_quality::Transcript;
 use tidegate_wire::ToolCalls;
 
+use self::events::Events;
 use super::attempt_input::AttemptInput;
 use crate::active_config::rules::Guardrails;
 use crate::shared::Shared;
 
 pub(crate) struct Recording {
     pub(crate) input: Arc<AttemptInput>,
-    /// Empty if it is not wanted or found no room.
-    body: Bytes,
-    /// The events of a stream so far; `None` if they are not wanted or found no room.
-    events: Option<BytesMut>,
+    response: Response,
     /// Of a stream.
     calls: Option<Box<ToolCalls>>,
-    /// Its part of the budget.
+    /// For `input`.
+    request: Share,
+}
+
+enum Response {
+    /// It is not wanted, found no room, or has not come yet.
+    None,
+    Body {
+        body: Bytes,
+        _share: Share,
+    },
+    Stream {
+        stream: Stream,
+        is_complete: bool,
+    },
+}
+
+struct Stream {
+    events: Events,
+    share: Share,
+}
+
+/// A part of the edge's budget, which is given back when this is dropped.
+struct Share {
     bytes: usize,
     budget: Arc<AtomicUsize>,
 }
@@ -28,32 +51,42 @@ pub(crate) struct Recording {
 impl Recording {
     /// `None` if there is no room. Without `keeps_events`, only the tool calls of a stream are kept.
     pub(crate) fn begin(shared: &Shared, input: &Arc<AttemptInput>, keeps_events: bool) -> Option<Self> {
-        let (events, budget) = (keeps_events.then(BytesMut::new), Arc::clone(&shared.quality.kept_bytes));
-        let mut recording = Self { input: Arc::clone(input), body: Bytes::new(), events, calls: None, bytes: 0, budget };
-        recording.reserve(input.call.as_sent().len()).then_some(recording)
+        let budget = &shared.quality.kept_bytes;
+        let request = Share::take(budget, input.call.as_sent().len(), MAX_OF_ONE)?;
+        let response = if keeps_events { Response::Stream { stream: Stream::new(budget), is_complete: false } } else { Response::None };
+        Some(Self { input: Arc::clone(input), response, calls: None, request })
     }
 
     pub(crate) fn add_events(&mut self, chunk: &[u8]) {
-        if self.events.is_some() && !self.reserve(chunk.len()) {
-            self.events = None;
+        if let Response::Stream { stream, is_complete: false } = &mut self.response
+            && !stream.add(chunk, MAX_OF_ONE - self.request.bytes)
+        {
+            self.response = Response::None;
         }
-        self.events.iter_mut().for_each(|events| events.extend_from_slice(chunk));
     }
 
     /// The stream is complete.
     pub(crate) fn end_stream(&mut self, calls: Option<Box<ToolCalls>>) {
-        (self.body, self.calls) = (self.events.take().unwrap_or_default().freeze(), calls);
-    }
-
-    pub(crate) fn set_body(&mut self, body: &Bytes) {
-        if self.reserve(body.len()) {
-            self.body = body.clone();
+        self.calls = calls;
+        if let Response::Stream { is_complete, .. } = &mut self.response {
+            *is_complete = true;
         }
     }
 
-    /// The whole response, or all events of a stream, if that was kept.
-    pub(crate) fn body(&self) -> Option<&Bytes> {
-        Some(&self.body).filter(|body| !body.is_empty())
+    pub(crate) fn set_body(&mut self, body: &Bytes) {
+        if let Some(share) = Share::take(&self.request.budget, body.len(), MAX_OF_ONE - self.request.bytes) {
+            self.response = Response::Body { body: body.clone(), _share: share };
+        }
+    }
+
+    /// The whole response, or all events of a stream, if that was kept. Each call decompresses a stream.
+    pub(crate) fn body(&self) -> Option<Bytes> {
+        let body = match &self.response {
+            Response::Body { body, .. } => body.clone(),
+            Response::Stream { stream, is_complete: true } => stream.events.decompress().ok()?,
+            _ => return None,
+        };
+        Some(body).filter(|body| !body.is_empty())
     }
 
     /// Calls `look` with the tool calls of the response.
@@ -61,24 +94,44 @@ impl Recording {
         match &self.calls {
             Some(calls) => look(calls),
             None if self.input.call.stream() => look(&ToolCalls::default()),
-            None => look(&ToolCalls::of_response(self.input.call.api(), &self.body)),
+            None => look(&ToolCalls::of_response(self.input.call.api(), &self.body().unwrap_or_default())),
         }
     }
 
     /// The response as a message, if it was kept.
     pub(crate) fn response(&self) -> Option<Transcript> {
-        self.body().map(|body| self.with_calls(|calls| Transcript::of_response(&self.input.call, body, calls)))
+        self.body().map(|body| self.with_calls(|calls| Transcript::of_response(&self.input.call, &body, calls)))
+    }
+}
+
+impl Stream {
+    fn new(budget: &Arc<AtomicUsize>) -> Self {
+        Self { events: Events::default(), share: Share { bytes: 0, budget: Arc::clone(budget) } }
     }
 
-    fn reserve(&mut self, bytes: usize) -> bool {
-        let add = |kept: usize| Some(kept + bytes).filter(|kept| *kept <= MAX_OF_EDGE);
-        let has_room = self.bytes + bytes <= MAX_OF_ONE && self.budget.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
-        self.bytes += if has_room { bytes } else { 0 };
+    /// False if there is no room, or the stream is longer than `limit` without compression.
+    fn add(&mut self, chunk: &[u8], limit: usize) -> bool {
+        let Self { events, share } = self;
+        events.uncompressed_bytes() + chunk.len() <= limit && events.push(chunk).is_ok() && share.grow_to(events.allocated_bytes())
+    }
+}
+
+impl Share {
+    fn take(budget: &Arc<AtomicUsize>, bytes: usize, limit: usize) -> Option<Self> {
+        let mut share = Self { bytes: 0, budget: Arc::clone(budget) };
+        (bytes <= limit && share.grow_to(bytes)).then_some(share)
+    }
+
+    fn grow_to(&mut self, bytes: usize) -> bool {
+        let more = bytes.saturating_sub(self.bytes);
+        let add = |kept: usize| Some(kept + more).filter(|kept| *kept <= MAX_OF_EDGE);
+        let has_room = more == 0 || self.budget.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+        self.bytes += if has_room { more } else { 0 };
         has_room
     }
 }
 
-impl Drop for Recording {
+impl Drop for Share {
     fn drop(&mut self) {
         self.budget.fetch_sub(self.bytes, Ordering::Relaxed);
     }
@@ -98,3 +151,41 @@ pub(crate) fn masked<const N: usize>(
 
 const MAX_OF_ONE: usize = 4 << 20;
 const MAX_OF_EDGE: usize = 32 << 20;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn events(count: usize) -> Vec<u8> {
+        let head =
+            r#"data: {"id":"gen-01JGF3Z8Q4","object":"chat.completion.chunk","created":1767000000,"model":"acme/large","provider":"acme""#;
+        let event = |token| {
+            format!(r#"{head},"choices":[{{"index":0,"delta":{{"content":" {token:x}"}},"logprobs":null,"finish_reason":null}}]}}"#)
+        };
+        (0..count as u64).flat_map(|at| (event(tidegate_quality::mix(at) as u16) + "\n\n").into_bytes()).collect()
+    }
+
+    #[test]
+    fn a_stream_is_kept_whole_however_it_is_cut() {
+        let all = events(100);
+        for (len, cut) in [0, 1, 4_095, 4_096, 8_192, all.len()].into_iter().flat_map(|len| [1, 210, 4_096, 9_000].map(|cut| (len, cut))) {
+            let mut stream = Stream::new(&Arc::default());
+            assert!(all[..len].chunks(cut).all(|chunk| stream.add(chunk, len)));
+            assert_eq!(stream.events.decompress().unwrap(), all[..len], "{len} bytes in chunks of {cut}");
+            assert!(!stream.add(b"\n", len));
+        }
+    }
+
+    #[test]
+    fn the_budget_holds_hundreds_of_long_streams_and_is_given_back() {
+        let (budget, all) = (Arc::default(), events(2_000));
+        let record = |_| {
+            let mut stream = Stream::new(&budget);
+            all.chunks(210).all(|chunk| stream.add(chunk, MAX_OF_ONE)).then_some(stream)
+        };
+        let streams: Vec<_> = (0..2_000).map_while(record).collect();
+        assert!((400..2_000).contains(&streams.len()), "{}", streams.len());
+        drop(streams);
+        assert_eq!(budget.load(Ordering::Relaxed), 0);
+    }
+}
