@@ -29,7 +29,8 @@ impl Cluster {
             json!({ "name": roles.replace(',', "-"), "digest": digest, "roles": roles.split(',').collect::<Vec<_>>() })
         };
         let admin = json!({ "listen": "127.0.0.1:0", "tokens": ([OPERATOR, SECRETS, KEYS, ALL, "viewer"].map(token)) });
-        Self { node: Node::start_with_admin(directory.path(), "c1", &admin.to_string(), &sealing(directory.path())), directory }
+        let more = format!("rollout: {{ bake: 10m }}\n{}", sealing(directory.path()));
+        Self { node: Node::start_with_admin(directory.path(), "c1", &admin.to_string(), &more), directory }
     }
 
     /// The provider `p` at `url` serves `a/b` with the sealed credential `main`.
@@ -87,6 +88,13 @@ impl Cluster {
         let edge = Edge::start(&write(self.directory.path(), "edge.yaml", &config.to_string()));
         let client = Caller::new(edge.listener).with_key(key["key"].as_str().unwrap());
         (edge, client)
+    }
+
+    /// An edge that keeps rollouts running. Without one, they end within a second.
+    async fn canary(&self) -> Edge {
+        let (edge, _) = self.edge(json!({})).await;
+        until("the edge connects", async || self.get("/edges").await["edges"][0].is_object()).await;
+        edge
     }
 }
 
@@ -158,7 +166,11 @@ async fn an_operator_cannot_change_the_destination_of_a_sealed_credential() {
     cluster.lacks(OPERATOR, "secret-admin", "/apply", immediate(with(at(B), &spare))).await;
     cluster.ok(OPERATOR, "/apply", immediate(with(at(A), &spare))).await;
 
-    // During a staged removal the secrets are still there.
+    // During a staged removal the secrets are still there. An edge needs another endpoint.
+    let endpoint = json!({ "provider": "q", "model": "a/b", "context_length": 1000, "prices": { "prompt": 1, "completion": 1 } });
+    let upserts = [upsert("provider", "q", without_secret(A)), upsert("endpoint", "a/b@q", endpoint)];
+    cluster.ok(ALL, "/apply", json!({ "upserts": upserts, "immediate": true })).await;
+    let _canary = cluster.canary().await;
     let removes = json!([{ "kind": "provider", "name": "p" }, { "kind": "endpoint", "name": "a/b@p" }]);
     cluster.ok(OPERATOR, "/apply", json!({ "removes": removes })).await;
     cluster.lacks(OPERATOR, "secret-admin", "/apply", staged(at(B))).await;
@@ -167,6 +179,7 @@ async fn an_operator_cannot_change_the_destination_of_a_sealed_credential() {
 #[tokio::test]
 async fn an_operator_cannot_roll_a_secret_back_to_a_destination_that_it_has_left() {
     let cluster = Cluster::start(A).await;
+    let _canary = cluster.canary().await;
     let back = json!({ "to": cluster.get("/resources").await["revision"] });
     // While most edges still use the old destination, an operator may return to it.
     let rollout = cluster.ok(SECRETS, "/apply", staged(at(B))).await["revision"].take();
@@ -191,6 +204,7 @@ async fn an_operator_cannot_roll_a_secret_back_to_a_destination_that_it_has_left
 #[tokio::test]
 async fn what_is_never_staged_cannot_refer_to_what_only_some_edges_have() {
     let cluster = Cluster::start(A).await;
+    let _canary = cluster.canary().await;
     let webhook = |name| upsert("provider", name, json!({ "service": "webhook", "base_url": B }));
     let team = |webhook: &str| upsert("organisation", "acme", json!({ "rules": { "alerts": [webhook] } }));
     let together = cluster.ok(ALL, "/apply", json!({ "upserts": [webhook("one"), team("one")] })).await;
