@@ -48,7 +48,7 @@ pub use increment::{FailureClass, Increment};
 pub use log8::Log8;
 pub use observed::{
     Backdated, Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime,
-    UptimeHistory, UptimeWindow,
+    UptimeWindow,
 };
 pub(crate) use outage::{Access, Response, Scope};
 pub use outage::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, pool_id};

@@ -76,8 +76,8 @@ pub use health::{
     Backdated, BreakerState, Course, CourseReport, CredentialView, Elsewhere, EndpointView, FailureClass, Finding, Health, Histogram,
     HistogramError, Increment, Judge, Log8, News, Observations, ObservedState, Observer, Opening, Percentiles, Probes, Quality,
     RecentResponses, RegionEvidence, RegionReport, RegionVerdict, RemoteEvidence, RemoteVerdict, Reporter, ResponseCounts, Rule, Seen,
-    SelfTest, SelfVerdict, Sight, SlowEndpoints, StateReason, StateTimes, Symptoms, UpTime, UptimeHistory, UptimeWindow, VerdictRules,
-    combine, elsewhere, judge, judge_windows,
+    SelfTest, SelfVerdict, Sight, SlowEndpoints, StateReason, StateTimes, Symptoms, UpTime, UptimeWindow, VerdictRules, combine, elsewhere,
+    judge, judge_windows,
 };
 pub use health::{
     Evidence, EvidenceReport, FailureRate, FailureRates, Outage, OutageNotice, OutageReason, Phase, RegionOutages, Tally, pool_id,

@@ -220,8 +220,7 @@ impl State {
 
     /// Attempts of the last half hour that say something about the endpoint.
     pub(super) fn requests_30m(&self, now: Timestamp) -> u32 {
-        let (ok, failed) = self.measured.as_ref().map_or((0, 0), |all| all.history.tally(UptimeWindow::HalfHour, now));
-        ok.saturating_add(failed)
+        self.measured.as_ref().map_or(0, |all| all.history.tally(UptimeWindow::HalfHour, now).all())
     }
 
     /// What one account may do here; `None` until a limit was seen.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub use observer::{Judge, Observer};
 pub use responses::{RecentResponses, ResponseCounts};
-pub use time::{Backdated, StateTimes, UpTime, UptimeHistory, UptimeWindow};
+pub use time::{Backdated, StateTimes, UpTime, UptimeWindow};
 
 use super::verdict::RegionVerdict;
 
@@ -155,8 +155,7 @@ impl Observations {
     /// Decides which state the endpoint is in. Nothing else decides that.
     #[must_use]
     pub fn state(&self) -> ObservedState {
-        let ResponseCounts { ok, failed } = self.responses;
-        let (all, failed_share) = (ok.saturating_add(failed), self.responses.failed_share());
+        let (all, failed_share) = (self.responses.all(), self.responses.failed_share());
         let every_breaker_is_open = self.edges > 0 && self.open_breakers >= self.edges;
         let nearly_all_fail = self.failures_in_a_row >= LEAST_IN_A_ROW || (all >= LEAST_IN_A_ROW && failed_share >= DOWN_SHARE);
         if self.drained {
@@ -166,7 +165,7 @@ impl Observations {
             // A host that responds does not prove that the model works.
             return ObservedState::Down;
         }
-        let many_fail = failed >= LEAST_FAILURES && failed_share >= DEGRADED_SHARE;
+        let many_fail = self.responses.failed >= LEAST_FAILURES && failed_share >= DEGRADED_SHARE;
         if self.verdict == RegionVerdict::Degraded || self.open_breakers > 0 || many_fail {
             return ObservedState::Degraded;
         }

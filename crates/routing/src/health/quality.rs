@@ -25,8 +25,7 @@ pub(super) struct Assessed {
 impl Assessed {
     pub(super) fn get(&mut self, history: &History, settings: &Settings, now: Timestamp) -> Quality {
         if now >= self.until {
-            let (ok, failed) = history.tally(UptimeWindow::HalfHour, now);
-            let is_known = ok.saturating_add(failed) >= settings.exacto_requests;
+            let is_known = history.tally(UptimeWindow::HalfHour, now).all() >= settings.exacto_requests;
             self.quality = Quality {
                 speed: if is_known { history.recent_speed(now).map(|speeds| speeds.p50 as f32) } else { None },
                 tools: history.valid_tools(settings, now).map(|share| share as f32),

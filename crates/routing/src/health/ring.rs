@@ -1,5 +1,6 @@
-//! A ring buffer of equal time slots, which keeps windows of minutes or days in constant memory.
+//! Ring buffers of equal time slots, which keep windows of minutes or days in constant memory.
 
+use super::UptimeWindow;
 use crate::Timestamp;
 
 /// `N` slots. The caller says how long each slot lasts, and must always give the same length.
@@ -14,14 +15,13 @@ impl<T: Default, const N: usize> Default for Ring<T, N> {
     }
 }
 
-impl<T: Reset, const N: usize> Ring<T, N> {
+impl<T: Default, const N: usize> Ring<T, N> {
     /// The slot for the time `now`. It is emptied if it still holds an earlier turn.
     pub(super) fn at(&mut self, slot_micros: u64, now: Timestamp) -> &mut T {
         let epoch = epoch(slot_micros, now);
         let (of, slot) = &mut self.slots[(epoch % N as u64) as usize];
         if *of != epoch {
-            *of = epoch;
-            slot.reset();
+            (*of, *slot) = (epoch, T::default());
         }
         slot
     }
@@ -33,9 +33,39 @@ impl<T: Reset, const N: usize> Ring<T, N> {
     }
 }
 
-/// Empties a slot in place, because a slot may be too large to be built on the stack.
-pub(super) trait Reset {
-    fn reset(&mut self);
+/// A ring for each [`UptimeWindow`].
+#[derive(Debug, Default)]
+pub(super) struct Windows<T> {
+    short: Ring<T, 30>,
+    long: Ring<T, 30>,
+    day: Ring<T, 24>,
+    month: Ring<T, 30>,
+}
+
+impl<T: Default> Windows<T> {
+    /// Changes the slot of the time `at` in every window.
+    pub(super) fn change(&mut self, at: Timestamp, change: impl Fn(&mut T)) {
+        change(self.short.at(MINUTE / 6, at));
+        change(self.long.at(MINUTE, at));
+        change(self.day.at(HOUR, at));
+        change(self.month.at(24 * HOUR, at));
+    }
+
+    /// The sum of a window that ends now.
+    pub(super) fn sum(&self, window: UptimeWindow, now: Timestamp, add: fn(&mut T, T)) -> T
+    where
+        T: Copy,
+    {
+        let mut sum = T::default();
+        let add = |slot: &T| add(&mut sum, *slot);
+        match window {
+            UptimeWindow::FiveMinutes => self.short.live(MINUTE / 6, now).for_each(add),
+            UptimeWindow::HalfHour => self.long.live(MINUTE, now).for_each(add),
+            UptimeWindow::Day => self.day.live(HOUR, now).for_each(add),
+            UptimeWindow::Month => self.month.live(24 * HOUR, now).for_each(add),
+        }
+        sum
+    }
 }
 
 /// Epochs start above every ring's length, so that an unused slot never looks current.
@@ -44,3 +74,6 @@ fn epoch(slot_micros: u64, now: Timestamp) -> u64 {
 }
 
 const LONGEST_RING: u64 = 30;
+/// Microseconds.
+pub(super) const MINUTE: u64 = 60_000_000;
+const HOUR: u64 = 60 * MINUTE;

@@ -45,66 +45,36 @@ impl Sketch {
         self.counts.iter_mut().for_each(|count| *count /= 2);
     }
 
-    /// Forgets everything.
-    pub(crate) fn clear(&mut self) {
-        self.counts = [0; BUCKETS];
-    }
-
     /// Number of values.
     pub(crate) fn len(&self) -> u32 {
         self.counts.iter().map(|count| u32::from(*count)).sum()
     }
-
-    /// The values below which these shares lie; 0 if there is none.
-    pub(crate) fn quantiles<const N: usize>(&self, shares: [f64; N]) -> [f64; N] {
-        let mut sum = Sum::default();
-        sum.add(self);
-        shares.map(|share| sum.quantile(share).unwrap_or(0.0))
-    }
 }
 
-/// Several sketches added up.
-#[derive(Clone, Debug)]
-pub(crate) struct Sum {
-    counts: [u32; BUCKETS],
-    total: u32,
+/// The values below which these shares of all the sketches' values lie; `None` if they are empty.
+pub(crate) fn quantiles<'a, const N: usize>(sketches: impl IntoIterator<Item = &'a Sketch>, shares: [f64; N]) -> Option<[f64; N]> {
+    let mut counts = [0_u32; BUCKETS];
+    for sketch in sketches {
+        counts.iter_mut().zip(sketch.counts).for_each(|(sum, count)| *sum += u32::from(count));
+    }
+    let total: u32 = counts.iter().sum();
+    let quantile = |share: f64| {
+        let (rank, mut seen) = ((share * f64::from(total)).ceil().max(1.0) as u32, 0);
+        middle_of(
+            counts
+                .iter()
+                .take_while(|count| {
+                    seen += **count;
+                    seen < rank
+                })
+                .count(),
+        )
+    };
+    (total > 0).then(|| shares.map(quantile))
 }
 
-impl Default for Sum {
-    fn default() -> Sum {
-        Sum { counts: [0; BUCKETS], total: 0 }
-    }
-}
-
-impl Sum {
-    /// Adds one more sketch.
-    pub(crate) fn add(&mut self, sketch: &Sketch) {
-        for (sum, count) in self.counts.iter_mut().zip(sketch.counts) {
-            *sum += u32::from(count);
-            self.total += u32::from(count);
-        }
-    }
-
-    /// The value below which the share `quantile` lies.
-    pub(crate) fn quantile(&self, quantile: f64) -> Option<f64> {
-        if self.total == 0 {
-            return None;
-        }
-        let rank = (quantile * f64::from(self.total)).ceil().max(1.0) as u32;
-        let mut seen = 0;
-        for (at, count) in self.counts.iter().enumerate() {
-            seen += count;
-            if seen >= rank {
-                return Some(middle_of(at));
-            }
-        }
-        None
-    }
-
-    /// The four percentiles people look at.
-    pub(crate) fn percentiles(&self) -> Option<Percentiles> {
-        Some(Percentiles { p50: self.quantile(0.5)?, p75: self.quantile(0.75)?, p90: self.quantile(0.9)?, p99: self.quantile(0.99)? })
-    }
+pub(crate) fn percentiles<'a>(sketches: impl IntoIterator<Item = &'a Sketch>) -> Option<Percentiles> {
+    quantiles(sketches, [0.5, 0.75, 0.9, 0.99]).map(|[p50, p75, p90, p99]| Percentiles { p50, p75, p90, p99 })
 }
 
 /// Reads the logarithm off the bits of the float, because every request records several values.
@@ -143,7 +113,7 @@ mod tests {
         for _ in 0..70_000 {
             sketch.record(10.0);
         }
-        let median = sketch.quantiles([0.25])[0];
+        let median = quantiles([&sketch], [0.25]).unwrap()[0];
         assert!((0.9..1.1).contains(&median), "{median}");
         assert!(sketch.len() > 30_000);
     }
@@ -162,7 +132,7 @@ mod tests {
             sorted.sort_by(f64::total_cmp);
             let rank = ((quantile * sorted.len() as f64).ceil() as usize).max(1);
             let exact = sorted[rank - 1];
-            let response = sketch.quantiles([quantile])[0];
+            let response = quantiles([&sketch], [quantile]).unwrap()[0];
             prop_assert!((response / exact - 1.0).abs() < 0.1, "{} for {}", response, exact);
         }
     }

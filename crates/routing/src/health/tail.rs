@@ -1,6 +1,6 @@
 //! Latency percentiles that are cheap to read, and the prompt size classes by which they are kept.
 
-use super::sketch::Sketch;
+use super::sketch::{Sketch, quantiles};
 
 /// The 10th, 50th and 95th percentile of a distribution. They are recomputed only now and then, and a decision only reads them.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ impl Tail {
 
     /// About the largest sample.
     pub(super) fn longest(&self) -> f64 {
-        self.sketch.quantiles([1.0])[0]
+        quantiles([&self.sketch], [1.0]).unwrap_or_default()[0]
     }
 
     pub(super) fn record(&mut self, seconds: f64) {
@@ -33,7 +33,7 @@ impl Tail {
 
     #[cold]
     fn refresh(&mut self) {
-        [self.p10, self.p50, self.p95] = self.sketch.quantiles([0.1, 0.5, 0.95]);
+        [self.p10, self.p50, self.p95] = quantiles([&self.sketch], [0.1, 0.5, 0.95]).unwrap_or_default();
         if self.sketch.len() >= TAIL_MEMORY {
             self.sketch.halve();
         }

@@ -1,9 +1,7 @@
 //! Tracks the state of one endpoint as one edge observes it, and how long that state has lasted.
 
-use super::{
-    Backdated, Observations, ObservedState, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime, UptimeHistory,
-    UptimeWindow,
-};
+use super::{Observations, ObservedState, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime, UptimeWindow};
+use crate::health::ring::Windows;
 use crate::health::{BreakerState, Health, OutageReason, RegionVerdict};
 use crate::{EndpointIndex, Timestamp};
 
@@ -18,8 +16,8 @@ pub struct Observer {
     /// See [`ObservedState::or_pool`].
     pool: ObservedState,
     times: StateTimes,
-    /// Allocated as soon as something is known.
-    history: Option<Box<UptimeHistory>>,
+    /// 3 KiB, allocated as soon as something is known.
+    history: Option<Box<Windows<UpTime>>>,
 }
 
 /// Who decides which state an endpoint is in.
@@ -62,10 +60,11 @@ impl Observer {
         if let Some((held, length)) = self.times.look(state, now)
             && held.or_pool(self.pool).is_uptime().is_some()
         {
-            self.history.get_or_insert_default().add(UpTime::of(held.or_pool(self.pool), length), now);
+            self.history.get_or_insert_default().change(now, |slot| slot.add(UpTime::of(held.or_pool(self.pool), length)));
         }
         if let Some(earlier) = confirmed.and_then(|outage| self.times.backdate(outage.since)) {
-            self.history.get_or_insert_default().backdate(Backdated { state: earlier.state.or_pool(self.pool), ..earlier });
+            let (history, state) = (self.history.get_or_insert_default(), earlier.state.or_pool(self.pool));
+            earlier.seconds().for_each(|(at, length)| history.change(at, |slot| slot.backdate(state, length)));
         }
     }
 
@@ -94,6 +93,6 @@ impl Observer {
     /// Uptime and downtime in a window that ends now.
     #[must_use]
     pub fn uptime(&self, window: UptimeWindow, now: Timestamp) -> UpTime {
-        self.history.as_ref().map_or_else(UpTime::default, |history| history.of(window, now))
+        self.history.as_ref().map_or_else(UpTime::default, |history| history.sum(window, now, UpTime::add))
     }
 }

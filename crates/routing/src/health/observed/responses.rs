@@ -29,12 +29,21 @@ impl ResponseCounts {
         ResponseCounts { ok: self.ok.wrapping_sub(earlier.ok), failed: self.failed.wrapping_sub(earlier.failed) }
     }
 
-    fn add(&mut self, other: ResponseCounts) {
+    pub(crate) fn one(ok: bool) -> ResponseCounts {
+        ResponseCounts { ok: u32::from(ok), failed: u32::from(!ok) }
+    }
+
+    pub(crate) fn add(&mut self, other: ResponseCounts) {
         self.ok = self.ok.saturating_add(other.ok);
         self.failed = self.failed.saturating_add(other.failed);
     }
 
-    fn all(&self) -> u32 {
+    /// Share of successes, 0 to 1; `None` below `least` responses.
+    pub(crate) fn ok_share(&self, least: u32) -> Option<f64> {
+        (self.all() >= least.max(1)).then(|| f64::from(self.ok) / f64::from(self.all()))
+    }
+
+    pub(crate) fn all(&self) -> u32 {
         self.ok.saturating_add(self.failed)
     }
 }

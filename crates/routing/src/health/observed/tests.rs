@@ -99,13 +99,13 @@ fn an_outage_counts_from_its_first_evidence_and_no_second_counts_twice() {
 
 #[test]
 fn windows_forget_and_unknown_time_counts_neither_way() {
-    let mut history = UptimeHistory::default();
+    let mut history = crate::health::ring::Windows::<UpTime>::default();
     for now in 1..=600 {
         let state = if now <= 300 { ObservedState::Down } else { ObservedState::Up };
-        history.add(UpTime::of(state, Duration::from_secs(1)), second(now));
-        history.add(UpTime::of(ObservedState::Unknown, Duration::from_secs(9)), second(now));
+        history.change(second(now), |slot| slot.add(UpTime::of(state, Duration::from_secs(1))));
+        history.change(second(now), |slot| slot.add(UpTime::of(ObservedState::Unknown, Duration::from_secs(9))));
     }
-    let ratio = |window| history.of(window, second(600)).ratio();
+    let ratio = |window| history.sum(window, second(600), UpTime::add).ratio();
     assert_eq!(UptimeWindow::ALL.map(ratio), [Some(1.0), Some(0.5), Some(0.5), Some(0.5)]);
-    assert_eq!(history.of(UptimeWindow::Month, second(40 * 86_400)).ratio(), None);
+    assert_eq!(history.sum(UptimeWindow::Month, second(40 * 86_400), UpTime::add).ratio(), None);
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::ObservedState;
 use crate::Timestamp;
-use crate::health::ring::{Reset, Ring};
 
 /// Windows of time for which uptime and success are stated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,12 +93,6 @@ impl Backdated {
     }
 }
 
-impl Reset for UpTime {
-    fn reset(&mut self) {
-        *self = UpTime::default();
-    }
-}
-
 /// Time in each state since the first look, as a counter shows it.
 #[derive(Clone, Debug, Default)]
 pub struct StateTimes {
@@ -168,51 +161,5 @@ impl StateTimes {
     }
 }
 
-/// Uptime and downtime over every window, for an edge that has no control nodes to count them. 3 KiB. Windows move in slots of at most a thirtieth
-/// of their length; those of days move in hours.
-#[derive(Debug, Default)]
-pub struct UptimeHistory {
-    short: Ring<UpTime, 30>,
-    long: Ring<UpTime, 30>,
-    day: Ring<UpTime, 24>,
-    month: Ring<UpTime, 30>,
-}
-
-impl UptimeHistory {
-    /// Adds a time that ended now.
-    pub fn add(&mut self, time: UpTime, now: Timestamp) {
-        self.change(now, |slot| slot.add(time));
-    }
-
-    /// Turns earlier time into downtime.
-    pub fn backdate(&mut self, earlier: Backdated) {
-        earlier.seconds().for_each(|(at, length)| self.change(at, |slot| slot.backdate(earlier.state, length)));
-    }
-
-    fn change(&mut self, at: Timestamp, change: impl Fn(&mut UpTime)) {
-        change(self.short.at(SHORT_SLOT, at));
-        change(self.long.at(LONG_SLOT, at));
-        change(self.day.at(DAY_SLOT, at));
-        change(self.month.at(MONTH_SLOT, at));
-    }
-
-    /// Uptime and downtime in a window that ends now.
-    #[must_use]
-    pub fn of(&self, window: UptimeWindow, now: Timestamp) -> UpTime {
-        let mut sum = UpTime::default();
-        match window {
-            UptimeWindow::FiveMinutes => self.short.live(SHORT_SLOT, now).for_each(|slot| sum.add(*slot)),
-            UptimeWindow::HalfHour => self.long.live(LONG_SLOT, now).for_each(|slot| sum.add(*slot)),
-            UptimeWindow::Day => self.day.live(DAY_SLOT, now).for_each(|slot| sum.add(*slot)),
-            UptimeWindow::Month => self.month.live(MONTH_SLOT, now).for_each(|slot| sum.add(*slot)),
-        }
-        sum
-    }
-}
-
 /// Microseconds. Less than the shortest window, whose slots are reused.
 const LONGEST_BACKDATING: u64 = 240_000_000;
-const SHORT_SLOT: u64 = 10_000_000;
-const LONG_SLOT: u64 = 60_000_000;
-const DAY_SLOT: u64 = 60 * LONG_SLOT;
-const MONTH_SLOT: u64 = 24 * DAY_SLOT;
