@@ -98,10 +98,9 @@ pub struct Settings {
     pub first_token_fall: Duration,
     /// A sample counts at most this many times the current 95th percentile: first-token times are heavy-tailed.
     pub first_token_clip: f64,
-    /// A failure counts as at least this time to first token, instead of its real and short latency; otherwise a fast failure would attract
-    /// traffic.
+    /// No effect: failure rates move traffic away from an endpoint that fails quickly.
     pub failure_penalty: Duration,
-    /// Maximum `Retry-After` that counts as latency.
+    /// Maximum `Retry-After` of a server error that is honored.
     pub failure_penalty_cap: Duration,
     /// Time constant of the output speed.
     pub speed_fade: Duration,
@@ -298,7 +297,7 @@ impl Default for Settings {
 
 impl Settings {
     /// Released settings that are still accepted, but have no effect.
-    pub const OBSOLETE: [&str; 3] = ["breaker_peer_samples", "breaker_peer_factor", "breaker_peer_margin"];
+    pub const OBSOLETE: [&str; 4] = ["breaker_peer_samples", "breaker_peer_factor", "breaker_peer_margin", "failure_penalty"];
 
     /// Names of the settings whose value cannot work, with the reason.
     pub fn problems(&self) -> Vec<(&'static str, &'static str)> {

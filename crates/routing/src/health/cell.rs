@@ -202,12 +202,9 @@ impl State {
             return None;
         }
         let times = &self.measured.as_ref()?.first_token;
-        if let Some(own) = times[class].get(settings, now) {
-            return Some(own);
-        }
-        let nearest = (0..CLASSES).filter(|other| times[*other].is_measured()).min_by_key(|other| other.abs_diff(class))?;
-        let borrowed = times[nearest].get(settings, now)?;
-        Some(borrowed * CLASS_RATIO[class] / CLASS_RATIO[nearest])
+        let is_timed = |other: &usize| self.timed & bit(*other) != 0;
+        let nearest = if is_timed(&class) { class } else { (0..CLASSES).filter(is_timed).min_by_key(|other| other.abs_diff(class))? };
+        Some(times[nearest].get(settings, now)? * (CLASS_RATIO[class] / CLASS_RATIO[nearest]))
     }
 
     /// The percentiles of a class's time to first token in seconds, once there are enough samples.
@@ -384,15 +381,9 @@ impl State {
         let points_at_us = FailureClass::of(outcome.end).is_some_and(FailureClass::points_at_us);
         let failure = Failure { hard, points_at_us, probe: context.probe };
         let transition = self.breaker.failed(failure, &evidence, context.jitter, settings, now);
-        let asked = outcome.retry_after.unwrap_or(Duration::ZERO).min(settings.failure_penalty_cap);
-        let penalty = settings.failure_penalty.max(asked).as_secs_f64();
-        let class = prompt_class(outcome.prompt_tokens);
-        let measured = self.measured.get_or_insert_default();
-        measured.first_token[class].penalise(penalty, settings, now);
-        measured.history.count(false, now);
-        self.timed |= bit(class);
-        if !asked.is_zero() {
-            self.backing_off_until = self.backing_off_until.max(now + asked);
+        self.measured.get_or_insert_default().history.count(false, now);
+        if let Some(asked) = outcome.retry_after {
+            self.backing_off_until = self.backing_off_until.max(now + asked.min(settings.failure_penalty_cap));
         }
         transition
     }

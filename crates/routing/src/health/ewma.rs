@@ -33,11 +33,11 @@ impl Ewma {
 /// Time to first token that rises fast, falls slowly, and drifts back to its long-run mean while there are no samples.
 ///
 /// The classic peak-sensitive mean jumps straight to a high sample; first-token times are heavy-tailed, so the jump is damped.
-/// Without the drift an endpoint that failed once would keep its penalty for as long as it is avoided, that is, for ever.
+/// Without the drift, one slow response would keep traffic away for ever.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PeakEwma {
     peak: Option<(f64, Timestamp)>,
-    /// Long-run mean of real samples, without penalties.
+    /// Long-run mean.
     base: Ewma,
 }
 
@@ -45,34 +45,6 @@ impl PeakEwma {
     /// Adds a measured time, in seconds.
     pub(crate) fn observe(&mut self, seconds: f64, settings: &Settings, now: Timestamp) {
         self.base.observe(seconds, settings.limit_long, now);
-        self.blend(seconds, settings, now);
-    }
-
-    /// Adds the time that a failure counts as, in seconds.
-    pub(crate) fn penalise(&mut self, seconds: f64, settings: &Settings, now: Timestamp) {
-        if self.get(settings, now).is_none_or(|current| current < seconds) {
-            self.blend(seconds, settings, now);
-        }
-    }
-
-    /// The estimate now, in seconds.
-    pub(crate) fn get(&self, settings: &Settings, now: Timestamp) -> Option<f64> {
-        let (peak, at) = self.peak?;
-        let idle = now.seconds_since(at) / settings.first_token_fall.as_secs_f64();
-        match self.base.get() {
-            // Only failures were seen: after a while they are forgotten.
-            None => (idle < FORGOTTEN).then_some(peak),
-            Some(base) if peak <= base || idle < FRESH => Some(peak),
-            Some(base) => Some(base + (peak - base) * (-idle).exp()),
-        }
-    }
-
-    /// Whether a time was ever measured, and not only penalties added.
-    pub(crate) fn is_measured(&self) -> bool {
-        self.base.get().is_some()
-    }
-
-    fn blend(&mut self, seconds: f64, settings: &Settings, now: Timestamp) {
         let (Some((old, at)), Some(drifted)) = (self.peak, self.get(settings, now)) else {
             self.peak = Some((seconds, now));
             return;
@@ -87,12 +59,17 @@ impl PeakEwma {
         };
         self.peak = Some((value, now));
     }
+
+    /// The estimate now, in seconds.
+    pub(crate) fn get(&self, settings: &Settings, now: Timestamp) -> Option<f64> {
+        let ((peak, at), base) = (self.peak?, self.base.get()?);
+        let idle = now.seconds_since(at) / settings.first_token_fall.as_secs_f64();
+        Some(if peak <= base || idle < FRESH { peak } else { base + (peak - base) * (-idle).exp() })
+    }
 }
 
 /// Two samples count as at least this many seconds apart.
 const LEAST_AGE: f64 = 0.01;
-/// Number of time constants after which an endpoint that only failed is unknown again.
-const FORGOTTEN: f64 = 3.0;
 /// Share of the time constant below which the drift is too small to calculate.
 const FRESH: f64 = 0.01;
 
@@ -127,25 +104,14 @@ mod tests {
     }
 
     #[test]
-    fn a_penalty_fades_while_the_endpoint_is_avoided() {
+    fn a_peak_fades_while_the_endpoint_is_avoided() {
         let settings = Settings::default();
         let mut estimate = PeakEwma::default();
         estimate.observe(0.5, &settings, at(0));
-        for second in 1..6 {
-            estimate.penalise(5.0, &settings, at(second * 1_000));
-        }
-        assert!(estimate.get(&settings, at(5_000)).unwrap() > 4.0);
-        let later = estimate.get(&settings, at(65_000)).unwrap();
-        assert!(later < 0.55, "{later}");
-    }
-
-    #[test]
-    fn failures_alone_are_forgotten() {
-        let settings = Settings::default();
-        let mut estimate = PeakEwma::default();
-        estimate.penalise(5.0, &settings, at(0));
-        assert_eq!(estimate.get(&settings, at(10_000)), Some(5.0));
-        assert_eq!(estimate.get(&settings, at(30_000)), None);
+        estimate.observe(5.0, &settings, at(2_000));
+        assert!(estimate.get(&settings, at(2_000)).unwrap() > 4.0);
+        let later = estimate.get(&settings, at(62_000)).unwrap();
+        assert!(later < 0.7, "{later}");
     }
 
     #[test]

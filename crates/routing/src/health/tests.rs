@@ -113,14 +113,13 @@ fn public_figures_need_enough_requests() {
 
 #[test]
 fn a_fast_failure_does_not_look_fast() {
-    let mut world = World::new(vec![endpoint("a", 1)]);
+    let world = World::new(vec![endpoint("a", 1)]);
     world.observe_outcome("a", &success(Duration::from_millis(300), 50));
     let mut failed = Outcome::new(AttemptEnd::Server(503), Duration::from_millis(2));
     failed.retry_after = Some(Duration::from_secs(8));
     world.observe_outcome("a", &failed);
-    assert!(view(&world, "a").first_token.unwrap() > Duration::from_secs(1));
-    world.pass(Duration::from_secs(100));
-    assert!(view(&world, "a").first_token.unwrap() < Duration::from_millis(310), "and it is forgiven");
+    assert_eq!(view(&world, "a").first_token, Some(Duration::from_millis(300)));
+    assert_eq!(view(&world, "a").blocked_until, Some(world.now + Duration::from_secs(8)));
 }
 
 #[test]
