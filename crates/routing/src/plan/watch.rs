@@ -87,7 +87,7 @@ pub(super) struct Watch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Alternative {
     None,
-    /// The other endpoints are slow or silent too.
+    /// The other endpoints are slow or silent too, or have not shown that they are quicker.
     Troubled,
     Healthy,
 }
@@ -480,20 +480,23 @@ impl Plan {
 
     fn alternative(&self, health: &Health, endpoint: EndpointIndex, phase: Phase, now: Timestamp) -> Alternative {
         let others = self.candidates.iter().filter(|one| one.endpoint != endpoint && one.state == CandidateState::Untried);
+        let Some(own) = health.scopes(endpoint) else { return Alternative::None };
         // Requests that are overdue at other providers too are long requests.
-        let own_pool = health.scopes(endpoint).map(|own| std::ptr::from_ref(own.pool));
-        let elsewhere =
-            others.clone().filter_map(|one| health.scopes(one.endpoint)).filter(|other| Some(&raw const *other.pool) != own_pool);
+        let elsewhere = others.clone().filter_map(|one| health.scopes(one.endpoint)).filter(|other| !std::ptr::eq(other.pool, own.pool));
         if elsewhere.map(|other| other.endpoint.overdue(phase, now)).sum::<usize>() >= LONG_REQUESTS {
             return Alternative::Troubled;
         }
+        // Silence here may mean that the requests have become long. It is an outage only once one that went elsewhere has responded.
+        let suspicion = own.outage(now).filter(|outage| !outage.is_confirmed && outage.phase == Phase::Start);
         let mut found = Alternative::None;
         for (other, scopes) in others.filter_map(|one| Some((one.endpoint, health.scopes(one.endpoint)?))) {
             let is_usable =
                 scopes.access(self.intent.tenant, now) == Access::Open && health.breaker(other, now) == crate::BreakerState::Closed;
             // The pool that keeps this attempt waiting is troubled by definition, so another endpoint of it is judged by itself.
-            let is_same_pool = own_pool == Some(&raw const *scopes.pool);
-            if is_usable && !scopes.endpoint.is_troubled(now) && (is_same_pool || !scopes.pool.is_troubled(now)) {
+            let is_same_pool = std::ptr::eq(scopes.pool, own.pool);
+            let witness = if own.pool.has_outage() && !is_same_pool { scopes.pool } else { scopes.endpoint };
+            let is_quicker = suspicion.is_none_or(|outage| witness.was_punctual_since(outage.since));
+            if is_usable && is_quicker && !scopes.endpoint.is_troubled(now) && (is_same_pool || !scopes.pool.is_troubled(now)) {
                 return Alternative::Healthy;
             }
             found = Alternative::Troubled;

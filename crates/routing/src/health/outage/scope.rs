@@ -13,7 +13,7 @@ use crate::{Settings, Timestamp};
 #[derive(Debug, Default)]
 #[repr(C)]
 pub(crate) struct Scope {
-    /// There is evidence, an outage or lateness: responses must take the lock.
+    /// There is evidence or an outage: responses must take the lock.
     is_active: AtomicBool,
     /// There is an outage: decisions must take the lock.
     has_outage: AtomicBool,
@@ -21,6 +21,8 @@ pub(crate) struct Scope {
     has_counts: AtomicBool,
     /// For the next report: the start of the newest attempt that has responded, completed its stream, and delivered chunks; 0 for none.
     newest: [AtomicU64; 3],
+    /// The start of the newest attempt that has responded on time. No report resets it.
+    punctual: AtomicU64,
     /// The tenant of a recent response, and when it last changed.
     tenant: AtomicU64,
     tenant_changed: AtomicU64,
@@ -38,8 +40,6 @@ struct State {
     probes_failed: u32,
     /// When a response last came although it was overdue.
     late_at: Option<Timestamp>,
-    /// Rises with each late response, and falls with each punctual one.
-    lateness: u8,
     /// Groups that have responded during the outage, and when. They keep their traffic.
     exempt: Vec<(u64, Timestamp)>,
     /// Overdue attempts that their own tenant's responses have not contradicted, oldest first.
@@ -156,6 +156,9 @@ impl Scope {
     #[inline]
     pub(crate) fn responded(&self, response: &Response, settings: &Settings, now: Timestamp) {
         self.note(if response.phase == Phase::Start { STARTED } else { COMPLETED }, response.started);
+        if response.phase == Phase::Start && !response.is_late && response.started.micros() > self.punctual.load(Relaxed) + ROUGHLY {
+            self.punctual.store(response.started.micros(), Relaxed);
+        }
         if self.tenant.load(Relaxed) != response.tenant {
             self.note_tenant(response.tenant, now);
         }
@@ -200,9 +203,12 @@ impl Scope {
 
     /// Whether a request would fare no better here than at an endpoint that keeps it waiting.
     pub(crate) fn is_troubled(&self, now: Timestamp) -> bool {
-        let is_troubled =
-            |state: &mut State| state.outage().is_some() || state.tracker.weight(Phase::Start) > 2 * WEIGHT || state.lateness > LATE_STEP;
-        self.is_active.load(Relaxed) && self.with(now, is_troubled)
+        self.is_active.load(Relaxed) && self.with(now, |state| state.outage().is_some() || state.tracker.weight(Phase::Start) > 2 * WEIGHT)
+    }
+
+    /// Whether an attempt that began at this time or later has responded on time.
+    pub(crate) fn was_punctual_since(&self, since: Timestamp) -> bool {
+        self.punctual.load(Relaxed) >= since.micros()
     }
 
     /// Overdue attempts that no response has contradicted.
@@ -296,7 +302,7 @@ impl Scope {
             }
         }
         self.has_outage.store(has_outage, Relaxed);
-        self.is_active.store(has_outage || state.lateness > 0 || !state.tracker.entries.is_empty() || !state.overdue.is_empty(), Relaxed);
+        self.is_active.store(has_outage || !state.tracker.entries.is_empty() || !state.overdue.is_empty(), Relaxed);
         result
     }
 }
@@ -328,11 +334,8 @@ impl State {
 
     fn responded(&mut self, response: &Response, settings: &Settings, now: Timestamp) {
         if response.is_late {
-            (self.late_at, self.lateness) = (Some(now), (self.lateness + LATE_STEP).min(4 * LATE_STEP));
-        } else if response.phase == Phase::Start {
-            self.lateness = self.lateness.saturating_sub(1);
-        }
-        if !response.is_late {
+            self.late_at = Some(now);
+        } else {
             self.overdue.retain(|one| (one.tenant, one.phase) != (response.tenant, response.phase));
         }
         // An attempt that began before the outage proves nothing about new requests.
@@ -362,5 +365,3 @@ const MAX_OVERDUE: usize = 16;
 const OVERDUE_MEMORY: Duration = Duration::from_secs(30);
 /// As long as the failure rate remembers.
 const SHARED_SILENCE: Duration = Duration::from_secs(60);
-/// One late response outweighs this many punctual ones.
-const LATE_STEP: u8 = 4;

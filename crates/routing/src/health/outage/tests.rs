@@ -58,6 +58,12 @@ fn hang(world: &mut World, count: usize, tenant: u64) -> Vec<(Plan, AttemptPlan)
     waiting
 }
 
+/// A request of tenant 1 for model 0 responds at `b`.
+fn responds_at_b(world: &World) {
+    let preferences = Preferences { order: vec!["b".into()], ..Preferences::default() }.into();
+    end(world, Intent { preferences, ..intent(world, 0, 1) }, AttemptEnd::Success);
+}
+
 fn goes_to_a(world: &World, model: u32, tenant: u64) -> bool {
     world.first(intent(world, model, tenant)).starts_with('a')
 }
@@ -119,16 +125,20 @@ fn overdue_attempts_count_while_they_wait_and_are_taken_back() {
 }
 
 #[test]
-fn waiting_attempts_fail_over_only_after_two_failed_probes_and_unless_switched_off() {
-    for early_failover in [true, false] {
+fn waiting_attempts_fail_over_after_two_failed_probes_and_a_response_elsewhere_unless_switched_off() {
+    for (early_failover, is_b_quick) in [(true, true), (true, false), (false, true)] {
         let mut world = world(false, Settings { early_failover, ..Settings::default() });
         let mut waiting = hang(&mut world, 5, 1);
+        if is_b_quick {
+            responds_at_b(&world);
+        }
         for _ in 0..2 {
             world.pass(SECOND_PROBE);
             assert!(matches!(check(&world, &mut waiting[0], Progress::Waiting), Check::Overdue(_)));
             assert!(hang(&mut world, 1, 1)[0].1.probe);
         }
-        assert_eq!(check(&world, &mut waiting[0], Progress::Waiting) == Check::Abandon(Abandoned::Outage), early_failover);
+        assert_eq!(check(&world, &mut waiting[0], Progress::Waiting) == Check::Abandon(Abandoned::Outage), early_failover && is_b_quick);
+        assert_eq!(world.health.outage(world.index("a/0"), world.now).unwrap().is_confirmed, is_b_quick);
     }
 }
 
@@ -169,6 +179,7 @@ fn silence_counts_in_the_failure_rate_only_if_several_tenants_meet_it() {
 /// Lets the next probe hang, and returns whether the outage is confirmed then. Without an order, the gateway chooses the probe.
 fn probe_hangs(world: &mut World, after: Duration, tenant: u64, order: &[&str]) -> bool {
     world.pass(after);
+    responds_at_b(world);
     let preferences = || Preferences { order: order.iter().map(|slug| (*slug).into()).collect(), ..Preferences::default() }.into();
     let needs = Needs { buffered: true, ..Default::default() };
     let mut probe = start(world, Intent { needs, preferences: preferences(), ..intent(world, 0, tenant) });
