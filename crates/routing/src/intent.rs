@@ -97,6 +97,8 @@ pub struct Needs {
     pub buffered: bool,
     /// How long the model is asked to think.
     pub effort: ReasoningEffort,
+    /// The provider runs tools for it, whose effects a second attempt would repeat.
+    pub has_server_tools: bool,
 }
 
 /// The reasoning effort of a request, in steps that differ several times in the wait for a first token.

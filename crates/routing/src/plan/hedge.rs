@@ -1,7 +1,7 @@
 //! Request hedging: calls a second provider when the first one is slow to respond.
 //!
 //! Both providers bill their attempts, so the caller must choose it, and a budget limits it. It is never done for long prompts, for requests with
-//! reasoning, or for responses that are not streamed, whose first byte comes only when everything is written.
+//! reasoning or server tools, or for responses that are not streamed, whose first byte comes only when everything is written.
 
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ impl Plan {
         let barred = attempt.number != 1
             || attempt.probe
             || needs.buffered
+            || needs.has_server_tools
             || needs.parameters.has_reasoning()
             || needs.prompt_tokens > settings.hedge_prompt_most
             || self.max_attempts < 2
@@ -147,6 +148,7 @@ mod tests {
         assert!(asked(&|_| {}).is_some());
         assert_eq!(asked(&|intent| intent.needs.prompt_tokens = 9_000), None);
         assert_eq!(asked(&|intent| intent.needs.buffered = true), None);
+        assert_eq!(asked(&|intent| intent.needs.has_server_tools = true), None);
         assert_eq!(asked(&|intent| intent.needs.parameters = ParameterSet::from_name("reasoning").unwrap()), None);
         assert_eq!(asked(&|intent| intent.mode = Mode::Order), None);
         assert_eq!(asked(&|intent| intent.max_attempts = 1), None);

@@ -211,6 +211,7 @@ impl Plan {
         });
         if is_hopeless
             && settings.early_failover
+            && !self.intent.needs.has_server_tools
             && watch.has_alternative
             && !watch.is_kept_alive
             && self.alternative(health, attempt.endpoint, Phase::Start, now) == Alternative::Healthy

@@ -163,6 +163,7 @@ pub(crate) fn needs_of(call: &Call) -> Needs {
         inputs: modalities,
         buffered: is_slow || !call.stream(),
         effort: if parameters.has_reasoning() { effort_of(call) } else { ReasoningEffort::Unset },
+        has_server_tools: call.paid_options().is_some_and(|paid| !paid.tools.is_empty()),
     }
 }
 

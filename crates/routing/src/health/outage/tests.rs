@@ -143,6 +143,16 @@ fn waiting_attempts_fail_over_after_two_failed_probes_and_a_response_elsewhere_u
 }
 
 #[test]
+fn an_attempt_with_server_tools_outlasts_an_outage() {
+    let mut world = usual();
+    let mut waiting = [false, true]
+        .map(|has_server_tools| start(&world, Intent { needs: Needs { has_server_tools, ..Needs::default() }, ..intent(&world, 0, 1) }));
+    (0..5).for_each(|model| end(&world, intent(&world, 1 + model % 3, 1), FAILS));
+    world.pass(Duration::from_secs(20));
+    assert_eq!(waiting.each_mut().map(|one| check(&world, one, Progress::Waiting) == Check::Abandon(Abandoned::Outage)), [true, false]);
+}
+
+#[test]
 fn a_late_first_probe_does_not_delay_the_second() {
     let mut world = usual();
     (0..5).for_each(|model| end(&world, intent(&world, model % 3, 1), FAILS));
