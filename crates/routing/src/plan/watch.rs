@@ -195,9 +195,8 @@ impl Plan {
         let first_check = self.first_check(watch.baseline, settings);
         if waited >= overdue_after {
             self.count_overdue(watch, snapshot, health, attempt, Phase::Start, now);
-            let lost_after = if self.intent.needs.buffered { LOST_AFTER } else { FIRST_TOKEN_LOST_AFTER };
-            let is_lost =
-                waited >= lost_after && !watch.is_kept_alive && (watch.is_lost || scopes.pool.is_silence_shared(self.intent.tenant, now));
+            let lost_after = if self.intent.needs.buffered || watch.is_kept_alive { LOST_AFTER } else { FIRST_TOKEN_LOST_AFTER };
+            let is_lost = watch.is_lost || (waited >= lost_after && scopes.pool.is_silence_shared(self.intent.tenant, now));
             watch.set_lost(is_lost, health, attempt, now);
         } else if waited >= first_check && !std::mem::replace(&mut watch.is_past_median, true) {
             let evidence = Evidence { is_weak: true, ..self.evidence(scopes, attempt, OutageReason::NotResponding, Phase::Start, now) };
@@ -556,7 +555,7 @@ const STILL_SLOW: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(30);
 /// One or two attempts can be overdue by chance.
 const LONG_REQUESTS: usize = 3;
-/// An overdue attempt counts in the failure rate after this long. Pauses and whole responses vary more than first tokens do.
+/// An overdue attempt counts in the failure rate after this long. Pauses, whole responses and waits with keep-alive events vary more.
 const LOST_AFTER: Duration = Duration::from_secs(30);
 const FIRST_TOKEN_LOST_AFTER: Duration = Duration::from_secs(10);
 /// Long enough for most of a tenant's long requests to end, which shows that they are only long.

@@ -186,6 +186,21 @@ fn silence_counts_in_the_failure_rate_only_if_several_tenants_meet_it() {
     }
 }
 
+#[test]
+fn a_wait_with_keep_alive_events_counts_in_the_failure_rate_after_half_a_minute() {
+    let mut world = usual();
+    let mut waiting = [(); 4].map(|()| start(&world, intent(&world, 0, 1)));
+    for (seconds, counts) in [(29, false), (1, true)] {
+        world.pass(Duration::from_secs(seconds));
+        for one in &mut waiting {
+            one.0.kept_alive(&one.1, world.now, world.now);
+            assert!(matches!(check(&world, one, Progress::Waiting), Check::Overdue(_)));
+        }
+        crate::FailureRates::default().judge(&world.snapshot, &world.health, &[], world.now);
+        assert_eq!(world.health.cell(world.index("a/0")).unwrap().with(|state| state.failing > 0), counts);
+    }
+}
+
 /// Lets the next probe hang, and returns whether the outage is confirmed then. Without an order, the gateway chooses the probe.
 fn probe_hangs(world: &mut World, after: Duration, tenant: u64, order: &[&str]) -> bool {
     world.pass(after);
