@@ -83,8 +83,8 @@ pub struct AttemptPlan {
     pub endpoint: EndpointIndex,
     /// With which account.
     pub credential: CredentialIndex,
-    /// The longest wait for the first token, or for a response that is not streamed. [`Plan::check`] may end it sooner in an outage, or later after
-    /// keep-alive events.
+    /// The longest wait for the first token, or for a response that is not streamed. [`Plan::check`] may end it sooner in an outage, or later if
+    /// the provider seems to work on it.
     pub first_token_timeout: Duration,
     /// When to call [`Plan::check`] first.
     pub check_after: Duration,

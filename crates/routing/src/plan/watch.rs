@@ -81,6 +81,8 @@ pub(super) struct Watch {
     longest_pause: f32,
     /// The provider has lately sent an event without content, which shows that it works on the request.
     is_kept_alive: bool,
+    /// It has outlasted half of its time without a sign of a fault, and may use the rest.
+    is_long: bool,
 }
 
 /// Where else a request could go.
@@ -104,6 +106,7 @@ impl Watch {
             is_probe,
             longest_pause: 0.0,
             is_kept_alive: false,
+            is_long: false,
         }
     }
 
@@ -148,9 +151,13 @@ impl Plan {
         else {
             return Check::Abandon(Abandoned::Timeout);
         };
-        let is_extended = watch.is_kept_alive && snapshot.models()[attempt.model.get()].spec.first_token_timeout.is_none();
-        let extended = if is_extended { self.intent.deadline.since(attempt.started) / 2 } else { Duration::ZERO };
-        let left = attempt.first_token_timeout.max(extended).saturating_sub(now.since(attempt.started));
+        let left = match progress {
+            Progress::Waiting if snapshot.models()[attempt.model.get()].spec.first_token_timeout.is_none() => {
+                self.extended_timeout(&mut watch, health, attempt, now)
+            }
+            _ => attempt.first_token_timeout,
+        };
+        let left = left.saturating_sub(now.since(attempt.started));
         let check = match progress {
             Progress::Queued | Progress::Waiting if left.is_zero() => Check::Abandon(Abandoned::Timeout),
             Progress::Queued => Check::Wait(RECHECK),
@@ -167,6 +174,22 @@ impl Plan {
             Check::Overdue(wait) => Check::Overdue(wait.min(left)),
             Check::Abandon(_) => check,
         }
+    }
+
+    /// Keep-alive events extend the first-token timeout to half of the remaining time. A request that is merely long then gets the rest too,
+    /// because a second attempt would need as long again.
+    fn extended_timeout(&self, watch: &mut Watch, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> Duration {
+        let whole = self.intent.deadline.since(attempt.started);
+        let timeout = if watch.is_kept_alive { attempt.first_token_timeout.max(whole / 2) } else { attempt.first_token_timeout };
+        if !watch.is_long && timeout == whole / 2 && now.since(attempt.started) >= timeout {
+            let baseline = health.baseline(attempt.endpoint, WaitKind::of(&self.intent.needs));
+            let may_be_long = self.intent.needs.effort == ReasoningEffort::High
+                || baseline.is_some_and(|usual| timeout < seconds(usual.p95 * OVERDUE_FACTOR));
+            let is_failing = |endpoint| health.cell(endpoint).is_some_and(|cell| cell.with(|state| state.failing > 0));
+            watch.is_long = (may_be_long && !is_failing(attempt.endpoint) && health.outage(attempt.endpoint, now).is_none())
+                || self.alternative(health, attempt.endpoint, Phase::Start, now) == Alternative::Troubled;
+        }
+        if watch.is_long { whole } else { timeout }
     }
 
     /// A stream has continued after a pause of at least [`Plan::NOTABLE_PAUSE`]. If it was overdue, that is taken back.

@@ -268,7 +268,7 @@ fn outside_an_outage_an_attempt_waits_for_the_timeout_of_its_request_or_its_mode
     let needs = |effort, buffered| Needs { effort, buffered, ..Needs::default() };
     for (needs, configured, seconds) in [
         (needs(ReasoningEffort::Unset, false), None, 120),
-        (needs(ReasoningEffort::High, false), None, 300),
+        (needs(ReasoningEffort::High, false), None, 600),
         (needs(ReasoningEffort::Unset, true), None, 300),
         (needs(ReasoningEffort::High, false), Some(Duration::from_secs(8)), 8),
     ] {
@@ -278,6 +278,23 @@ fn outside_an_outage_an_attempt_waits_for_the_timeout_of_its_request_or_its_mode
         world.observe("a", AttemptEnd::Success, 20);
         let (mut plan, attempt) = start(&world, Intent { needs, ..intent(&world, 0, 1) });
         assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds), "{needs:?} {configured:?}");
+    }
+}
+
+#[test]
+fn a_request_that_may_be_long_fails_over_at_half_of_its_time_only_from_a_failing_provider() {
+    let whole = Needs { buffered: true, ..Needs::default() };
+    for (usual_seconds, failing, seconds) in [(200, 0, 600), (200, 5, 300), (100, 0, 300)] {
+        let mut world = usual();
+        for _ in 0..20 {
+            let (mut plan, attempt) = start(&world, Intent { needs: whole, ..intent(&world, 0, 1) });
+            let elapsed = Duration::from_secs(usual_seconds);
+            world.pass(elapsed);
+            plan.ended(&world.snapshot, &world.health, &attempt, &Outcome::new(AttemptEnd::Success, elapsed), world.now);
+        }
+        world.health.cell(world.index("a/0")).unwrap().with(|state| state.failing = failing);
+        let (mut plan, attempt) = start(&world, Intent { needs: whole, ..intent(&world, 0, 1) });
+        assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds), "{usual_seconds} {failing}");
     }
 }
 
