@@ -19,7 +19,7 @@ impl Plan {
         match end.next_step() {
             NextStep::Stop => self.over = true,
             // The connection has been retired, and another one may lead to a sound backend.
-            NextStep::Elsewhere if was_turned_away(outcome) && self.has_one_endpoint(snapshot, attempt) => {}
+            NextStep::Elsewhere if was_turned_away(outcome) && self.has_one_endpoint() => {}
             NextStep::Elsewhere => {
                 self.candidates[at].state = CandidateState::Tried;
                 self.used_providers.push(snapshot.endpoint(attempt.endpoint).provider());
@@ -62,9 +62,9 @@ impl Plan {
         }
     }
 
-    /// Whether fallbacks are allowed, but neither the model nor the request has any.
-    fn has_one_endpoint(&self, snapshot: &Snapshot, attempt: &AttemptPlan) -> bool {
-        self.candidates.len() == 1 && snapshot.endpoints_of(attempt.model).len() == 1 && self.intent.preferences.fallbacks_allowed()
+    /// Whether fallbacks are allowed, but no other endpoint may serve the request.
+    fn has_one_endpoint(&self) -> bool {
+        self.candidates.len() == 1 && self.intent.preferences.fallbacks_allowed()
     }
 
     /// The provider's refusal holds for all its endpoints of the model.
