@@ -139,11 +139,10 @@ impl Edge {
             tracing::warn!(%unfinished, "listeners did not close in time");
         }
         self.draining.begin(limits.drain);
-        // A little early, so that streams which end with an error event still count as cut off.
+        // A little early, so that requests which end with an error still count as cut off.
         wait_until(limits.drain.saturating_sub(2 * DRAIN_POLL), || self.workers.open() == 0).await;
         let cut = self.workers.open();
-        wait_until(LAST_EVENTS, || self.shared.metrics.streams.get() == 0).await;
-        wait_until(LAST_WRITES, || self.workers.open() == 0).await;
+        wait_until(LAST_ERRORS, || self.workers.open() == 0).await;
         self.stop.request();
         let (threads, shared) = (self.threads, Arc::clone(&self.shared));
         let joined = tokio::task::spawn_blocking(move || {
@@ -190,10 +189,8 @@ fn standalone(mut mesh: MeshConfig, following: bool) -> MeshConfig {
 const LAST_RECORDS: Duration = Duration::from_secs(5);
 /// The worker of the quotas gives itself five seconds.
 const LAST_SETTLEMENTS: Duration = Duration::from_secs(6);
-/// A stream looks at the drain at least every 3 s, and ends with an error event once it is over.
-const LAST_EVENTS: Duration = Duration::from_millis(3_200);
-/// Time to send those events.
-const LAST_WRITES: Duration = Duration::from_millis(200);
+/// A request looks at the drain at least every 3 s, and ends with an error once it is over.
+const LAST_ERRORS: Duration = Duration::from_millis(3_400);
 /// Closing a listener waits for nothing but the scheduler.
 const CLOSE_LISTENERS: Duration = Duration::from_secs(2);
 /// How often draining looks whether it is done.

@@ -146,6 +146,12 @@ impl EdgeError {
     pub(crate) fn unfinished(reason: &str) -> Self {
         Self::Unfinished { reason: reason.chars().take(64).collect() }
     }
+
+    /// The request has outlasted the drain.
+    pub(crate) fn drained() -> Self {
+        let message = "This edge has stopped before the response was complete. Send the request again.".to_owned();
+        Self::Policy { error_type: ErrorType::ProviderOverloaded, reason: "draining", message }
+    }
 }
 
 impl From<RequestError> for EdgeError {

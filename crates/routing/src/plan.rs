@@ -459,6 +459,7 @@ impl Plan {
             check_after: self
                 .first_check(baseline, snapshot.settings())
                 .min(snapshot.settings().first_token_timeout_least)
+                .min(Self::MIN_OVERDUE_PAUSE)
                 .min(first_token_timeout),
             idle_timeout: snapshot.settings().idle_timeout,
             probe: chosen.probe,

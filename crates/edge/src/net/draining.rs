@@ -50,6 +50,11 @@ impl Draining {
         self.ends.get().map(|ends| ends.saturating_duration_since(Instant::now()))
     }
 
+    /// Whether running requests have no time left.
+    pub(crate) fn is_over(&self) -> bool {
+        self.time_left().is_some_and(|left| left.is_zero())
+    }
+
     /// Runs `work` to its end, or until the request is made: then `None`, and the work is where it was.
     pub(crate) async fn or<F: Future + Unpin>(&self, mut work: F) -> Option<F::Output> {
         let mut begun = pin!(self.wake.requested());

@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use tidegate_ledger::Ending;
 use tidegate_routing::{AttemptEnd, Check, Plan, RateHint, Timestamp};
-use tidegate_wire::{Api, Closing, ErrorType, Facts, Failure, FailureKind, Stamp, StreamReader, prefetch};
+use tidegate_wire::{Api, Closing, Facts, Failure, FailureKind, Stamp, StreamReader, prefetch};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::active_config::auth::AuthFailure;
@@ -420,8 +420,7 @@ impl Relaying {
     fn drained(&mut self) -> Bytes {
         let details = self.details();
         self.generation.end_attempt(AttemptEnd::Cancelled, details);
-        let message = "This edge has stopped before the response was complete. Send the request again.".to_owned();
-        self.close(&EdgeError::Policy { error_type: ErrorType::ProviderOverloaded, reason: "draining", message })
+        self.close(&EdgeError::drained())
     }
 
     fn details(&self) -> AttemptDetails {

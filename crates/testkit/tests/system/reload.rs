@@ -205,6 +205,20 @@ async fn draining_has_an_end() {
 }
 
 #[tokio::test]
+async fn a_request_that_still_waits_after_the_drain_gets_an_error() {
+    let upstream = RawUpstream::bind().await;
+    let mesh = raw_and_b(&upstream, |topology| topology.limits.drain = Duration::from_millis(80)).await;
+    let (caller, mut request) = (mesh.caller(), chat("m", "hello"));
+    request["provider"] = serde_json::json!({ "order": ["raw", "b"] });
+    let (response, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
+        let mut exchange = upstream.accept().await;
+        mesh.edge.shutdown().await;
+        exchange.closed().await;
+    });
+    assert_eq!((response.status, &response.json()["error"]["metadata"]["reason"]), (503, &"draining".into()));
+}
+
+#[tokio::test]
 async fn a_request_on_a_draining_connection_is_served_and_is_the_last() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     mesh.sim("a").push_script("first-token=150ms".parse().expect("a script"));

@@ -26,6 +26,9 @@ where
 
 /// The time until the next check, or the failure with which the attempt ends.
 pub(crate) fn check(generation: &mut Generation, attempt: &AttemptPlan) -> Result<Duration, Box<AttemptFailure>> {
+    if generation.worker.draining.is_over() {
+        return Err(failed(AttemptEnd::Cancelled, seen(FailureKind::Timeout, "the edge has stopped")));
+    }
     let progress = generation.progress(attempt);
     match generation.check(attempt, progress) {
         Check::Wait(wait) | Check::Overdue(wait) => Ok(wait),

@@ -41,6 +41,7 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptIn
         }
         let plan = match next {
             Some(Next::Attempt(plan)) => plan,
+            _ if generation.worker.draining.is_over() => return Err((generation, EdgeError::drained())),
             exhausted => {
                 let first = generation.decision().and_then(|decision| decision.models.first());
                 failures.retires = first.and_then(|model| generation.context.state.model(*model).config.retires);
