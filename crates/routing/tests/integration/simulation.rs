@@ -18,7 +18,7 @@ use envoy::Envoy;
 use oracle::Oracle;
 use providers::Fault;
 use tidegate::{Deployment, Shown, Tidegate};
-use workload::{END, FAULT, MENDED, Workload};
+use workload::Workload;
 
 /// One workload with one fault, summed over seeds.
 struct Cell {
@@ -72,8 +72,7 @@ impl Cell {
             at_most("% at the provider after 30 failures", mesh.at_alpha_after_failures.percent(), 10.0);
         }
         if matches!(fault, Fault::Errors(100) | Fault::Hangs(100) | Fault::OneRegion) {
-            let observed = if self.workload == Workload::FreshEdges { END - FAULT } else { END };
-            let truth = 100.0 - 100.0 * (MENDED - FAULT) / observed;
+            let truth = self.shown_by_mesh.true_uptime_of_alpha.percent();
             at_most("points from the true uptime", (self.shown_by_mesh.uptime_of_alpha.percent() - truth).abs(), 5.0);
         }
         if matches!(fault, Fault::Errors(100) | Fault::Hangs(100) | Fault::Stalls(100) | Fault::Cuts(100)) {
@@ -132,7 +131,9 @@ fn long_and_odd_requests_are_no_outage() {
 
 #[test]
 fn a_fault_costs_clients_less_than_with_envoy() {
-    assert_targets(&[Fault::Cuts(30), Fault::Stalls(100), Fault::Flapping, Fault::OneEdge].map(|fault| (Workload::Chat, fault)));
+    assert_targets(
+        &[Fault::Cuts(30), Fault::Errors(100), Fault::Stalls(100), Fault::Flapping, Fault::OneEdge].map(|fault| (Workload::Chat, fault)),
+    );
 }
 
 /// `SIMULATION_ONLY` chooses rows by their words, such as `Agents Cuts,None`.

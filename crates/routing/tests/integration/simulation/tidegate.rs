@@ -15,7 +15,7 @@ use tidegate_routing::{
 
 use super::clients::{Gateway, Share, time};
 use super::providers::{ALPHA, PROVIDERS};
-use super::workload::{DEADLINE, EDGES, EDGES_PER_REGION, END, FAULT, REGIONS, Request, Workload};
+use super::workload::{DEADLINE, EDGES, EDGES_PER_REGION, END, FAULT, MENDED, REGIONS, Request, Workload};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deployment {
@@ -29,6 +29,8 @@ pub(super) struct Shown {
     /// Summed over endpoints.
     pub(super) seconds_down: f64,
     pub(super) uptime_of_alpha: Share,
+    /// Of the same endpoints, each from its first use on.
+    pub(super) true_uptime_of_alpha: Share,
 }
 
 pub(super) struct Tidegate<'a> {
@@ -92,6 +94,11 @@ impl<'a> Tidegate<'a> {
         for (endpoint, observer) in (0..).map(EndpointIndex::new).zip(&mut self.observers) {
             observer.pool_responds(responds[provider_of(endpoint)]);
             observer.look(&self.edges[1].health, endpoint, false, Judge::Here, now);
+            let is_observed = self.workload != Workload::FreshEdges || now >= time(FAULT);
+            if provider_of(endpoint) == ALPHA && is_observed && now < time(END) && observer.uptime(UptimeWindow::Day, now).ratio().is_some()
+            {
+                self.shown.true_uptime_of_alpha.add(f64::from(!(time(FAULT)..time(MENDED)).contains(&now)), 1.0);
+            }
             if now == time(END - 1.0) {
                 let UpTime { up, down } = observer.uptime(UptimeWindow::HalfHour, now);
                 self.shown.seconds_down += down.as_secs_f64();
