@@ -228,7 +228,7 @@ fn exploration(scene: &Scene<'_>, considered: &[Considered], pool: &Pool, rng: &
 
 /// Percent of failures from which traffic begins to leave, and at which all that may leave has left.
 const TOLERATED_FAILURES: f64 = 2.0;
-const INTOLERABLE_FAILURES: f64 = 7.0;
+const INTOLERABLE_FAILURES: f64 = 5.0;
 /// Percent. The rest shows when the endpoint works again.
 const MOST_GIVEN_UP: f64 = 95.0;
 /// An odd number without a pattern, so that the choices of one plan draw independently.
