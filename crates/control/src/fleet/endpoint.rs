@@ -238,6 +238,13 @@ impl EndpointState {
         self.responses.clear();
     }
 
+    /// The failures of a confirmed outage are forgotten with it.
+    pub(super) fn set_outage(&mut self, outage: Option<Outage>) {
+        if std::mem::replace(&mut self.outage, outage).is_some_and(|before| before.is_confirmed) && outage.is_none() {
+            self.responses.clear();
+        }
+    }
+
     /// Collects what each edge saw, by window. Also notes the share of all requests in the longest window that were refused with a 429.
     fn look(&mut self, edges: &Edges, seen: &mut [Seen; WINDOWS], now: Timestamp) {
         seen.iter_mut().for_each(|window| window.reporters.clear());

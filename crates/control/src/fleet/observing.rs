@@ -25,7 +25,7 @@ impl Fleet {
             let seen = self.endpoints.get_mut(&id).map(|state| {
                 state.drained = endpoint.drained;
                 let outages = [id.0, endpoint.pool].into_iter().filter_map(|scope| self.outages.outage(scope));
-                state.outage = outages.reduce(Outage::with);
+                state.set_outage(outages.reduce(Outage::with));
                 state.observed()
             });
             let state = match seen {

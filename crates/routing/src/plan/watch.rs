@@ -399,6 +399,13 @@ impl Plan {
         end: AttemptEnd,
         now: Timestamp,
     ) -> AttemptEnd {
+        let has_recovered = |scopes: Scopes<'_>| scopes.both().iter().any(|scope| scope.recovered(now) > attempt.started);
+        if matches!(end, AttemptEnd::FirstTokenTimeout | AttemptEnd::IdleTimeout)
+            && health.scopes(attempt.endpoint).is_some_and(has_recovered)
+        {
+            // It has met an outage that is over.
+            return AttemptEnd::Cancelled;
+        }
         let end = self.count_evidence(running, snapshot, health, attempt, end, now);
         let loss = loss_of(end, now.since(attempt.started));
         if loss > 0 && !running.watch.is_lost {

@@ -11,6 +11,7 @@ use crate::{EndpointIndex, Timestamp};
 pub struct Observer {
     counted: ResponseCounts,
     recent: RecentResponses,
+    was_out: bool,
     host_answers: Option<bool>,
     reason: Option<StateReason>,
     /// See [`ObservedState::or_pool`].
@@ -40,6 +41,10 @@ impl Observer {
         self.recent.add(new, now);
         let outage = health.outage(endpoint, now);
         let confirmed = outage.filter(|outage| outage.is_confirmed);
+        if std::mem::replace(&mut self.was_out, confirmed.is_some()) && outage.is_none() {
+            // The failures belong to an outage that is over.
+            self.recent.clear();
+        }
         let state = match judge {
             _ if drained => ObservedState::Drained,
             Judge::Region(state) => state,
@@ -57,7 +62,13 @@ impl Observer {
         };
         let is_silent = self.host_answers == Some(false) || outage.is_some_and(|outage| outage.reason == OutageReason::NotResponding);
         self.reason = StateReason::of(state, Symptoms { is_silent, is_slow: health.is_slow(endpoint) });
-        if let Some((held, length)) = self.times.look(state, now)
+        let before = self.times.look(state, now);
+        let has_evidence = || health.scopes(endpoint).is_some_and(|scopes| scopes.endpoint.has_evidence());
+        if judge == Judge::Here && self.history.is_none() && total.all() == 0 && !has_evidence() {
+            // An endpoint that was never used has no uptime, so its provider's outage would be all that is known of it.
+            return;
+        }
+        if let Some((held, length)) = before
             && held.or_pool(self.pool).is_uptime().is_some()
         {
             self.history.get_or_insert_default().change(now, |slot| slot.add(UpTime::of(held.or_pool(self.pool), length)));
@@ -70,7 +81,7 @@ impl Observer {
 
     /// Says whether any endpoint of the same pool is up. That counts only for an endpoint that has been used.
     pub fn pool_responds(&mut self, responds: bool) {
-        self.pool = if responds && self.times.was_known() { ObservedState::Up } else { ObservedState::Unknown };
+        self.pool = if responds && self.history.is_some() { ObservedState::Up } else { ObservedState::Unknown };
     }
 
     /// A probe has shown whether the endpoint's host responds. The result counts until the next request has ended.
