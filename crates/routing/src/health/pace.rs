@@ -4,23 +4,18 @@
 //! sets it a fifth below the present use, every ten seconds without a burst add two percent, and a few scattered 429s change nothing. The cap
 //! refuses nothing; it lowers the share of the rate limit that counts as left, which moves weight away before 429s come.
 
+use super::ring::Ring;
 use crate::{Settings, Timestamp};
 
 /// What one account uses at one endpoint, and the cap if there ever was a burst of 429s.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pace {
     /// Tokens by slot of ten seconds.
-    used: [Slot; SLOTS],
+    used: Ring<u64, SLOTS>,
     /// Responses and refusals of the present five seconds.
     burst: Burst,
     /// Tokens per minute, and when it last changed.
     cap: Option<(f64, Timestamp)>,
-}
-
-#[derive(Clone, Copy, Debug, Default)]
-struct Slot {
-    epoch: u64,
-    tokens: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,12 +29,8 @@ struct Burst {
 impl Pace {
     /// Learns of a response and the tokens it used, prompt and completion.
     pub(crate) fn used(&mut self, tokens: u64, now: Timestamp) {
-        let epoch = slot_of(now);
-        let slot = &mut self.used[(epoch % SLOTS as u64) as usize];
-        if slot.epoch != epoch {
-            *slot = Slot { epoch, tokens: 0 };
-        }
-        slot.tokens = slot.tokens.saturating_add(tokens);
+        let slot = self.used.at(SLOT_MICROS, now);
+        *slot = slot.saturating_add(tokens);
         self.burst_at(now).requests += 1;
     }
 
@@ -82,9 +73,7 @@ impl Pace {
 
     /// Tokens of the last minute.
     fn rate(&self, now: Timestamp) -> f64 {
-        let epoch = slot_of(now);
-        let live = self.used.iter().filter(|slot| slot.epoch <= epoch && slot.epoch + SLOTS as u64 > epoch);
-        live.map(|slot| slot.tokens as f64).sum()
+        self.used.live(SLOT_MICROS, now).map(|tokens| *tokens as f64).sum()
     }
 
     fn burst_at(&mut self, now: Timestamp) -> &mut Burst {
@@ -94,11 +83,6 @@ impl Pace {
         }
         &mut self.burst
     }
-}
-
-/// Slot numbers start at `SLOTS`, so that an unused slot never looks current.
-fn slot_of(now: Timestamp) -> u64 {
-    now.micros() / SLOT_MICROS + SLOTS as u64
 }
 
 /// A minute in ten-second slots: limits are counted per minute.

@@ -4,7 +4,7 @@ use super::UptimeWindow;
 use crate::Timestamp;
 
 /// `N` slots. The caller says how long each slot lasts, and must always give the same length.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Ring<T, const N: usize> {
     slots: [(u64, T); N],
 }
