@@ -115,10 +115,13 @@ impl Plan {
     }
 }
 
-/// Whether a backend has failed before it worked on the request. After another server error, the provider may bill the attempt.
+/// Whether a backend has failed before it worked on the request, and has not asked for a wait. After a later error, the provider may bill the
+/// attempt.
 fn was_turned_away(outcome: &Outcome) -> bool {
-    // A reset and a cut response count as 502.
-    outcome.end == AttemptEnd::Server(503) || (outcome.end == AttemptEnd::Server(502) && outcome.elapsed < QUICK_FAILURE)
+    // A 503 counts as overloaded, and a reset as a server error.
+    matches!(outcome.end, AttemptEnd::Server(_) | AttemptEnd::Overloaded)
+        && outcome.elapsed < QUICK_FAILURE
+        && outcome.retry_after.is_none()
 }
 
 const QUICK_FAILURE: Duration = Duration::from_secs(2);

@@ -478,8 +478,8 @@ fn the_only_endpoint_is_tried_again_after_a_server_error() {
         (AttemptEnd::Server(503), "{}", 3),
         (AttemptEnd::Server(503), r#"{"only":["a"]}"#, 3),
         (AttemptEnd::Server(503), r#"{"allow_fallbacks":false}"#, 1),
-        (AttemptEnd::Server(504), "{}", 1),
-        (AttemptEnd::Overloaded, "{}", 1),
+        (AttemptEnd::Overloaded, "{}", 3),
+        (AttemptEnd::Malformed, "{}", 1),
     ] {
         let world = World::new(vec![endpoint("a", 1), crate::EndpointSpec { drained: !preferences.contains("only"), ..endpoint("b", 1) }]);
         assert_eq!(world.run(preferring(&world, 1, preferences), |_| end).len(), attempts, "{end:?} {preferences}");

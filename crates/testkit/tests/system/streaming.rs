@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::Script;
-use tidegate_testkit::raw::{RawUpstream, chunk, stream_end};
+use tidegate_testkit::raw::{RawUpstream, chunk, completion, stream_end};
 use tidegate_testkit::{Event, Mesh, Stream, Topology, chat, stream};
 use tidegate_wire::Dialect;
 
@@ -498,4 +498,26 @@ async fn a_stream_ends_when_the_time_granted_is_up_and_nobody_is_blamed() {
     assert_eq!(error["error"]["metadata"]["error_type"], "timeout", "{error}");
     mesh.until_metric("tidegate_edge_attempts_total", &[("endpoint", "a/m"), ("outcome", "cancelled")], |count| count == 1.0).await;
     mesh.edge.shutdown().await;
+}
+
+#[tokio::test]
+async fn the_only_provider_gets_a_request_again_on_a_new_connection_unless_it_asks_for_a_wait() {
+    for (status, headers, expected) in [
+        ("503 Service Unavailable", "", 200),
+        ("500 Internal Server Error", "", 200),
+        ("503 Service Unavailable", "retry-after: 30\r\n", 503),
+    ] {
+        let upstream = RawUpstream::bind().await;
+        let mesh = Topology::new().raw("raw", &upstream).start().await;
+        let request = chat("m", "hello");
+        let (response, _broken) = tokio::join!(mesh.post("/v1/chat/completions", &request), async {
+            let mut broken = upstream.accept().await;
+            broken.respond(status, headers, "{}").await;
+            if expected == 200 {
+                upstream.accept().await.respond("200 OK", "", &completion("hi").to_string()).await;
+            }
+            broken
+        });
+        assert_eq!(response.status, expected, "{status} {headers}");
+    }
 }
