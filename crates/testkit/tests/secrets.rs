@@ -330,7 +330,7 @@ async fn a_providers_own_words_stay_inside() {
 async fn a_provider_that_repeats_our_credential_does_not_give_it_away() {
     let log = Log::capture();
     let upstream = RawUpstream::bind().await;
-    let mesh = Topology::new().raw("raw", &upstream).start().await;
+    let mesh = Topology::new().raw("raw", &upstream).with(|t| t.defaults.max_attempts = 1).start().await;
     let repeating = json!({ "error": { "message": format!("bad key {CREDENTIAL}"), "code": CREDENTIAL, "type": CREDENTIAL } }).to_string();
     for line in ["400 Bad", "401 No", "403 No", "404 No", "422 No", "500 No"] {
         for (user, key) in [("plain", CALLER_KEY), ("raw", RAW_KEY)] {

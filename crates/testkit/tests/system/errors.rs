@@ -397,7 +397,7 @@ async fn a_rejected_request_is_explained_in_the_providers_words() {
 
 #[tokio::test]
 async fn router_metadata_is_a_sibling_of_the_error_when_asked_for() {
-    let mesh = with_long_timeouts(Topology::new().provider("a", |_| {})).start().await;
+    let mesh = with_long_timeouts(Topology::new().provider("a", |_| {}).with(|t| t.defaults.max_attempts = 1)).start().await;
     mesh.sim("a").push_script("status=500".parse().expect("a script"));
     let curious = mesh.caller().with_header("x-openrouter-metadata", "Enabled");
     let failed = curious.post(CHAT, &chat("m", "hello")).await.json();
