@@ -1,7 +1,7 @@
 //! The connections of one worker thread that can take a request, by origin.
 //!
 //! A connection leads to one backend of a provider, which may be the broken one. So it is retired after a server error, and at a maximum age,
-//! which also follows changes in DNS.
+//! which also follows changes in DNS. After any other failure, the next request opens a new one, which is then preferred.
 
 use std::collections::HashMap;
 use std::io::ErrorKind;
@@ -57,6 +57,8 @@ struct Connections {
     http1: Vec<Idle>,
     /// Busy and idle ones. A request takes the first that has room, so that the last ones expire.
     http2: Vec<Multiplexed>,
+    /// See [`Pool::distrust`].
+    is_distrusted: bool,
 }
 
 struct Multiplexed {
@@ -141,10 +143,18 @@ impl Pool {
                 let stream = connection.stream();
                 let now = Instant::now();
                 let multiplexed = Multiplexed { connection, used: now, opened: now, origin: Arc::clone(origin) };
-                self.origins.lock().entry(origin.id).or_default().http2.push(multiplexed);
+                self.origins.lock().entry(origin.id).or_default().http2.insert(0, multiplexed);
                 Taken::Http2(stream)
             }
         })
+    }
+
+    /// An attempt has failed, and the other connections may lead to the same backend. So the next request opens a new one.
+    #[cold]
+    pub(crate) fn distrust(&self, origin: &Origin) {
+        if let Some(connections) = self.origins.lock().get_mut(&origin.id) {
+            connections.is_distrusted = true;
+        }
     }
 
     /// Drops connections that have been idle for too long or were closed. Called now and then by the worker.
@@ -190,6 +200,10 @@ impl Pool {
     fn take(&self, origin: &Origin) -> Option<Taken> {
         let mut origins = self.origins.lock();
         let connections = origins.get_mut(&origin.id)?;
+        if connections.is_distrusted {
+            connections.is_distrusted = false;
+            return None;
+        }
         if let Some(one) = connections.http2.iter_mut().find(|one| one.connection.has_room()) {
             one.used = Instant::now();
             return Some(Taken::Http2(one.connection.stream()));

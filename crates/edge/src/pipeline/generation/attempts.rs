@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http::HeaderValue;
-use tidegate_routing::{AttemptEnd, AttemptPlan, BlockReason, BreakerState, Next, Outcome, Phase, Timestamp};
+use tidegate_routing::{AttemptEnd, AttemptPlan, BlockReason, BreakerState, FailureClass, Next, Outcome, Phase, Timestamp};
 use tidegate_runtime::telemetry::TraceContext;
 use tidegate_wire::{Api, Change};
 
@@ -197,6 +197,10 @@ impl Generation {
         if let Some(plan) = &mut self.plan {
             plan.ended(&self.context.state.snapshot, &self.context.state.health, &current.plan, &outcome, now);
             if end != AttemptEnd::Success {
+                let has_hung = end == AttemptEnd::Cancelled && current.first_token.is_none() && outcome.elapsed >= LONG_SILENCE;
+                if has_hung || FailureClass::of(end).is_some() {
+                    self.worker.pool.distrust(&self.context.state.target(current.plan.endpoint).provider.origin);
+                }
                 log_opening(&self.context.state, &current.plan, end, now);
                 if self.context.state.health.has_news() {
                     self.worker.shared.health_news.notify_one();
@@ -222,6 +226,9 @@ impl Generation {
         });
     }
 }
+
+/// A client that leaves after such a wait may have met a backend that hangs.
+const LONG_SILENCE: Duration = Duration::from_secs(10);
 
 /// Logs once that the endpoint's circuit breaker has opened. The provider's own text may repeat a prompt, so only the outcome is named.
 fn log_opening(state: &RoutingState, attempt: &AttemptPlan, end: AttemptEnd, now: Timestamp) {

@@ -190,6 +190,17 @@ async fn a_connection_is_retired_after_a_server_error_and_at_its_age_while_its_s
 }
 
 #[tokio::test]
+async fn after_a_failed_attempt_one_new_connection_is_opened() {
+    let provider = Provider::allowing(100).await;
+    read(&mut provider.ask(1).await, 1).await;
+    provider.pool.distrust(&provider.origin);
+    for _ in 0..3 {
+        read(&mut provider.ask(1).await, 1).await;
+    }
+    assert_eq!(provider.accepted(), 2);
+}
+
+#[tokio::test]
 async fn a_request_that_the_provider_refuses_unread_is_sent_again() {
     /// The frame with which the first connection responds to stream 1: a GOAWAY that names stream 0, or a reset with `REFUSED_STREAM`.
     const FRAMES: [&[u8]; 2] = [&[0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0], &[0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, 7]];
