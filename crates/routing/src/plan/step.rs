@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::candidate::{CandidateState, is_unpartitioned};
 use super::{AttemptPlan, Fallbacks, Plan};
+use crate::gate::Gate;
 use crate::outcome::NextStep;
+use crate::record::Considered;
 use crate::{AttemptEnd, EndpointIndex, Outcome, Snapshot};
 
 impl Plan {
@@ -19,7 +21,7 @@ impl Plan {
         match end.next_step() {
             NextStep::Stop => self.over = true,
             // The connection has been retired, and another one may lead to a sound backend.
-            NextStep::Elsewhere if was_turned_away(outcome) && self.has_one_endpoint() => {}
+            NextStep::Elsewhere if was_turned_away(outcome) && self.is_last_resort(attempt.endpoint) => {}
             NextStep::Elsewhere => {
                 self.candidates[at].state = CandidateState::Tried;
                 self.used_providers.push(snapshot.endpoint(attempt.endpoint).provider());
@@ -62,9 +64,14 @@ impl Plan {
         }
     }
 
-    /// Whether fallbacks are allowed, but no other endpoint may serve the request.
-    fn has_one_endpoint(&self) -> bool {
-        self.candidates.len() == 1 && self.intent.preferences.fallbacks_allowed()
+    /// Whether fallbacks are allowed, but every other candidate was blocked or down at the last choice.
+    fn is_last_resort(&self, endpoint: EndpointIndex) -> bool {
+        let mut considered = self.decision.considered.iter().rev().take(self.candidates.len());
+        let is_alone = |one: &Considered| match one.endpoint == endpoint {
+            true => self.candidates.len() == 1 || one.gate == Gate::Open,
+            false => one.gate.is_ejected() || matches!(one.gate, Gate::Blocked { .. }),
+        };
+        self.intent.preferences.fallbacks_allowed() && considered.all(is_alone)
     }
 
     /// The provider's refusal holds for all its endpoints of the model.

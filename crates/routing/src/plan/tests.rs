@@ -487,6 +487,15 @@ fn the_only_endpoint_is_tried_again_after_a_server_error() {
 }
 
 #[test]
+fn an_endpoint_is_tried_again_if_the_other_is_blocked_or_down() {
+    for (end, times) in [(AttemptEnd::Unauthorized, 1), (AttemptEnd::Server(500), 5)] {
+        let world = World::new(vec![endpoint("a", 1), endpoint("b", 1)]);
+        world.observe("b", end, times);
+        assert_eq!(world.run(preferring(&world, 1, "{}"), |_| AttemptEnd::Overloaded), ["a"; 3], "{end:?}");
+    }
+}
+
+#[test]
 fn a_reset_is_not_retried_at_a_provider_that_has_worked_on_the_request() {
     for (millis, is_retried) in [(100, true), (12_000, false)] {
         let world = World::new(vec![endpoint("a", 1)]);
