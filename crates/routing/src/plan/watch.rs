@@ -11,7 +11,7 @@ use super::{AttemptPlan, CandidateState, Plan, Running};
 use crate::health::{Access, Baseline, Evidence, Health, NOTICED, OutageReason, Phase, Response, Scopes, Wait, WaitKind, loss_of};
 use crate::id::mix;
 use crate::record::Considered;
-use crate::{AttemptEnd, EndpointIndex, Outcome, ReasoningEffort, Settings, Snapshot, Timestamp};
+use crate::{AttemptEnd, Outcome, ReasoningEffort, Settings, Snapshot, Timestamp};
 
 /// How far an attempt has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,7 +187,7 @@ impl Plan {
                 || baseline.is_some_and(|usual| timeout < seconds(usual.p95 * OVERDUE_FACTOR));
             let is_failing = |endpoint| health.cell(endpoint).is_some_and(|cell| cell.with(|state| state.failing > 0));
             watch.is_long = (may_be_long && !is_failing(attempt.endpoint) && health.outage(attempt.endpoint, now).is_none())
-                || self.alternative(health, attempt.endpoint, Phase::Start, now) == Alternative::Troubled;
+                || self.alternative(health, attempt, Phase::Start, now) == Alternative::Troubled;
         }
         if watch.is_long { whole } else { timeout }
     }
@@ -236,7 +236,7 @@ impl Plan {
             && !self.intent.needs.has_server_tools
             && watch.has_alternative
             && !watch.is_kept_alive
-            && self.alternative(health, attempt.endpoint, Phase::Start, now) == Alternative::Healthy
+            && self.alternative(health, attempt, Phase::Start, now) == Alternative::Healthy
         {
             return Check::Abandon(Abandoned::Outage);
         }
@@ -295,7 +295,7 @@ impl Plan {
         phase: Phase,
         now: Timestamp,
     ) -> Alternative {
-        let alternative = self.alternative(health, attempt.endpoint, phase, now);
+        let alternative = self.alternative(health, attempt, phase, now);
         let Some(scopes) = health.scopes(attempt.endpoint) else { return alternative };
         if !std::mem::replace(&mut watch.is_overdue, true) {
             let evidence = self.evidence(&scopes, attempt, OutageReason::NotResponding, phase, now);
@@ -442,7 +442,7 @@ impl Plan {
                 // Clients may give up before a long response is overdue. Then no probe would ever fail.
                 if watch.is_probe
                     && watch.is_past_median
-                    && self.alternative(health, attempt.endpoint, phase, now) == Alternative::Healthy
+                    && self.alternative(health, attempt, phase, now) == Alternative::Healthy
                     && self.is_fair_probe(health, &scopes, Alternative::Healthy, now)
                 {
                     scopes.both().iter().for_each(|scope| scope.probe_failed(now));
@@ -508,16 +508,21 @@ impl Plan {
         f64::from(self.intent.needs.prompt_tokens) / PREFILL_SPEED
     }
 
-    fn alternative(&self, health: &Health, endpoint: EndpointIndex, phase: Phase, now: Timestamp) -> Alternative {
-        let others = self.candidates.iter().filter(|one| one.endpoint != endpoint && one.state == CandidateState::Untried);
-        let Some(own) = health.scopes(endpoint) else { return Alternative::None };
-        // Requests that are overdue at other providers too are long requests.
+    fn alternative(&self, health: &Health, attempt: &AttemptPlan, phase: Phase, now: Timestamp) -> Alternative {
+        let others = self.candidates.iter().filter(|one| one.endpoint != attempt.endpoint && one.state == CandidateState::Untried);
+        let Some(own) = health.scopes(attempt.endpoint) else { return Alternative::None };
+        // Silence here may mean that the requests have become long, above all if they are overdue at other providers too. Then an alternative
+        // must show that it is quicker.
         let elsewhere = others.clone().filter_map(|one| health.scopes(one.endpoint)).filter(|other| !std::ptr::eq(other.pool, own.pool));
-        if elsewhere.map(|other| other.endpoint.overdue(phase, now)).sum::<usize>() >= LONG_REQUESTS {
+        let is_late_elsewhere = elsewhere.map(|other| other.endpoint.overdue(phase, now)).sum::<usize>() >= LONG_REQUESTS;
+        if is_late_elsewhere && phase == Phase::Stream {
             return Alternative::Troubled;
         }
-        // Silence here may mean that the requests have become long. It is an outage only once one that went elsewhere has responded.
-        let suspicion = own.outage(now).filter(|outage| !outage.is_confirmed && outage.phase == Phase::Start);
+        let outage = own.outage(now).filter(|outage| outage.phase == Phase::Start);
+        let doubted_since = match outage {
+            Some(outage) => (is_late_elsewhere || !outage.is_confirmed).then_some(outage.since),
+            None => is_late_elsewhere.then_some(attempt.started),
+        };
         let mut found = Alternative::None;
         for (other, scopes) in others.filter_map(|one| Some((one.endpoint, health.scopes(one.endpoint)?))) {
             let is_usable =
@@ -525,7 +530,7 @@ impl Plan {
             // The pool that keeps this attempt waiting is troubled by definition, so another endpoint of it is judged by itself.
             let is_same_pool = std::ptr::eq(scopes.pool, own.pool);
             let witness = if own.pool.has_outage() && !is_same_pool { scopes.pool } else { scopes.endpoint };
-            let is_quicker = suspicion.is_none_or(|outage| witness.was_punctual_since(outage.since));
+            let is_quicker = doubted_since.is_none_or(|since| witness.was_punctual_since(since));
             if is_usable && is_quicker && !scopes.endpoint.is_troubled(now) && (is_same_pool || !scopes.pool.is_troubled(now)) {
                 return Alternative::Healthy;
             }

@@ -143,6 +143,24 @@ fn waiting_attempts_fail_over_after_two_failed_probes_and_a_response_elsewhere_u
 }
 
 #[test]
+fn two_providers_that_hang_together_are_left_for_one_that_responds() {
+    let mut world = World::new(["a", "b", "c"].map(|name| endpoint(name, 1)).into());
+    let at = |world: &World, provider: &str| Intent {
+        preferences: Preferences { order: vec![provider.into()], ..Preferences::default() }.into(),
+        ..intent(world, 0, 1)
+    };
+    ["a", "b"].into_iter().for_each(|name| world.observe(name, AttemptEnd::Success, 20));
+    let mut waiting: Vec<_> = ["a", "b"].into_iter().cycle().take(10).map(|name| start(&world, at(&world, name))).collect();
+    for _ in 0..4 {
+        world.pass(SECOND_PROBE);
+        waiting.iter_mut().for_each(|one| _ = check(&world, one, Progress::Waiting));
+        end(&world, at(&world, "c"), AttemptEnd::Success);
+        waiting.push(start(&world, at(&world, "a")));
+    }
+    assert_eq!(check(&world, &mut waiting[0], Progress::Waiting), Check::Abandon(Abandoned::Outage));
+}
+
+#[test]
 fn an_attempt_with_server_tools_outlasts_an_outage() {
     let mut world = usual();
     let mut waiting = [false, true]
