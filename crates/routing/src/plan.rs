@@ -12,6 +12,7 @@ mod gather;
 pub(crate) mod hedge;
 mod replica;
 mod step;
+mod timeouts;
 mod watch;
 
 pub use exhausted::Exhausted;
@@ -445,11 +446,10 @@ impl Plan {
             && self.attempts < self.max_attempts
             && (self.fallbacks == Fallbacks::Allowed || self.intent.models.len() > 1);
         let baseline = health.baseline(chosen.endpoint, WaitKind::of(&self.intent.needs));
-        let watch = Watch::new(baseline, has_alternative, chosen.probe, now);
-        self.running = Some(Running { slot, number: self.attempts, first_token_known: false, watch });
         let remaining = self.intent.deadline.since(now);
-        let first_token_timeout =
-            if has_alternative { self.longest_wait(considered, baseline, snapshot).min(remaining / 2) } else { remaining };
+        let first_token_timeout = if has_alternative { self.first_token_timeout(considered, snapshot, remaining) } else { remaining };
+        let watch = Watch::new(baseline, first_token_timeout, has_alternative, chosen.probe, now);
+        self.running = Some(Running { slot, number: self.attempts, first_token_known: false, watch });
         AttemptPlan {
             number: self.attempts,
             model: snapshot.endpoint(chosen.endpoint).model(),

@@ -7,11 +7,11 @@
 
 use std::time::Duration;
 
+use super::timeouts::{MIN_OVERDUE, OVERDUE_FACTOR, seconds};
 use super::{AttemptPlan, CandidateState, Plan, Running};
 use crate::health::{Access, Baseline, Evidence, Health, NOTICED, OutageReason, Phase, Response, Scopes, Wait, WaitKind, loss_of};
 use crate::id::mix;
-use crate::record::Considered;
-use crate::{AttemptEnd, Outcome, ReasoningEffort, Settings, Snapshot, Timestamp};
+use crate::{AttemptEnd, Outcome, Settings, Snapshot, Timestamp};
 
 /// How far an attempt has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +68,8 @@ pub(super) struct Watch {
     /// When the attempt was sent, or when its first token came.
     since: Timestamp,
     baseline: Option<Baseline>,
+    /// The first-token timeout, as far as it has been extended.
+    timeout: Duration,
     has_alternative: bool,
     /// It counts as evidence now.
     is_overdue: bool,
@@ -81,13 +83,11 @@ pub(super) struct Watch {
     longest_pause: f32,
     /// The provider has lately sent an event without content, which shows that it works on the request.
     is_kept_alive: bool,
-    /// It has outlasted half of its time without a sign of a fault, and may use the rest.
-    is_long: bool,
 }
 
 /// Where else a request could go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Alternative {
+pub(super) enum Alternative {
     None,
     /// The other endpoints are slow or silent too, or have not shown that they are quicker.
     Troubled,
@@ -95,10 +95,11 @@ enum Alternative {
 }
 
 impl Watch {
-    pub(super) fn new(baseline: Option<Baseline>, has_alternative: bool, is_probe: bool, now: Timestamp) -> Watch {
+    pub(super) fn new(baseline: Option<Baseline>, timeout: Duration, has_alternative: bool, is_probe: bool, now: Timestamp) -> Watch {
         Watch {
             since: now,
             baseline,
+            timeout,
             has_alternative,
             is_overdue: false,
             is_lost: false,
@@ -106,7 +107,6 @@ impl Watch {
             is_probe,
             longest_pause: 0.0,
             is_kept_alive: false,
-            is_long: false,
         }
     }
 
@@ -151,13 +151,10 @@ impl Plan {
         else {
             return Check::Abandon(Abandoned::Timeout);
         };
-        let left = match progress {
-            Progress::Waiting if snapshot.models()[attempt.model.get()].spec.first_token_timeout.is_none() => {
-                self.extended_timeout(&mut watch, health, attempt, now)
-            }
-            _ => attempt.first_token_timeout,
-        };
-        let left = left.saturating_sub(now.since(attempt.started));
+        if progress == Progress::Waiting && now.since(attempt.started) >= watch.timeout {
+            watch.timeout = self.extend(watch.timeout, watch.is_kept_alive, snapshot, health, attempt, now);
+        }
+        let left = watch.timeout.saturating_sub(now.since(attempt.started));
         let check = match progress {
             Progress::Queued | Progress::Waiting if left.is_zero() => Check::Abandon(Abandoned::Timeout),
             Progress::Queued => Check::Wait(RECHECK),
@@ -174,22 +171,6 @@ impl Plan {
             Check::Overdue(wait) => Check::Overdue(wait.min(left)),
             Check::Abandon(_) => check,
         }
-    }
-
-    /// Keep-alive events extend the first-token timeout to half of the remaining time. A request that is merely long then gets the rest too,
-    /// because a second attempt would need as long again.
-    fn extended_timeout(&self, watch: &mut Watch, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> Duration {
-        let whole = self.intent.deadline.since(attempt.started);
-        let timeout = if watch.is_kept_alive { attempt.first_token_timeout.max(whole / 2) } else { attempt.first_token_timeout };
-        if !watch.is_long && timeout == whole / 2 && now.since(attempt.started) >= timeout {
-            let baseline = health.baseline(attempt.endpoint, WaitKind::of(&self.intent.needs));
-            let may_be_long = self.intent.needs.effort == ReasoningEffort::High
-                || baseline.is_some_and(|usual| timeout < seconds(usual.p95 * OVERDUE_FACTOR));
-            let is_failing = |endpoint| health.cell(endpoint).is_some_and(|cell| cell.with(|state| state.failing > 0));
-            watch.is_long = (may_be_long && !is_failing(attempt.endpoint) && health.outage(attempt.endpoint, now).is_none())
-                || self.alternative(health, attempt, Phase::Start, now) == Alternative::Troubled;
-        }
-        if watch.is_long { whole } else { timeout }
     }
 
     /// A stream has continued after a pause of at least [`Plan::NOTABLE_PAUSE`]. If it was overdue, that is taken back.
@@ -465,50 +446,7 @@ impl Plan {
         !scopes.pool.is_shared(self.intent.tenant, now) || scopes.endpoint.fails_for_others(self.intent.tenant, now)
     }
 
-    /// After this long, the wait for a first token or a whole response is evidence.
-    pub(super) fn overdue_after(&self, baseline: Option<Baseline>, settings: &Settings) -> Duration {
-        let Some(baseline) = baseline else { return settings.first_token_timeout_most };
-        seconds(baseline.p95 * OVERDUE_FACTOR + self.prefill()).max(MIN_OVERDUE.min(settings.first_token_timeout_least))
-    }
-
-    /// After this long, the wait is weak evidence.
-    pub(super) fn first_check(&self, baseline: Option<Baseline>, settings: &Settings) -> Duration {
-        let Some(baseline) = baseline else { return settings.first_token_timeout_most };
-        seconds(baseline.p50 + self.prefill()).max(MIN_OVERDUE.min(settings.first_token_timeout_least))
-    }
-
-    /// After this long, an attempt from before a confirmed outage is abandoned.
-    fn usual_timeout(&self, baseline: Option<Baseline>, settings: &Settings) -> Duration {
-        let Some(baseline) = baseline else { return settings.first_token_timeout_most };
-        seconds(baseline.p95 * settings.first_token_timeout_factor + self.prefill()).max(settings.first_token_timeout_least)
-    }
-
-    /// The longest that an attempt waits while there is another endpoint to try.
-    pub(super) fn longest_wait(&self, chosen: &Considered, baseline: Option<Baseline>, snapshot: &Snapshot) -> Duration {
-        let settings = snapshot.settings();
-        let needs = &self.intent.needs;
-        let configured = snapshot.models()[snapshot.endpoint(chosen.endpoint).model().get()].spec.first_token_timeout;
-        let thinking = match configured {
-            Some(timeout) => timeout,
-            None if needs.effort == ReasoningEffort::High => return Duration::MAX,
-            None => settings.first_token_timeout_most,
-        };
-        if !needs.buffered {
-            return thinking;
-        }
-        // The provider writes the whole response before it sends the first byte.
-        let Some(output) = needs.max_output else { return Duration::MAX };
-        let speed = chosen.speed.map_or(settings.speed_guess, f64::from).max(LEAST_SPEED);
-        let longest = thinking.saturating_add(seconds(settings.first_token_timeout_factor * f64::from(output) / speed));
-        if configured.is_some() { longest } else { longest.max(self.usual_timeout(baseline, settings)) }
-    }
-
-    /// Seconds that a provider may need for the prompt. The baseline may come from cached prompts, and this one may not be cached.
-    pub(super) fn prefill(&self) -> f64 {
-        f64::from(self.intent.needs.prompt_tokens) / PREFILL_SPEED
-    }
-
-    fn alternative(&self, health: &Health, attempt: &AttemptPlan, phase: Phase, now: Timestamp) -> Alternative {
+    pub(super) fn alternative(&self, health: &Health, attempt: &AttemptPlan, phase: Phase, now: Timestamp) -> Alternative {
         let others = self.candidates.iter().filter(|one| one.endpoint != attempt.endpoint && one.state == CandidateState::Untried);
         let Some(own) = health.scopes(attempt.endpoint) else { return Alternative::None };
         // Silence here may mean that the requests have become long, above all if they are overdue at other providers too. Then an alternative
@@ -575,15 +513,6 @@ impl Plan {
     }
 }
 
-/// Cheaper than `Duration::from_secs_f64`, and it saturates.
-fn seconds(seconds: f64) -> Duration {
-    Duration::from_micros((seconds * 1e6) as u64)
-}
-
-/// A wait is overdue at this multiple of its p95.
-const OVERDUE_FACTOR: f64 = 2.0;
-/// A shorter wait may be a retransmission or a garbage collection, however fast the endpoint usually is.
-const MIN_OVERDUE: Duration = Duration::from_secs(2);
 /// A provider whose overdue attempt has succeeded this recently is slow, not down.
 const STILL_SLOW: Duration = Duration::from_secs(10);
 /// Twice the usual interval of keep-alive events.
@@ -603,7 +532,3 @@ const PROBE_STREAM: Duration = Duration::from_secs(5);
 const STALL_DOUBT: u32 = 6;
 /// A stream that is silent by itself ends after this many idle timeouts, which is before the default deadline.
 const LONE_STALL: u32 = 8;
-/// Uncached prompt tokens per second at a slow provider.
-const PREFILL_SPEED: f64 = 4_000.0;
-/// Tokens per second; keeps the wait finite.
-const LEAST_SPEED: f64 = 0.1;

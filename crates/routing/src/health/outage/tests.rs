@@ -288,7 +288,9 @@ fn outside_an_outage_an_attempt_waits_for_the_timeout_of_its_request_or_its_mode
         (needs(ReasoningEffort::Unset, false), None, 120),
         (needs(ReasoningEffort::High, false), None, 600),
         (needs(ReasoningEffort::Unset, true), None, 300),
+        (needs(ReasoningEffort::Medium, false), None, 600),
         (needs(ReasoningEffort::High, false), Some(Duration::from_secs(8)), 8),
+        (needs(ReasoningEffort::Unset, false), Some(Duration::from_secs(500)), 500),
     ] {
         let mut spec = crate::testing::spec(vec![endpoint("a", 1), endpoint("b", 1)], 1);
         spec.models[0].first_token_timeout = configured;
@@ -312,7 +314,30 @@ fn a_request_that_may_be_long_fails_over_at_half_of_its_time_only_from_a_failing
         }
         world.health.cell(world.index("a/0")).unwrap().with(|state| state.failing = failing);
         let (mut plan, attempt) = start(&world, Intent { needs: whole, ..intent(&world, 0, 1) });
+        responds_at_b(&world);
         assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds), "{usual_seconds} {failing}");
+    }
+}
+
+#[test]
+fn a_short_deadline_is_not_halved_for_a_prompt_that_takes_longer_to_read() {
+    let world = World::new(vec![endpoint("a", 1), endpoint("b", 1)]);
+    for (prompt_tokens, seconds) in [(1_000, 15), (100_000, 30)] {
+        let (needs, deadline) = (Needs { prompt_tokens, ..Needs::default() }, world.now + Duration::from_secs(30));
+        let (mut plan, attempt) = start(&world, Intent { needs, deadline, ..intent(&world, 0, 1) });
+        assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds));
+    }
+}
+
+#[test]
+fn a_request_that_is_late_at_two_providers_is_not_started_a_third_time() {
+    let mut world = World::new(["a", "b", "c"].map(|name| endpoint(name, 1)).into());
+    let mut plan = world.plan(intent(&world, 0, 1));
+    for seconds in [120, 480] {
+        let attempt = world.attempt(&mut plan);
+        assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds));
+        world.pass(Duration::from_secs(seconds));
+        world.end(&mut plan, &attempt, AttemptEnd::FirstTokenTimeout);
     }
 }
 
