@@ -353,7 +353,7 @@ async fn nothing_of_the_callers_head_reaches_the_provider() {
 #[tokio::test]
 async fn nothing_of_the_providers_head_reaches_the_caller() {
     let upstream = RawUpstream::bind().await;
-    let mesh = Topology::new().raw("raw", &upstream).start().await;
+    let mesh = Topology::new().raw("raw", &upstream).with(|t| t.defaults.max_attempts = 1).start().await;
     let theirs = "content-type: application/json\r\nset-cookie: session=provider\r\nserver: provider/1\r\nvia: 1.1 provider\r\n\
                   x-request-id: req-provider\r\nopenai-organization: org-ours\r\nx-ratelimit-remaining-requests: 7\r\n\
                   strict-transport-security: max-age=1\r\naccess-control-allow-origin: *\r\nx-generation-id: gen-provider\r\n";

@@ -68,7 +68,7 @@ async fn what_an_attempt_holds_is_free_when_it_ends_well_or_badly() {
     }
     mesh.sim("a").push_script("status=500".parse().expect("a script"));
     assert_eq!(mesh.post(CHAT, &ordered(chat("m", "hello"))).await.status, 200, "the other one serves");
-    mesh.sim("a").push_script("status=500".parse().expect("a script"));
+    (0..3).for_each(|_| mesh.sim("a").push_script("status=500".parse().expect("a script")));
     assert!(mesh.post(CHAT, &only_a(chat("m", "hello"))).await.status >= 500);
     mesh.sim("a").push_script("stall=3".parse().expect("a script"));
     let mut held = mesh.stream(CHAT, &ordered(stream("m", "hello"))).await;

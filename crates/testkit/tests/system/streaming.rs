@@ -143,7 +143,11 @@ async fn failing_over_works_after_the_head_was_sent() {
 #[tokio::test]
 async fn failing_everywhere_after_the_head_was_sent_is_an_error_event() {
     let upstream = RawUpstream::bind().await;
-    let mesh = over_raw(&upstream, |topology| topology.limits.keep_alive_comment = Duration::from_millis(10)).await;
+    let mesh = over_raw(&upstream, |topology| {
+        topology.limits.keep_alive_comment = Duration::from_millis(10);
+        topology.defaults.max_attempts = 1;
+    })
+    .await;
     let request = stream("m", "hello");
     let (mut stream, mut exchange) = tokio::join!(mesh.stream("/v1/chat/completions", &request), upstream.accept());
     assert_eq!(stream.status, 200);

@@ -223,7 +223,7 @@ async fn a_highest_price_is_a_hard_limit() {
     for _ in 0..10 {
         assert_eq!(served_by(&mesh, &asking(&json!({ "max_price": { "prompt": 3, "completion": "2.5" } }))).await, "a");
     }
-    mesh.sim("a").push_script("status=500".parse().expect("a script"));
+    (0..3).for_each(|_| mesh.sim("a").push_script("status=500".parse().expect("a script")));
     assert_eq!(mesh.post(CHAT, &asking(&json!({ "max_price": { "prompt": 3 } }))).await.status, 503, "not even as a fallback");
     assert_eq!(mesh.post(CHAT, &asking(&json!({ "max_price": { "prompt": 1 } }))).await.status, 404);
     assert_eq!(mesh.hits("b"), 0);
