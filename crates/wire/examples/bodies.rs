@@ -1,8 +1,8 @@
 //! Benchmarks the reading of request bodies, by size, content, client API and provider API.
 //!
 //! ```sh
-//! cargo run --release --workspace --example bodies              # microseconds per body, the least of many
-//! cargo run --release --workspace --example bodies -- chat 1m   # cases whose name holds all of these words
+//! cargo run --release -p tidegate-wire --example bodies              # microseconds per body, the least of many
+//! cargo run --release -p tidegate-wire --example bodies -- chat 1m   # cases whose name holds all of these words
 //! valgrind --tool=callgrind --toggle-collect='bodies::read' target/release/examples/bodies once chat 1m
 //! ```
 //!

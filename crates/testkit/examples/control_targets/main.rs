@@ -1,6 +1,6 @@
 //! Measures the control plane's costs against their targets. Each measurement runs in its own process, so that memory figures are separate.
 //!
-//! `cargo run --release --workspace --example control_targets` prints all of it as one table,
+//! `cargo run --release -p tidegate-testkit --example control_targets` prints all of it as one table,
 //! `… -- NAME` only the rows of one of `keys`, `memory`, `wire`, `health`, `judging` and `distance`. The last needs root for its network.
 
 #![expect(clippy::print_stdout, reason = "it is a report")]
