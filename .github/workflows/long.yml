@@ -19,6 +19,10 @@ jobs:
           - bash .ci/test upgrade
           - cargo build --release --locked && TIDEGATE_BIN=$PWD/target/release/tidegate bash .ci/test soak
           - bash .ci/test phoenix
+          - bash .ci/test rust api --whole
+          - bash .ci/test mcp batches models console --whole
+          - cargo test --release --locked -p tidegate-quality --test simulation -- --ignored
+          - cargo test --locked -p tidegate --test integration -- --ignored two_minutes_down_of_five
           - bash .ci/test builds --whole
           - cargo matrix
           - cargo test --locked -p tidegate-consensus --features known-bugs known_bugs
@@ -27,6 +31,8 @@ jobs:
     env:
       # The hosted runner reaches everything, so nothing may be skipped.
       TIDEGATE_REQUIRE_NETWORK: "1"
+      # Ubuntu's Chromium is a snap.
+      CHROMIUM: /usr/bin/google-chrome
     steps:
       - uses: actions/checkout@v5
         with:
@@ -37,11 +43,17 @@ jobs:
           version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$version" --profile minimal
           rustup default "$version"
+      # It installs llama.cpp.
+      - uses: mamba-org/setup-micromamba@v2
       - name: ${{ matrix.command }}
         env:
           COMMAND: ${{ matrix.command }}
         # The suites install servers and make network namespaces.
-        run: sudo --preserve-env env "PATH=$PATH" bash -c "$COMMAND"
+        run: |
+          set -o pipefail
+          sudo --preserve-env env "PATH=$PATH" bash -c "$COMMAND" | tee "$RUNNER_TEMP/output"
+          # `cargo test` passes if its filter matches nothing.
+          grep -Eq '^(all tests passed|test result: ok\. [1-9])' "$RUNNER_TEMP/output"
       - name: Logs of what failed
         if: failure()
         uses: actions/upload-artifact@v4
