@@ -7,6 +7,8 @@ on:
   pull_request:
     paths: [".ci/**", ".github/workflows/chart.yml", "Dockerfile", "crates/**", "helm/**", "k8s/**", "docs/kubernetes.md", "docs/backup.md", "docs/move-to-kubernetes.md"]
   workflow_dispatch:
+  # A release waits for it.
+  workflow_call:
 
 permissions:
   contents: read
@@ -36,7 +38,10 @@ jobs:
             target
           key: target-chart-${{ runner.os }}-${{ hashFiles('Cargo.toml', 'Cargo.lock') }}
           restore-keys: target-chart-${{ runner.os }}-
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends prometheus
       - name: Every example and region
+        env:
+          TIDEGATE_REQUIRE_NETWORK: "1"
         run: bash .ci/test chart --whole
       - run: bash .ci/image build
       - uses: actions/upload-artifact@v4
@@ -77,5 +82,5 @@ jobs:
         if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs-${{ strategy.job-index }}
+          name: logs-cluster-${{ strategy.job-index }}
           path: target/ci/*.log

@@ -7,6 +7,8 @@ on:
   schedule:
     # New advisories appear without a commit.
     - cron: "17 4 * * *"
+  # A release waits for it.
+  workflow_call:
 
 permissions:
   contents: read

@@ -8,6 +8,12 @@ permissions:
   contents: read
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
+  chart:
+    uses: ./.github/workflows/chart.yml
+
   long:
     uses: ./.github/workflows/long.yml
 
@@ -40,7 +46,7 @@ jobs:
           path: release/tidegate-${{ matrix.architecture }}
 
   publish:
-    needs: [binary, long]
+    needs: [binary, ci, chart, long]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
