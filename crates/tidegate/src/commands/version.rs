@@ -23,5 +23,8 @@ pub(crate) fn with_commit() -> &'static str {
 }
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// The commit, which release builds set as an environment variable.
-const COMMIT: Option<&str> = option_env!("TIDEGATE_COMMIT");
+/// The commit, which release builds set as an environment variable. It is empty after a `docker build` without that argument.
+const COMMIT: Option<&str> = match option_env!("TIDEGATE_COMMIT") {
+    Some(commit) if !commit.is_empty() => Some(commit),
+    _ => None,
+};
