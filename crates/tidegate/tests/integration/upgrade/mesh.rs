@@ -88,6 +88,7 @@ impl Mesh {
         );
         self.write("mesh.yaml", &mesh);
         self.write("newer.yaml", &format!("{mesh}routing: {{probe_hosts: false}}\n"));
+        self.write("level-5.yaml", &mesh.replace(&format!("{MODEL}: {{}}"), &format!("{MODEL}: {{first_token_timeout: 1m}}")));
         self.write("policy.json", r#"{"limits": [{"spend_total": 100}, {"requests_per_minute": 100000}]}"#);
         fs::create_dir_all(self.path("data/redis-1")).unwrap();
     }

@@ -65,6 +65,7 @@ fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
         }
         assert_eq!([1, 2, 3].map(|node| mesh.level(node)), [release.level; 3]);
         assert_eq!(mesh.run(1, &["apply", "-f", "newer.yaml", "--yes", "--immediate"]).status.success(), release.level >= 2);
+        assert!(mesh.rejected(1, &["apply", "-f", "level-5.yaml", "--yes", "--immediate"]).contains("first_token_timeout"));
         mesh.write("shipped.yaml", "catalog: shipped\nproviders: {openai: {credentials: [\"file:data/kek.pub\"]}}\n");
         mesh.command(1, &["apply", "-f", "shipped.yaml", "--yes", "--immediate"]);
         mesh.command(1, &["control", "backup", "--output", "backup"]);
