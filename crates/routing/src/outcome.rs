@@ -24,12 +24,14 @@ pub struct Outcome {
     pub retry_after: Option<Duration>,
     /// What the provider said about the account's rate limits.
     pub rate: Option<RateHint>,
+    /// It has failed after the provider had done work that it may bill.
+    pub has_worked: bool,
 }
 
 impl Outcome {
     /// An outcome that has only its end and duration.
     pub fn new(end: AttemptEnd, elapsed: Duration) -> Outcome {
-        Outcome { end, first_token: None, elapsed, prompt_tokens: 0, output_tokens: None, retry_after: None, rate: None }
+        Outcome { end, first_token: None, elapsed, prompt_tokens: 0, output_tokens: None, retry_after: None, rate: None, has_worked: false }
     }
 
     /// Label from a fixed set, for metrics.

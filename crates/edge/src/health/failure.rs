@@ -45,6 +45,8 @@ pub(crate) struct AttemptDetails {
     pub(crate) rate: Option<RateHint>,
     pub(crate) output_tokens: Option<u32>,
     pub(crate) upstream_id: Option<String>,
+    /// See [`Outcome::has_worked`](tidegate_routing::Outcome::has_worked).
+    pub(crate) has_worked: bool,
 }
 
 /// What a provider's failure means for routing: the seam between `wire` and `routing`.

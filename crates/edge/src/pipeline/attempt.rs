@@ -178,6 +178,7 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
         status: failed.details.status,
         retry_after: failed.details.retry_after,
         rate: failed.details.rate,
+        has_worked: failed.details.has_worked,
         ..AttemptDetails::default()
     };
     generation.end_attempt(failed.end, details);
@@ -369,7 +370,9 @@ async fn read_whole(
         }
         Err(Collect::Broken(error)) => {
             tracing::debug!(%error, endpoint = %target.name, "the response was cut off");
-            return Err(with_details(seen(FailureKind::Cut, "the response was cut off"), AttemptEnd::Server(502), rate));
+            let mut failed = with_details(seen(FailureKind::Cut, "the response was cut off"), AttemptEnd::Server(502), rate);
+            failed.details.has_worked = true;
+            return Err(failed);
         }
     };
     let at = Timestamp(shared.clock.micros());
@@ -393,7 +396,7 @@ async fn read_whole(
         rate,
         output_tokens: facts.usage.as_ref().and_then(|usage| u32::try_from(usage.completion_tokens).ok()),
         upstream_id: facts.upstream_id.clone(),
-        retry_after: None,
+        ..AttemptDetails::default()
     };
     Ok(Found { response: UpstreamResponse::Complete(Box::new((completion, details))), at })
 }

@@ -431,6 +431,7 @@ impl Relaying {
             rate: self.rate,
             output_tokens: facts.usage.as_ref().and_then(|usage| u32::try_from(usage.completion_tokens).ok()),
             upstream_id: facts.upstream_id.clone(),
+            has_worked: true,
         }
     }
 }

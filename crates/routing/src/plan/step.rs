@@ -129,6 +129,7 @@ fn was_turned_away(outcome: &Outcome) -> bool {
     matches!(outcome.end, AttemptEnd::Server(_) | AttemptEnd::Overloaded)
         && outcome.elapsed < QUICK_FAILURE
         && outcome.retry_after.is_none()
+        && !outcome.has_worked
 }
 
 const QUICK_FAILURE: Duration = Duration::from_secs(2);

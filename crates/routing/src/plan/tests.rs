@@ -497,11 +497,11 @@ fn an_endpoint_is_tried_again_if_the_other_is_blocked_or_down() {
 
 #[test]
 fn a_reset_is_not_retried_at_a_provider_that_has_worked_on_the_request() {
-    for (millis, is_retried) in [(100, true), (12_000, false)] {
+    for (millis, has_worked, is_retried) in [(100, false, true), (100, true, false), (12_000, false, false)] {
         let world = World::new(vec![endpoint("a", 1)]);
         let mut plan = world.plan(preferring(&world, 1, "{}"));
         let attempt = world.attempt(&mut plan);
-        let outcome = crate::Outcome::new(AttemptEnd::Server(502), Duration::from_millis(millis));
+        let outcome = crate::Outcome { has_worked, ..crate::Outcome::new(AttemptEnd::Server(502), Duration::from_millis(millis)) };
         plan.ended(&world.snapshot, &world.health, &attempt, &outcome, world.now);
         assert_eq!(matches!(world.next(&mut plan), Next::Attempt(_)), is_retried);
     }

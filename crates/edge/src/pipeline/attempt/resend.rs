@@ -127,7 +127,11 @@ async fn embed(worker: &Worker, batches: &[(Arc<AttemptInput>, Prepared)]) -> Re
     let mut joined: Option<Found> = None;
     for group in batches.chunks(PARALLEL_BATCHES) {
         let exchanges: Vec<_> = group.iter().map(|(ask, prepared)| exchange(worker, ask, prepared)).collect();
-        for next in try_join_all(exchanges).await? {
+        let responses = try_join_all(exchanges).await.map_err(|mut failed| {
+            failed.details.has_worked |= batches.len() > 1;
+            failed
+        });
+        for next in responses? {
             match (&mut joined, &next.response) {
                 (Some(Found { response: UpstreamResponse::Complete(all), at }), UpstreamResponse::Complete(batch)) => {
                     all.0.append_batch(&batch.0);

@@ -191,6 +191,7 @@ impl Generation {
             output_tokens: details.output_tokens,
             retry_after: details.retry_after,
             rate: details.rate,
+            has_worked: details.has_worked,
             ..Outcome::new(end, now - current.sent)
         };
         let known = self.context.state.health.block_reason(current.plan.credential);
