@@ -442,7 +442,10 @@ impl Plan {
     ) -> AttemptPlan {
         self.attempts += 1;
         self.same_endpoint = None;
-        let has_alternative = ruling.has_alternative
+        let mut latest = self.decision.considered.iter().rev().take(self.candidates.len());
+        let is_paused =
+            |one: &Considered| matches!(one.gate, Gate::Blocked { .. } | Gate::BackingOff { .. }) && one.endpoint != chosen.endpoint;
+        let has_alternative = (ruling.has_alternative || latest.any(is_paused))
             && self.attempts < self.max_attempts
             && (self.fallbacks == Fallbacks::Allowed || self.intent.models.len() > 1);
         let baseline = health.baseline(chosen.endpoint, WaitKind::of(&self.intent.needs));

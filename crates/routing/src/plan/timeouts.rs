@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::watch::Alternative;
-use super::{AttemptPlan, Plan};
-use crate::health::{Baseline, Health, Phase, WaitKind};
+use super::{AttemptPlan, CandidateState, Plan};
+use crate::health::{Baseline, Health, Phase, State, WaitKind};
 use crate::record::Considered;
 use crate::{AttemptEnd, EndpointIndex, ReasoningEffort, Settings, Snapshot, Timestamp};
 
@@ -60,11 +60,15 @@ impl Plan {
         let whole = self.intent.deadline.since(attempt.started);
         let is_first_half = now.since(attempt.started) < whole / 2;
         let needs = &self.intent.needs;
+        let again = now.since(attempt.started) + Duration::from_secs(1);
+        if !self.can_fail_over(snapshot, health, attempt, now) {
+            return again.min(whole);
+        }
         if snapshot.models()[attempt.model.get()].spec.first_token_timeout.is_some() && (!needs.buffered || needs.max_output.is_some()) {
             return timeout;
         }
         if is_kept_alive && is_first_half {
-            return (now.since(attempt.started) + Duration::from_secs(1)).min(whole / 2);
+            return again.min(whole / 2);
         }
         let is_long = (self.may_take(timeout, health, attempt) && !self.is_overtaken(health, attempt, now))
             || self.alternative(health, attempt, Phase::Start, now) == Alternative::Troubled;
@@ -73,6 +77,15 @@ impl Plan {
             (true, true) => whole / 2,
             (true, false) => whole,
         }
+    }
+
+    /// Whether another candidate has a credential that is neither blocked nor paused. That may change while an attempt waits.
+    pub(super) fn can_fail_over(&self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
+        let mut others = self.candidates.iter().filter(|one| one.endpoint != attempt.endpoint && one.state == CandidateState::Untried);
+        others.any(|one| {
+            let has_account = |state: &mut State| self.accounts(state, one.endpoint, (snapshot, health), now, |_| ()).is_ok();
+            health.cell(one.endpoint).is_some_and(|cell| cell.with(has_account))
+        })
     }
 
     /// Whether the request, or what is known of its model, explains such a wait.

@@ -217,6 +217,7 @@ impl Plan {
             && !self.intent.needs.has_server_tools
             && watch.has_alternative
             && !watch.is_kept_alive
+            && self.can_fail_over(snapshot, health, attempt, now)
             && self.alternative(health, attempt, Phase::Start, now) == Alternative::Healthy
         {
             return Check::Abandon(Abandoned::Outage);

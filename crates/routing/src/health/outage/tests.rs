@@ -320,6 +320,17 @@ fn a_request_that_may_be_long_fails_over_at_half_of_its_time_only_from_a_failing
 }
 
 #[test]
+fn an_attempt_times_out_only_while_another_endpoint_has_a_credential() {
+    for (end, is_before, seconds) in [(AttemptEnd::Unauthorized, false, 600), (AttemptEnd::RateLimited, true, 120)] {
+        let world = World::new(vec![endpoint("a", 1), endpoint("b", 1)]);
+        world.observe("b", end, is_before.into());
+        let (mut plan, attempt) = start(&world, intent(&world, 0, 1));
+        world.observe("b", end, (!is_before).into());
+        assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds), "{end:?}");
+    }
+}
+
+#[test]
 fn a_short_deadline_is_not_halved_for_a_prompt_that_takes_longer_to_read() {
     let world = World::new(vec![endpoint("a", 1), endpoint("b", 1)]);
     for (prompt_tokens, seconds) in [(1_000, 15), (100_000, 30)] {
