@@ -389,7 +389,10 @@ impl Plan {
             return AttemptEnd::Cancelled;
         }
         let end = self.count_evidence(running, snapshot, health, attempt, end, now);
-        let loss = loss_of(end, now.since(attempt.started));
+        let is_shared = |scopes: Scopes<'_>| scopes.pool.is_silence_shared(self.intent.tenant, now);
+        let was_given_up =
+            end == AttemptEnd::Cancelled && running.watch.is_overdue && health.scopes(attempt.endpoint).is_some_and(is_shared);
+        let loss = if was_given_up { NOTICED } else { loss_of(end, now.since(attempt.started)) };
         if loss > 0 && !running.watch.is_lost {
             health.add_loss(attempt.endpoint, loss, now);
         }

@@ -205,6 +205,18 @@ fn silence_counts_in_the_failure_rate_only_if_several_tenants_meet_it() {
 }
 
 #[test]
+fn an_attempt_that_its_client_gives_up_counts_in_the_failure_rate_if_it_is_overdue() {
+    for (seconds, counts) in [(1, false), (4, true)] {
+        let mut world = usual();
+        let waiting = [(); 4].map(|()| start(&world, intent(&world, 0, 1)));
+        world.pass(Duration::from_secs(seconds));
+        waiting.into_iter().for_each(|(mut plan, attempt)| world.end(&mut plan, &attempt, AttemptEnd::Cancelled));
+        crate::FailureRates::default().judge(&world.snapshot, &world.health, &[], world.now);
+        assert_eq!(world.health.cell(world.index("a/0")).unwrap().with(|state| state.failing > 0), counts);
+    }
+}
+
+#[test]
 fn a_wait_with_keep_alive_events_counts_in_the_failure_rate_after_half_a_minute() {
     let mut world = usual();
     let mut waiting = [(); 4].map(|()| start(&world, intent(&world, 0, 1)));
