@@ -155,7 +155,8 @@ impl Observations {
     /// Decides which state the endpoint is in. Nothing else decides that.
     #[must_use]
     pub fn state(&self) -> ObservedState {
-        let (all, failed_share) = (self.responses.all(), self.responses.failed_share());
+        let all = self.responses.all();
+        let failed_share = self.responses.failed_share();
         let every_breaker_is_open = self.edges > 0 && self.open_breakers >= self.edges;
         let nearly_all_fail = self.failures_in_a_row >= LEAST_IN_A_ROW || (all >= LEAST_IN_A_ROW && failed_share >= DOWN_SHARE);
         if self.drained {

@@ -59,7 +59,8 @@ pub(crate) fn quantiles<'a, const N: usize>(sketches: impl IntoIterator<Item = &
     }
     let total: u32 = counts.iter().sum();
     let quantile = |share: f64| {
-        let (rank, mut seen) = ((share * f64::from(total)).ceil().max(1.0) as u32, 0);
+        let rank = (share * f64::from(total)).ceil().max(1.0) as u32;
+        let mut seen = 0;
         middle_of(
             counts
                 .iter()

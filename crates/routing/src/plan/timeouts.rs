@@ -29,7 +29,8 @@ impl Plan {
 
     /// The first-token timeout of an attempt that has an alternative. Unless the operator has set it, half of the `remaining` time is left for that.
     pub(super) fn first_token_timeout(&self, chosen: &Considered, snapshot: &Snapshot, remaining: Duration) -> Duration {
-        let (settings, needs) = (snapshot.settings(), &self.intent.needs);
+        let settings = snapshot.settings();
+        let needs = &self.intent.needs;
         // The provider writes a response that is not streamed before it sends the first byte.
         let writing = match needs.max_output {
             _ if !needs.buffered => Duration::ZERO,

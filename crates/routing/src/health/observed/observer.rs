@@ -74,7 +74,8 @@ impl Observer {
             self.history.get_or_insert_default().change(now, |slot| slot.add(UpTime::of(held.or_pool(self.pool), length)));
         }
         if let Some(earlier) = confirmed.and_then(|outage| self.times.backdate(outage.since)) {
-            let (history, state) = (self.history.get_or_insert_default(), earlier.state.or_pool(self.pool));
+            let history = self.history.get_or_insert_default();
+            let state = earlier.state.or_pool(self.pool);
             earlier.seconds().for_each(|(at, length)| history.change(at, |slot| slot.backdate(state, length)));
         }
     }

@@ -346,7 +346,8 @@ fn an_attempt_times_out_only_while_another_endpoint_has_a_credential() {
 fn a_short_deadline_is_not_halved_for_a_prompt_that_takes_longer_to_read() {
     let world = World::new(vec![endpoint("a", 1), endpoint("b", 1)]);
     for (prompt_tokens, seconds) in [(1_000, 15), (100_000, 30)] {
-        let (needs, deadline) = (Needs { prompt_tokens, ..Needs::default() }, world.now + Duration::from_secs(30));
+        let needs = Needs { prompt_tokens, ..Needs::default() };
+        let deadline = world.now + Duration::from_secs(30);
         let (mut plan, attempt) = start(&world, Intent { needs, deadline, ..intent(&world, 0, 1) });
         assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds));
     }
