@@ -19,6 +19,7 @@ pub mod read;
 mod response;
 mod routes;
 mod server;
+pub mod words;
 
 pub use access::{Access, Certificate, Permission, Principal, Role, Token};
 pub use axum::extract::State;

@@ -9,6 +9,7 @@ mod capacity;
 mod connection;
 mod detours;
 mod edges;
+mod failing;
 mod failures;
 mod health;
 mod models;
@@ -28,7 +29,8 @@ pub use capacity::{
 pub use connection::{ConnectionTest, CredentialTest, TestResult};
 pub use detours::{Detour, ProviderState, Unusable};
 pub use edges::{DiscoveredEndpoint, EdgeSettings, StorageBackend};
-pub use failures::{Failure, FailureCause, FailureKind, FailureList, FailureQuery, Minute};
+pub use failing::{FailingRequests, ModelOutcomes, UNNAMED_REGION, in_region};
+pub use failures::{Failure, FailureCause, FailureKind, FailureList, FailureQuery, Minute, ProcessProblem};
 pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow, UptimeSlot};
 pub use models::{Model, ModelEndpoint, ModelList};
 pub use quality::{ExperimentList, FindingRow, QualityTable, ValidRow};

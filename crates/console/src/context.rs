@@ -93,6 +93,11 @@ impl Visit {
         [self.today() - 29..self.today(), self.today()..self.today() + 1]
     }
 
+    /// Whether the gateway is one process. Pages then do not speak of edges and control nodes.
+    pub(crate) fn is_one_server(&self) -> bool {
+        self.app.source.is_one_server()
+    }
+
     pub(crate) fn today(&self) -> u32 {
         Period::day_of(self.now_ms).number()
     }

@@ -25,6 +25,11 @@ use crate::catalog::{Catalog, PriceHistory};
 /// Its functions run on the console's threads, and may block them for some milliseconds.
 #[async_trait]
 pub trait Source: Send + Sync + 'static {
+    /// Whether this is `tidegate serve`.
+    fn is_one_server(&self) -> bool {
+        false
+    }
+
     /// The models, endpoints and teams in use.
     fn catalog(&self) -> Result<Arc<Catalog>>;
     /// `None` on a standalone edge, which keeps none.

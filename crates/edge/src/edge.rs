@@ -111,6 +111,11 @@ impl Edge {
         Ok(())
     }
 
+    /// Shows a problem of the process in `/status` and the console, and sends it to `defaults.outage_alerts`. `None` ends the problem of this kind.
+    pub fn report_problem(&self, kind: &'static str, message: Option<String>) {
+        self.shared.problems.report(kind, message);
+    }
+
     /// Shows in `/status` how the file that this edge was started with differs from what runs.
     pub fn differs_from_file(&self, difference: FileDifference) {
         match difference.refused {

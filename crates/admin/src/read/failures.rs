@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Detour, Unusable};
+use super::{Detour, ModelOutcomes, Unusable};
 
 /// Whose failures to list. Without a parameter, those of all clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -56,6 +56,12 @@ pub enum FailureCause {
 pub struct FailureList {
     /// Those of this minute and the one before, the most frequent first.
     pub failures: Vec<Failure>,
+    /// The outcomes of each model that was asked for in that time. Empty if the query has a filter.
+    #[serde(default)]
+    pub models: Vec<ModelOutcomes>,
+    /// What is wrong with the processes themselves. Empty if the query has a filter.
+    #[serde(default)]
+    pub process_problems: Vec<ProcessProblem>,
     /// Up to an hour, oldest first. An edge has no minutes from before its start.
     pub minutes: Vec<Minute>,
     /// The upper bounds of the buckets of each minute's `first_token`. The last bucket has none.
@@ -72,6 +78,15 @@ pub struct FailureList {
     pub edges_by_region: BTreeMap<String, u32>,
     /// Edges and control nodes that did not respond.
     pub missing: Vec<String>,
+}
+
+/// Something that an operator has to repair although requests are served, such as a rejected configuration file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ProcessProblem {
+    /// The name of the edge; empty if it is standalone.
+    pub edge: String,
+    /// What is wrong, for people.
+    pub message: String,
 }
 
 /// Requests that failed in the same way.
@@ -135,6 +150,8 @@ impl FailureList {
             edges: lists.iter().map(|list| list.edges).sum(),
             edges_without_quota_store: lists.iter().map(|list| list.edges_without_quota_store).sum(),
             first_token_bounds_ms: lists.first().map(|list| list.first_token_bounds_ms.clone()).unwrap_or_default(),
+            models: ModelOutcomes::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.models)).collect()),
+            process_problems: lists.iter_mut().flat_map(|list| std::mem::take(&mut list.process_problems)).collect(),
             unusable: Unusable::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.unusable))),
             detours: Detour::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.detours)).collect()),
             ..FailureList::default()

@@ -1,10 +1,9 @@
 //! What clients got in the last minutes: a banner for each cause of failed requests, and charts per minute.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use serde::Serialize;
-use tidegate_admin::read::{Failure, FailureCause, FailureList, Minute};
+use tidegate_admin::read::{FailingRequests, FailureCause, FailureList, Minute, ProcessProblem};
 
 use super::traffic::quantile;
 use crate::access::Right;
@@ -13,80 +12,20 @@ use crate::context::Context;
 use crate::ui::charts::{self, Axis, Mark, Series};
 use crate::ui::{self, format};
 
-/// Requests that fail now, for one cause in one region.
-#[derive(Debug, Serialize)]
-pub(super) struct Problem {
-    cause: FailureCause,
-    region: String,
-    /// What is wrong, for people.
-    sentence: String,
-    models: Vec<String>,
-    /// In this minute and the one before.
-    requests: u64,
-    /// What clients got, such as `503 provider_overloaded`.
-    responses: Vec<String>,
-    /// The most edges that saw one kind of these failures.
-    edges: u32,
-    /// The generation id of the last request.
-    last_id: String,
+pub(super) fn problems(list: &FailureList, catalog: &Catalog, now_ms: u64) -> Vec<FailingRequests> {
+    list.failing(now_ms, &|model| catalog.offers_of(model).map(|offer| offer.provider_name.to_owned()).collect())
 }
 
-/// The problems with the most requests first. A provider fails now and then, so its errors count only when they are frequent.
-pub(super) fn problems(list: &FailureList, catalog: &Catalog, now_ms: u64) -> Vec<Problem> {
-    use FailureCause::{CutOff, ProviderError, Throttled, Timeout};
-    let mut groups = BTreeMap::<_, Vec<&Failure>>::new();
-    for failure in
-        list.failures.iter().filter(|one| one.is_frequent || ![ProviderError, Timeout, CutOff, Throttled].contains(&one.kind.cause))
-    {
-        groups.entry((failure.kind.cause, &failure.kind.region)).or_default().push(failure);
-    }
-    let problem = |((cause, region), failures): ((FailureCause, &String), Vec<&Failure>)| {
-        let last = failures.iter().max_by_key(|one| one.last_ms).filter(|last| last.last_ms + OVER_AFTER_MS > now_ms)?;
-        let models = distinct(failures.iter().map(|one| one.kind.model.clone()));
-        let mut providers = distinct(failures.iter().map(|one| one.kind.provider.clone()));
-        if providers.is_empty() {
-            // None was tried, because all of them are blocked.
-            providers = distinct(models.iter().flat_map(|model| catalog.offers_of(model)).map(|offer| offer.provider_name.to_owned()));
+/// What is wrong with the processes themselves, for those who can repair it.
+pub(super) fn of_processes(cx: &Context<'_>, list: &FailureList) -> Vec<String> {
+    let sentence = |problem: &ProcessProblem| {
+        if cx.is_one_server() || problem.edge.is_empty() {
+            problem.message.clone()
+        } else {
+            format!("{}: {}", problem.edge, problem.message)
         }
-        Some(Problem {
-            cause,
-            region: region.clone(),
-            sentence: sentence(cause, &providers, region),
-            requests: failures.iter().map(|one| one.requests).sum(),
-            responses: distinct(failures.iter().map(|one| format!("{} {}", one.kind.status, one.kind.error_type))),
-            edges: failures.iter().map(|one| one.edges).max().unwrap_or_default(),
-            last_id: last.last_id.clone(),
-            models,
-        })
     };
-    let mut problems: Vec<Problem> = groups.into_iter().filter_map(problem).collect();
-    problems.sort_by_key(|problem| std::cmp::Reverse(problem.requests));
-    problems
-}
-
-/// In their order, without empty ones.
-fn distinct(names: impl Iterator<Item = String>) -> Vec<String> {
-    let mut seen = BTreeSet::new();
-    names.filter(|name| !name.is_empty() && seen.insert(name.clone())).collect()
-}
-
-fn sentence(cause: FailureCause, providers: &[String], region: &str) -> String {
-    let providers = if providers.is_empty() { "providers".to_owned() } else { format::list(providers, 3) };
-    let why = match cause {
-        FailureCause::ProviderError => format!("errors at {providers}"),
-        FailureCause::Timeout => format!("no response in time from {providers}"),
-        FailureCause::CutOff => format!("streams from {providers} break off"),
-        FailureCause::Throttled => format!("the rate limit at {providers} is reached"),
-        FailureCause::Credential => format!("the provider credential is rejected by {providers}"),
-        FailureCause::NoEndpoint => "all endpoints of the model are drained or removed".to_owned(),
-        FailureCause::QuotaStore => "Redis does not respond, and these API keys fail closed".to_owned(),
-        FailureCause::ControlPlane => "edges cannot check API keys without the control plane".to_owned(),
-        FailureCause::Saturated => "edges or endpoints are at their limit of concurrent requests".to_owned(),
-        FailureCause::Guardrail => "a guardrail's service does not respond".to_owned(),
-        FailureCause::Storage => "the store of responses cannot be read".to_owned(),
-        FailureCause::Other => "an error in the gateway".to_owned(),
-    };
-    format!("Requests fail in {region}: {why}.")
+    list.process_problems.iter().filter(|_| cx.rights.has(Right::ReadMesh)).take(MOST_BANNERS).map(sentence).collect()
 }
 
 pub(super) fn label(cause: FailureCause) -> &'static str {
@@ -106,20 +45,24 @@ pub(super) fn label(cause: FailureCause) -> &'static str {
     }
 }
 
-pub(super) fn banners(cx: &Context<'_>, problems: &[Problem], recent: &FailureList) -> Markup {
+pub(super) fn banners(cx: &Context<'_>, problems: &[FailingRequests], recent: &FailureList) -> Markup {
     html! {
         @for problem in problems.iter().take(MOST_BANNERS) {
             div.notice.bad {
                 (ui::state("bad", ""))
                 p.text {
                     strong { (problem.sentence) } " "
-                    (format::count(problem.requests as usize, "request"))
-                    @if !problem.models.is_empty() { " for " (format::list(&problem.models, 3)) }
-                    " failed in the last 2 minutes."
-                    small { "Clients got " (format::list(&problem.responses, 2)) ", at " (problem.edges) " of " (format::count(recent.edges_in(&problem.region) as usize, "edge")) " there." }
+                    (problem.extent())
+                    @if !problem.responses.is_empty() {
+                        small {
+                            "Clients got " (format::list(&problem.responses, 2))
+                            @if !cx.is_one_server() { ", at " (problem.edges) " of " (format::count(recent.edges_in(&problem.region) as usize, "edge")) " there" }
+                            "."
+                        }
+                    }
                 }
                 // The last request may be a colleague's, which a member cannot open.
-                @if cx.rights.has(Right::AllDetails) { a.button href=(cx.link_to("/requests", &problem.last_id)) { "Show the last one" } }
+                @if cx.rights.has(Right::AllDetails) && !problem.last_id.is_empty() { a.button href=(cx.link_to("/requests", &problem.last_id)) { "Show the last one" } }
             }
         }
         @if problems.len() > MOST_BANNERS { p.notice.bad { (format::count(problems.len() - MOST_BANNERS, "more problem")) ": see the JSON of this page." } }
@@ -164,6 +107,4 @@ pub(super) fn cards(list: &FailureList, marks: &[Mark], now_ms: u64) -> Markup {
 }
 
 const MINUTE_MS: u64 = 60_000;
-/// A problem is over when no request has failed because of it for this long.
-const OVER_AFTER_MS: u64 = 60_000;
 const MOST_BANNERS: usize = 4;

@@ -10,9 +10,9 @@ use tidegate_admin::Result;
 use tidegate_admin::read::{FindingRow, ProviderState};
 
 use super::matrix::{self, IncidentRow, Present, ProviderRow, SPANS};
-use super::quality;
 use super::traffic::{self, Traffic};
 use super::troubles::{self, Trouble};
+use super::{failures, quality};
 use crate::context::{Context, Page};
 use crate::csv;
 use crate::data::Uptime;
@@ -77,6 +77,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         controls: ui::tabs("Time range", &cx.here(), "range", &SPANS, span.name),
         body: html! {
             div.stack #live data-live {
+                (failures::banners(cx, &failures::problems(&recent, &catalog, cx.now_ms), &recent))
                 (troubles::banners(cx, &data.outages, &recent))
                 (troubles::banners(cx, &data.impaired, &recent))
                 (quality::banners(cx, &catalog, &data.quality_incidents))

@@ -4,14 +4,13 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_admin::read::{CredentialRow, FailureList, FindingRow, Minute, ProviderState};
+use tidegate_admin::read::{CredentialRow, FailingRequests, FailureList, FindingRow, Minute, ProviderState};
 use tidegate_ledger::UsageTotals;
 
-use super::failures::{self, Problem};
 use super::matrix::{self, Present, ProviderRow};
 use super::traffic::{Summary, Traffic};
 use super::troubles::{self, Drain, Trouble};
-use super::{breakdown, cluster, marks, quality, setup};
+use super::{breakdown, cluster, failures, marks, quality, setup};
 use crate::access::Right;
 use crate::catalog::Catalog;
 use crate::context::{Context, Page};
@@ -25,7 +24,7 @@ struct Overview {
     /// Most of them only for roles of the admin API.
     gateway_problems: Vec<String>,
     /// Requests that fail now.
-    failing: Vec<Problem>,
+    failing: Vec<FailingRequests>,
     /// The number of edges that have said what their clients got. Without any, nothing is known.
     reporting_edges: u32,
     /// Providers that are down.
@@ -60,6 +59,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     }
     let recent = cx.recent().await;
     gateway_problems.extend(quota_store_problem(&recent));
+    gateway_problems.extend(failures::of_processes(cx, &recent));
     let present = Present::of(&health).with(&recent);
     let (outages, impaired) =
         troubles::all(cx, &catalog, &present, &history, &recent).into_iter().partition(|one| one.state == ProviderState::Down);

@@ -1,6 +1,7 @@
 //! Numbers and times as people read them. JSON and CSV have the exact values.
 
 use chrono::DateTime;
+pub(crate) use tidegate_admin::words::list;
 use tidegate_ledger::{Money, Rate};
 
 use crate::market::Growth;
@@ -132,14 +133,6 @@ pub(crate) fn duration(seconds: u64) -> String {
 /// `1 edge`, `2 edges`.
 pub(crate) fn count(number: usize, noun: &str) -> String {
     format!("{} {noun}{}", grouped(number as u64), if number == 1 { "" } else { "s" })
-}
-
-/// `a`, `a and b`, `a, b and 3 more`.
-pub(crate) fn list<T: AsRef<str>>(names: &[T], most: usize) -> String {
-    let mut shown: Vec<String> = names.iter().take(most).map(|name| name.as_ref().to_owned()).collect();
-    shown.extend((names.len() > most).then(|| format!("{} more", names.len() - most)));
-    let last = shown.pop().unwrap_or_default();
-    if shown.is_empty() { last } else { format!("{} and {last}", shown.join(", ")) }
 }
 
 /// An actor of the audit log, without the subject and issuer that follow a person's name.

@@ -36,8 +36,8 @@ impl Admin {
         self.embedded.as_ref().map_or(&[], |embedded| &embedded.providers)
     }
 
-    /// With one edge, a staged rollout would only delay a change.
-    pub(super) fn is_embedded(&self) -> bool {
+    /// Whether the only edge runs in this process. A staged rollout would then only delay a change.
+    pub fn is_embedded(&self) -> bool {
         self.embedded.is_some()
     }
 

@@ -1,6 +1,9 @@
 //! The current problems of this edge, and when each began.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
 
 /// Troubles with which an edge can go on, and since when each lasts.
 #[derive(Debug, Default)]
@@ -13,6 +16,22 @@ pub(crate) struct StatusProblems {
     pub(crate) control_lost: Since,
     /// The store of files and batches cannot be read.
     pub(crate) files: Since,
+    /// What the process around the edge has found, by kind.
+    reported: Mutex<BTreeMap<&'static str, String>>,
+}
+
+impl StatusProblems {
+    /// `None` ends the problem of this kind.
+    pub(crate) fn report(&self, kind: &'static str, message: Option<String>) {
+        match message {
+            Some(message) => self.reported.lock().insert(kind, message),
+            None => self.reported.lock().remove(kind),
+        };
+    }
+
+    pub(crate) fn reported(&self) -> BTreeMap<&'static str, String> {
+        self.reported.lock().clone()
+    }
 }
 
 /// The beginning of something that lasts.

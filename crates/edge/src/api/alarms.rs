@@ -1,5 +1,6 @@
 //! Gauges that only alerts use.
 
+use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 
 use prometheus::core::{Collector, Desc};
@@ -15,6 +16,7 @@ use crate::shared::Shared;
 pub(crate) struct AlarmGauges {
     shared: Weak<Shared>,
     models: IntGaugeVec,
+    recent: IntGaugeVec,
     failing: IntGaugeVec,
     findings: IntGaugeVec,
     stopped: IntGaugeVec,
@@ -31,6 +33,10 @@ impl AlarmGauges {
                 ),
                 &["model", "state"],
             )?,
+            recent: IntGaugeVec::new(
+                Opts::new("tidegate_edge_model_recent_requests", "Requests of this minute and the one before: served, failed, or waiting."),
+                &["model", "outcome"],
+            )?,
             failing: IntGaugeVec::new(
                 Opts::new("tidegate_ledger_failing", "1 while records do not reach this destination; they wait."),
                 &["destination"],
@@ -46,7 +52,7 @@ impl AlarmGauges {
 
 impl Collector for AlarmGauges {
     fn desc(&self) -> Vec<&Desc> {
-        [self.models.desc(), self.failing.desc(), self.findings.desc(), self.stopped.desc()].concat()
+        [self.models.desc(), self.recent.desc(), self.failing.desc(), self.findings.desc(), self.stopped.desc()].concat()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -54,11 +60,19 @@ impl Collector for AlarmGauges {
         // Models that a reload removed must not linger.
         self.models.reset();
         let (state, now) = (shared.state.load(), Timestamp(shared.clock.micros()));
+        let outcomes = shared.model_outcomes(&state, &shared.metrics.request_counts());
+        self.recent.reset();
+        for one in &outcomes {
+            for (outcome, count) in [("served", one.served), ("failed", one.failed), ("waiting", one.waiting)] {
+                self.recent.with_label_values(&[&one.model, outcome]).set(i64::try_from(count).unwrap_or(i64::MAX));
+            }
+        }
+        let unavailable: HashSet<&str> = outcomes.iter().filter(|one| one.is_unavailable()).map(|one| &*one.model).collect();
         let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
         for index in (0..count).map(EndpointIndex::new) {
             let model = state.target(index).model.as_ref();
             let [healthy, out] = ["healthy", "out"].map(|word| self.models.with_label_values(&[model, word]));
-            if takes_requests(&state, index, now) { healthy.inc() } else { out.inc() }
+            if takes_requests(&state, index, now) && !unavailable.contains(model) { healthy.inc() } else { out.inc() }
         }
         let failing = shared.ledger.failing();
         for destination in Destination::ALL {
@@ -69,7 +83,9 @@ impl Collector for AlarmGauges {
         for split in state.experiments.iter().filter(|experiment| experiment.payer.is_none()) {
             self.stopped.with_label_values(&[&split.config.name]).set(shared.quality.steering().is_stopped(split.id, &split.config).into());
         }
-        let families = [self.models.collect(), self.failing.collect(), self.findings.collect(), self.stopped.collect()].concat();
+        let families =
+            [self.models.collect(), self.recent.collect(), self.failing.collect(), self.findings.collect(), self.stopped.collect()]
+                .concat();
         families.into_iter().filter(|family| !family.get_metric().is_empty()).collect()
     }
 }

@@ -193,6 +193,11 @@ impl FailedAttempts {
         })
     }
 
+    /// Whether a configured pool had no room. A limit that was learned from 429s is the provider's.
+    pub(super) fn is_over_pool(&self) -> bool {
+        self.no_capacity.as_ref().is_some_and(|full| full.pool.is_some())
+    }
+
     /// What the provider said whose failure decides the error, or what happened to the connection.
     pub(super) fn provider_message(&self) -> Option<&str> {
         Some(self.decisive(self.tried.last()?).failure.message.as_str()).filter(|message| !message.is_empty())

@@ -28,6 +28,11 @@ impl EdgeError {
         })
     }
 
+    /// Whether the request has met a limit of the gateway, which says nothing of its model.
+    pub(crate) fn is_own_limit(&self, cause: FailureCause) -> bool {
+        cause == FailureCause::Saturated || matches!(self, Self::Attempts(attempts) if attempts.is_over_pool())
+    }
+
     /// The part of this error that a provider or an MCP server may have written.
     pub(crate) fn provider_message(&self) -> Option<&str> {
         match self {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidegate_admin::read::{Failure, FailureKind, FailureList, FailureQuery, Minute};
+use tidegate_admin::read::{Failure, FailureKind, FailureList, FailureQuery, Minute, ModelOutcomes};
 use tidegate_ledger::Facets;
 
 use crate::active_config::auth::Caller;
@@ -16,6 +16,8 @@ use crate::metrics::RequestCounts;
 pub(crate) struct Failures {
     /// By the start of the minute. Readers take a copy of the pointers, so that no failing request waits for them.
     minutes: Mutex<BTreeMap<u64, Arc<Tallies>>>,
+    /// For each model, the requests that no limit of the gateway has rejected: their number in the minute of the last one and in the minute before.
+    of_models: Mutex<HashMap<String, ModelTally>>,
     /// Rejections that count against availability, and are not in the usage totals yet.
     unavailable: Mutex<HashMap<Facets, u64>>,
     /// The counters at the start of each minute, oldest first. Only the last two have models.
@@ -37,6 +39,24 @@ struct Tally {
     requests: u64,
     last_ms: u64,
     last_id: Arc<str>,
+}
+
+#[derive(Default)]
+struct ModelTally {
+    last_ms: u64,
+    this_minute: u64,
+    minute_before: u64,
+}
+
+impl ModelTally {
+    /// The counts of the minute before that of `now_ms`, and of that minute.
+    fn at(&self, now_ms: u64) -> [u64; 2] {
+        match start_of(now_ms).saturating_sub(start_of(self.last_ms)) / MINUTE_MS {
+            0 => [self.minute_before, self.this_minute],
+            1 => [self.this_minute, 0],
+            _ => [0, 0],
+        }
+    }
 }
 
 impl Client {
@@ -69,6 +89,34 @@ impl Failures {
         }
         let requests = minute.get(&entry).map_or(0, |tally| tally.requests) + 1;
         minute.insert(entry, Tally { requests, last_ms: now_ms, last_id: Arc::clone(id) });
+    }
+
+    /// Counts a failure against the availability of a configured model.
+    pub(crate) fn add_to_model(&self, model: &str, now_ms: u64) {
+        let mut all = self.of_models.lock();
+        let tally = all.entry(model.to_owned()).or_default();
+        let [minute_before, this_minute] = tally.at(now_ms);
+        *tally = ModelTally { last_ms: now_ms.max(tally.last_ms), this_minute: this_minute + 1, minute_before };
+    }
+
+    /// The served and failed requests of each model that has any. `counts` are the counters now.
+    pub(crate) fn by_model(&self, counts: &RequestCounts, now_ms: u64) -> BTreeMap<String, ModelOutcomes> {
+        let mut all = BTreeMap::<String, ModelOutcomes>::new();
+        let since_ms = start_of(now_ms).saturating_sub(MINUTE_MS);
+        let marks = self.marks.lock();
+        let before = marks.iter().find(|(at, _)| *at >= since_ms).map(|(_, counts)| counts);
+        for (model, total) in &counts.served {
+            let served = total.saturating_sub(before.map_or(0, |before| before.served_of(model)));
+            if served > 0 {
+                all.entry(model.clone()).or_default().served = served;
+            }
+        }
+        let mut tallies = self.of_models.lock();
+        tallies.retain(|_, tally| tally.at(now_ms) != [0, 0]);
+        for (model, tally) in tallies.iter().filter(|(_, tally)| tally.last_ms + FailureList::OVER_AFTER_MS > now_ms) {
+            all.entry(model.clone()).or_default().failed = tally.at(now_ms).iter().sum();
+        }
+        all
     }
 
     /// The keys, their owners and the models bound the number of `facets`.
@@ -184,6 +232,19 @@ mod tests {
         let of_a = list(FailureQuery { workspace: Some("a".to_owned()), ..FailureQuery::default() }, 5_019);
         assert!(of_a.minutes.iter().all(|minute| minute.requests.is_none()), "the totals include other clients");
         assert_eq!(rows(of_a), [("quiet".to_owned(), 1, true)]);
+    }
+
+    #[test]
+    fn a_model_has_the_outcomes_of_two_minutes_until_its_failures_end() {
+        let failures = Failures::default();
+        for minute in 0..3 {
+            failures.mark(counts(0, 10 * minute), minute * MINUTE_MS);
+            (0..=minute).for_each(|_| failures.add_to_model("busy", minute * MINUTE_MS + 1));
+        }
+        let outcomes = |now_ms| failures.by_model(&counts(0, 21), now_ms).get("busy").map(|one| (one.served, one.failed));
+        assert_eq!(outcomes(2 * MINUTE_MS + 2), Some((11, 5)));
+        assert_eq!(outcomes(3 * MINUTE_MS), Some((1, 3)));
+        assert_eq!(outcomes(3 * MINUTE_MS + 1), Some((1, 0)));
     }
 
     #[test]

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_admin::read::{FailureCause, FailureKind, FailureList, FailureQuery, ProviderState, Unusable};
+use tidegate_admin::read::{
+    FailingRequests, FailureCause, FailureKind, FailureList, FailureQuery, ModelOutcomes, ProcessProblem, ProviderState, Unusable,
+};
 use tidegate_ledger::Facets;
 use tidegate_routing::{BlockReason, EndpointIndex, Outage, OutageReason, Timestamp};
 use tidegate_runtime::Shutdown;
@@ -13,7 +15,7 @@ use crate::active_config::auth::Caller;
 use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Retention};
 use crate::error::{EdgeError, Fault};
-use crate::metrics::first_token_bounds_ms;
+use crate::metrics::{RequestCounts, first_token_bounds_ms};
 use crate::records::errors::{KeptError, Messages};
 use crate::records::failures::{Client, MINUTE_MS};
 
@@ -67,6 +69,9 @@ impl Shared {
             status: fault.status,
             error_type: fault.label().to_owned(),
         };
+        if !kind.model.is_empty() && !error.is_own_limit(cause) {
+            self.failures.add_to_model(&kind.model, now_ms);
+        }
         self.failures.add(kind, request.caller.map(Client::of).unwrap_or_default(), request.id, now_ms);
     }
 
@@ -86,14 +91,53 @@ impl Shared {
     /// What `GET /admin/v1/failures` returns.
     pub(crate) fn recent_failures(&self, query: &FailureQuery) -> FailureList {
         let state = self.state.load();
+        let counts = self.metrics.request_counts();
+        let is_whole = *query == FailureQuery::default();
         FailureList {
+            models: if is_whole { self.model_outcomes(&state, &counts) } else { Vec::new() },
+            process_problems: if is_whole { self.process_problems() } else { Vec::new() },
             edges_by_region: [(self.region.to_string(), 1)].into(),
             first_token_bounds_ms: first_token_bounds_ms(),
             unusable: self.unusable(&state).into_iter().chain(self.silent(&state)).collect(),
-            detours: if *query == FailureQuery::default() { self.detours.list(&self.region) } else { Vec::new() },
+            detours: if is_whole { self.detours.list(&self.region) } else { Vec::new() },
             edges_without_quota_store: (!self.quotas.gate().is_store_up()).into(),
-            ..self.failures.list(query, &self.metrics.request_counts(), self.clock.unix_millis())
+            ..self.failures.list(query, &counts, self.clock.unix_millis())
         }
+    }
+
+    /// The requests of `list` that fail now.
+    pub(crate) fn failing(&self, list: &FailureList) -> Vec<FailingRequests> {
+        let state = self.state.load();
+        let providers_of = |model: &str| {
+            state.targets().iter().filter(|target| *target.model == *model).map(|target| target.provider.name.to_string()).collect()
+        };
+        list.failing(self.clock.unix_millis(), &providers_of)
+    }
+
+    /// What became of the recent requests for each model.
+    pub(crate) fn model_outcomes(&self, state: &RoutingState, counts: &RequestCounts) -> Vec<ModelOutcomes> {
+        let now = Timestamp(self.clock.micros());
+        let mut all = self.failures.by_model(counts, self.clock.unix_millis());
+        for (target, index) in state.targets().iter().zip((0..).map(EndpointIndex::new)) {
+            let is_hung = |outage: Outage| outage.reason == OutageReason::NotResponding && now.since(outage.since) >= HUNG_AFTER;
+            if state.health.outage(index, now).is_some_and(is_hung) {
+                let outcomes = all.entry(target.model.to_string()).or_default();
+                outcomes.waiting += u64::from(state.health.endpoint_view(index, now).in_flight);
+                outcomes.silent_providers.insert(target.provider.name.to_string());
+            }
+        }
+        all.into_iter().map(|(model, outcomes)| ModelOutcomes { region: self.region.to_string(), model, ..outcomes }).collect()
+    }
+
+    fn process_problems(&self) -> Vec<ProcessProblem> {
+        let file = self.file.load();
+        let rejected =
+            file.refused.as_ref().map(|why| format!("The configuration file is rejected, and the previous one stays in use: {why}"));
+        let restart = (!file.restart.is_empty())
+            .then(|| format!("Changes of `{}` in the configuration file need a restart.", file.restart.join("`, `")));
+        let edge = self.config.control.as_ref().map(|control| control.edge.clone()).unwrap_or_default();
+        let messages = rejected.into_iter().chain(restart).chain(self.problems.reported().into_values());
+        messages.map(|message| ProcessProblem { edge: edge.clone(), message }).collect()
     }
 
     /// The providers that reject every credential, and the endpoints that are throttled.
@@ -157,5 +201,7 @@ impl Shared {
 
 /// A shorter suspicion is often a few long responses.
 const LEAST_SILENCE: Duration = Duration::from_secs(5);
+/// From then on, the requests that wait for a silent endpoint count as failed. Their clients may wait for minutes.
+const HUNG_AFTER: Duration = Duration::from_secs(45);
 /// Divides a minute.
 const ROUND_MS: u64 = 2_000;

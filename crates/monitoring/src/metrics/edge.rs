@@ -104,7 +104,12 @@ pub(super) const ROUTING: Section = Section {
         gauge(
             "tidegate_edge_model_endpoints",
             &["model", "state"],
-            "Endpoints of a model that this edge routes to (`healthy`) or has ejected (`out`). With no `healthy` endpoint, clients get errors.",
+            "Endpoints of a model that this edge routes to (`healthy`), and the others (`out`). All are `out` while the model is unavailable here.",
+        ),
+        gauge(
+            "tidegate_edge_model_recent_requests",
+            &["model", "outcome"],
+            "Requests of this minute and the one before that were `served` or `failed`, and those `waiting` for a provider that hangs.",
         ),
         gauge("tidegate_edge_breaker_state", ENDPOINT, "This edge's circuit breaker: 0 closed, 1 half-open, 2 open."),
         counter(

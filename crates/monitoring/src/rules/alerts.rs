@@ -5,6 +5,8 @@ use super::{Alert, Group, Rule, Severity};
 
 /// Fewer failed requests than this in the long window wake nobody: at night one of ten is ten percent.
 const LEAST_FAILURES: u32 = 10;
+/// As `ModelOutcomes::ENOUGH`.
+const ENOUGH_REQUESTS: u32 = 5;
 
 pub(super) fn groups() -> Vec<Group> {
     let group = |name, alerts: Vec<Alert>| Group { name, interval: 15, rules: alerts.into_iter().map(Rule::Alert).collect() };
@@ -26,9 +28,9 @@ fn callers() -> Vec<Alert> {
         Alert {
             name: "TidegateModelUnavailable",
             severity: Severity::Critical,
-            expression: "max by (region, model) (tidegate_edge_model_endpoints{state=\"healthy\"}) == 0".to_owned(),
+            expression: model_unavailable(),
             hold: "1m",
-            summary: "No endpoint of {{ $labels.model }} works in {{ $labels.region }}.",
+            summary: "Most requests for {{ $labels.model }} fail in {{ $labels.region }}, or it has no endpoint that works.",
         },
         Alert {
             name: "TidegateFirstTokenSlow",
@@ -53,6 +55,14 @@ count by (region) (last_over_time(tidegate_edge_connections[6h]))
             summary: "No edge of {{ $labels.region }} reports metrics any more: {{ $value }} did within the last 6 hours.",
         },
     ]
+}
+
+/// Adds up the edges' counts as the console does. A model whose endpoints are all ejected or drained is unavailable without requests too.
+fn model_unavailable() -> String {
+    let requests = |outcomes: &str| format!("sum by (region, model) (tidegate_edge_model_recent_requests{{outcome=~\"{outcomes}\"}})");
+    let unserved = requests("failed|waiting");
+    let no_endpoint = "max by (region, model) (tidegate_edge_model_endpoints{state=\"healthy\"}) == 0";
+    format!("(\n  {unserved} >= {ENOUGH_REQUESTS}\n    > {}\n) or {no_endpoint}", requests("served"))
 }
 
 /// Requests fail so fast that what may fail in thirty days is used up so many times sooner, seen over a long and a short time: the long one

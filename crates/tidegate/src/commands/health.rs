@@ -5,8 +5,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
+use tidegate_admin::read::{FailureList, UNNAMED_REGION};
 use tidegate_quality::Action;
+use tidegate_runtime::Clock;
 
 use crate::admin_client::{AdminClient, ControlPlane};
 use crate::output::Output;
@@ -16,7 +18,7 @@ use crate::output::Output;
 #[command(after_help = "\
 Prints one line per endpoint and region: state, verdict and the rule behind it, uptime over 5 minutes, 30 minutes, 1 day and 30 days, a
 chart of the last 24 hours, successful and total requests of one day, time to first token, the number of reporting edges, and the
-share of valid responses with its sample size. Uptime excludes periods without data. Quality findings come first. See docs/health.md for
+share of valid responses with its sample size. Uptime excludes periods without data. Failing requests and quality findings come first. See docs/health.md for
 states, verdicts and rules, and docs/quality.md for findings.
 
 Examples:
@@ -31,7 +33,7 @@ pub(crate) struct HealthArgs {
     /// Only as seen from this region.
     #[arg(long)]
     region: Option<String>,
-    /// Only endpoints that are degraded, down or drained, or that have a quality finding.
+    /// Only endpoints that are degraded, down or drained, that have a quality finding, or whose model is unavailable.
     #[arg(long, alias = "unwell")]
     unhealthy: bool,
     #[command(flatten)]
@@ -39,10 +41,17 @@ pub(crate) struct HealthArgs {
 }
 
 pub(super) fn run(args: &HealthArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let mut table = AdminClient::new(&args.plane)?.get("/health")?;
+    let client = AdminClient::new(&args.plane)?;
+    let mut table = client.get("/health")?;
+    let (failing, unavailable) = failing(&client, args);
+    table["failing"] = json!(failing);
     let poor: Vec<Value> = open_findings(&table).map(|finding| finding["endpoint"].clone()).collect();
-    let is_well = |row: &Value| is_well(row) && !poor.contains(&row["endpoint"]);
+    let is_well = |row: &Value| is_well(row) && !poor.contains(&row["endpoint"]) && row["model_unavailable"] == false;
     if let Some(rows) = table["rows"].as_array_mut() {
+        for row in rows.iter_mut() {
+            row["model_unavailable"] =
+                unavailable.iter().any(|(endpoint, region)| row["endpoint"] == *endpoint && row["region"] == *region).into();
+        }
         let is =
             |row: &Value, field: &str, wanted: &Option<String>| wanted.as_ref().is_none_or(|wanted| row[field].as_str() == Some(wanted));
         rows.retain(|row| is(row, "provider", &args.provider) && is(row, "region", &args.region) && !(args.unhealthy && is_well(row)));
@@ -58,6 +67,31 @@ pub(super) fn run(args: &HealthArgs, output: &mut Output) -> anyhow::Result<Exit
         output.line(render(&table));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The requests that fail now, each with its `message`, and the endpoint and region of each unavailable model. A node before 0.3.0 knows neither.
+fn failing(client: &AdminClient, args: &HealthArgs) -> (Vec<Value>, Vec<(String, String)>) {
+    let list = client.get("/failures").ok().and_then(|list| FailureList::deserialize(list).ok()).unwrap_or_default();
+    let has_failures = !list.failures.is_empty() || list.models.iter().any(|model| model.is_unavailable());
+    let models = if has_failures { client.get("/models").unwrap_or_default() } else { Value::Null };
+    let of_endpoints = |slug: &str, field: &str| -> Vec<String> {
+        let model = models["models"].as_array().into_iter().flatten().filter(|model| model["slug"] == slug);
+        let endpoints = model.flat_map(|model| model["endpoints"].as_array().into_iter().flatten());
+        endpoints.filter_map(|endpoint| endpoint[field].as_str().map(str::to_owned)).collect()
+    };
+    let mut failing = list.failing(Clock::start().unix_millis(), &|model| of_endpoints(model, "provider"));
+    failing.retain(|one| args.region.as_ref().is_none_or(|region| *region == one.region));
+    failing.retain(|one| {
+        args.provider.as_ref().is_none_or(|slug| one.models.iter().any(|model| of_endpoints(model, "provider").contains(slug)))
+    });
+    let shown = failing.iter().map(|one| {
+        let mut shown = json!(one);
+        shown["message"] = format!("{} {}", one.sentence, one.extent()).into();
+        shown
+    });
+    let unavailable = list.models.iter().filter(|one| one.is_unavailable());
+    let endpoints = unavailable.flat_map(|one| of_endpoints(&one.model, "name").into_iter().map(|name| (name, one.region.clone())));
+    (shown.collect(), endpoints.collect())
 }
 
 /// Whether there is nothing to look into. Older control nodes send only a verdict.
@@ -94,7 +128,8 @@ fn state(row: &Value) -> String {
     let state = row["state"].as_str().unwrap_or("-");
     let reason = row["reason"].as_str().map(|reason| reason.replace('_', " "));
     let host = row["host_answers"].as_bool().map(|is_reachable| if is_reachable { "host responds" } else { "host silent" }.to_owned());
-    let notes: Vec<String> = reason.into_iter().chain(host).collect();
+    let failing = (row["model_unavailable"] == true).then(|| "requests fail".to_owned());
+    let notes: Vec<String> = reason.into_iter().chain(host).chain(failing).collect();
     if notes.is_empty() { state.to_owned() } else { format!("{state} ({})", notes.join(", ")) }
 }
 
@@ -125,14 +160,18 @@ fn render(table: &Value) -> String {
             valid.get(&*text("endpoint")).map_or("-", String::as_str).to_owned(),
         ]
     });
-    let mut head = format!(
-        "region {}: {} active edges, {} suspect",
-        table["region"].as_str().unwrap_or("-"),
-        table["active_edges"],
-        table["suspect_edges"]
-    );
+    let region = table["region"].as_str().unwrap_or("-");
+    let is_one_server = region == UNNAMED_REGION && table["active_edges"].as_u64() <= Some(1) && table["suspect_edges"] == 0;
+    let mut head = if is_one_server {
+        "provider health".to_owned()
+    } else {
+        format!("region {region}: {} active edges, {} suspect", table["active_edges"], table["suspect_edges"])
+    };
     if table["concludes"] == false {
         head.push_str("; this node has just started, and concludes nothing itself yet");
+    }
+    for message in table["failing"].as_array().into_iter().flatten().filter_map(|one| one["message"].as_str()) {
+        head.push_str(&format!("\n{message}"));
     }
     for out in table["credentials_out"].as_array().into_iter().flatten() {
         let text = |field: &str| out[field].as_str().unwrap_or("-");

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::operations;
 use crate::cli::StatusArgs;
 use crate::output::{Output, moment};
+use tidegate_admin::read::UNNAMED_REGION;
 
 /// What `GET /status` of an edge says.
 #[derive(Debug, Deserialize)]
@@ -23,6 +24,10 @@ struct Edge {
     /// Older edges do not send this.
     #[serde(default)]
     file: File,
+    #[serde(default)]
+    failing: Vec<Failing>,
+    #[serde(default)]
+    problems: Vec<String>,
     requests: u64,
     counters: Counters,
     ledger: Ledger,
@@ -35,6 +40,13 @@ struct Edge {
     /// What operators force, in the form of the admin API.
     #[serde(default)]
     overrides: Vec<Value>,
+}
+
+/// Requests that fail now.
+#[derive(Debug, Deserialize)]
+struct Failing {
+    message: String,
+    unavailable_models: Vec<String>,
 }
 
 /// A field that an endpoint was seen to refuse.
@@ -176,18 +188,19 @@ impl Edge {
         let problems = self.problems();
         let state = if problems.is_empty() { "healthy" } else { "unhealthy" };
         let mut lines = vec![format!(
-            "  {state}: region {}, version {}, revision {}, {} in flight, limits counted in {}",
-            self.region,
+            "  {state}: {}version {}, revision {}, {} in flight, limits counted in {}",
+            if self.region == UNNAMED_REGION { String::new() } else { format!("region {}, ", self.region) },
             self.version,
             self.revision,
             if self.requests == 1 { "1 request".to_owned() } else { format!("{} requests", self.requests) },
             match (self.counters.store.as_str(), self.counters.edges) {
                 ("redis", 0 | 1) => "Redis".to_owned(),
                 ("redis", edges) => format!("Redis by {edges} edges"),
-                _ => "this edge's memory".to_owned(),
+                _ => "its own memory".to_owned(),
             }
         )];
         lines.extend(problems.into_iter().map(|problem| format!("  - {problem}")));
+        lines.extend(self.failing.iter().filter(|one| one.unavailable_models.is_empty()).map(|one| format!("  {}", one.message)));
         if self.counters.store != "redis" && self.counters.edges > 1 {
             let edges = self.counters.edges;
             lines.push(format!(
@@ -212,6 +225,8 @@ impl Edge {
     /// What is wrong, and what it means.
     fn problems(&self) -> Vec<String> {
         let mut problems: Vec<String> = self.unready.iter().map(|reason| format!("takes no traffic: {reason}")).collect();
+        problems.extend(self.failing.iter().filter(|one| !one.unavailable_models.is_empty()).map(|one| one.message.clone()));
+        problems.extend(self.problems.iter().cloned());
         if let Some(reason) = &self.file.refused {
             let since = since(self.file.refused_since);
             problems.push(format!("its configuration file is rejected{since}, and the previous one stays in use: {reason}"));

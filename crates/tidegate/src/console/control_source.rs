@@ -118,6 +118,10 @@ fn key_info(resource: &Resource, organisations: &HashMap<String, String>) -> Opt
 
 #[async_trait]
 impl Source for ControlSource {
+    fn is_one_server(&self) -> bool {
+        self.admin.is_embedded()
+    }
+
     fn catalog(&self) -> Result<Arc<Catalog>> {
         self.compiled().catalog.clone()
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use tidegate_admin::read::FailureQuery;
 use tidegate_admin::{FeatureLevelView, Json, OverrideView, State};
 use tidegate_journal::progress::Destination;
 use tidegate_journal::usage::Import;
@@ -25,6 +26,10 @@ pub(super) struct EdgeStatus {
     /// Why the edge is not ready; empty if it is.
     unready: Vec<String>,
     file: FileStatus,
+    /// Requests that fail now.
+    failing: Vec<Failing>,
+    /// Further problems of the process, for people.
+    problems: Vec<String>,
     /// Requests in flight.
     requests: usize,
     counters: QuotaStoreStatus,
@@ -38,6 +43,14 @@ pub(super) struct EdgeStatus {
     /// Null on an edge that is configured by a file.
     control_plane: Option<ControlPlaneStatus>,
     overrides: Vec<OverrideView>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct Failing {
+    /// What the console's banner says.
+    message: String,
+    /// The models for which most requests fail.
+    unavailable_models: Vec<String>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -118,7 +131,12 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         left_out: refusal.left_out,
         seconds_left: refusal.until - now,
     });
+    let failing = shared.failing(&shared.recent_failures(&FailureQuery::default())).into_iter();
+    let failing =
+        failing.map(|one| Failing { message: format!("{} {}", one.sentence, one.extent()), unavailable_models: one.unavailable_models });
     Json(EdgeStatus {
+        failing: failing.collect(),
+        problems: problems.reported().into_values().collect(),
         version: env!("CARGO_PKG_VERSION"),
         region: shared.region.to_string(),
         revision: state.snapshot.revision(),
