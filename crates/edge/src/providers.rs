@@ -2,6 +2,7 @@
 
 mod engines;
 mod issuer_keys;
+mod known_models;
 pub(crate) mod probe;
 pub(crate) mod renewal;
 pub(crate) mod servers;

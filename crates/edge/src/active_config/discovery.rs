@@ -2,12 +2,15 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
+use serde::{Deserialize, Serialize};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{OverrideAction, ResourceId};
 use tidegate_routing::{DataPolicy, ModalitySet};
 
+use super::state::{Provider, RoutingState};
 use crate::config::{EndpointConfig, MeshConfig, ModelConfig, ServerConfig};
 use crate::net::upstream::Replicas;
 
@@ -25,14 +28,16 @@ pub(crate) struct Found {
     pub(crate) replicas: Arc<Replicas>,
     /// Sorted by name.
     pub(crate) models: ArcSwap<Vec<ServedModel>>,
+    /// Whether any replica has listed its models since the start.
+    pub(crate) has_listed: AtomicBool,
 }
 
 /// What a server says of one model.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct ServedModel {
     pub(crate) name: String,
     pub(crate) context_length: Option<u32>,
-    pub(crate) output: Option<&'static str>,
+    pub(crate) output: Option<String>,
     /// See [`mark_ambiguous`].
     pub(crate) is_ambiguous: bool,
 }
@@ -45,6 +50,13 @@ impl Server {
 
     pub(crate) fn is_compiled(&self) -> bool {
         Arc::ptr_eq(&self.compiled, &self.found.models.load())
+    }
+
+    /// Whether `slug` may be one of its models although it is not known, because the server has not listed them since the start.
+    pub(crate) fn may_have(&self, provider: &str, slug: &str) -> bool {
+        let is_own =
+            slug.split_once('/').is_some_and(|(author, _)| author == provider) || self.config.models.iter().any(|(_, own)| own == slug);
+        is_own && !self.found.has_listed.load(Ordering::Relaxed)
     }
 
     /// Adds its models and endpoints. A model that has an endpoint here in the configuration, or whose name is taken, is left as it is.
@@ -77,7 +89,7 @@ impl Server {
     }
 
     fn model(&self, slug: &str, served: &ServedModel) -> ModelConfig {
-        let output = served.output.unwrap_or(self.config.output.as_str());
+        let output = served.output.as_deref().unwrap_or(self.config.output.as_str());
         ModelConfig { output_modalities: vec![output.to_owned()], ..ModelConfig::new(slug) }
     }
 
@@ -93,6 +105,14 @@ impl Server {
             implicit_caching: true,
             ..EndpointConfig::new(provider, &model, self.config.prices.clone(), served.context_length.unwrap_or(self.config.context_length))
         }
+    }
+}
+
+impl RoutingState {
+    /// The server that may have a model which is not known. See [`Server::may_have`].
+    pub(crate) fn silent_server_of(&self, model: &str) -> Option<&Provider> {
+        let may_have = |provider: &&Provider| provider.server.as_ref().is_some_and(|server| server.may_have(&provider.info.slug, model));
+        self.servers.values().map(|provider| &**provider).find(may_have)
     }
 }
 

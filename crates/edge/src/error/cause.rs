@@ -18,7 +18,7 @@ impl EdgeError {
                 _ => FailureCause::ProviderError,
             },
             _ if fault.status < 500 => return None,
-            Self::Unfinished { .. } => FailureCause::ProviderError,
+            Self::Unfinished { .. } | Self::Policy { reason: "server_unavailable", .. } => FailureCause::ProviderError,
             Self::Quota(refused) if matches!(refused.refusal.kind, RefusalKind::Unavailable) => FailureCause::QuotaStore,
             Self::Auth(AuthFailure::Undecided | AuthFailure::KeysPending) => FailureCause::ControlPlane,
             Self::Saturated { .. } => FailureCause::Saturated,

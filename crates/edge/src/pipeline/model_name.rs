@@ -1,8 +1,10 @@
 //! Model names as callers write them: their parts, and suggestions for unknown ones.
 
 use tidegate_routing::{ModelIndex, SortBy};
+use tidegate_wire::ErrorType;
 
 use crate::active_config::state::RoutingState;
+use crate::error::EdgeError;
 
 /// A model name taken apart: `author/name:nitro@preset/slug`.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,6 +42,18 @@ impl<'a> ModelName<'a> {
             slug = rest;
         }
         Self { slug, sort, preset }
+    }
+}
+
+/// The error for a name that is no model. It is not the client's while a server that may have the model is down.
+pub(crate) fn unknown_model(state: &RoutingState, slug: &str) -> EdgeError {
+    match state.silent_server_of(slug) {
+        Some(server) => EdgeError::Policy {
+            error_type: ErrorType::ProviderOverloaded,
+            reason: "server_unavailable",
+            message: format!("The model server `{}` has not listed its models yet. Try again shortly.", server.info.slug),
+        },
+        None => EdgeError::UnknownModel { similar: similar(state, slug), model: slug.to_owned() },
     }
 }
 

@@ -76,7 +76,7 @@ fn describe(model: &mut ServedModel, shown: &Value) {
     let parameters = shown["parameters"].as_str().unwrap_or_default().lines();
     model.context_length = parameters.filter_map(|line| line.strip_prefix("num_ctx")?.trim().parse().ok()).find(|tokens| *tokens > 0);
     let capabilities = shown["capabilities"].as_array();
-    model.output = capabilities.map(|all| if all.iter().any(|one| one == "embedding") { "embeddings" } else { "text" });
+    model.output = capabilities.map(|all| if all.iter().any(|one| one == "embedding") { "embeddings" } else { "text" }.to_owned());
 }
 
 fn number(value: &Value) -> Option<u32> {

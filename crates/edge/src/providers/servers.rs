@@ -11,7 +11,7 @@ use http::uri::Authority;
 use tidegate_runtime::Tasks;
 use tokio::sync::oneshot;
 
-use super::engines;
+use super::{engines, known_models};
 use crate::active_config::discovery::{Server, mark_ambiguous};
 use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::{Provider, RoutingState};
@@ -59,10 +59,22 @@ async fn watch(shared: Arc<Shared>, pool: Arc<Pool>, slug: String, mut first: Op
             return;
         };
         let Some(inquiry) = Inquiry::of(&pool, provider, &state.config.providers, shared.clock.unix_seconds()) else { return };
+        if server.found.replicas.all.load().is_empty()
+            && server.found.models.load().is_empty()
+            && let Some(known) = known_models::load(&shared, provider).await
+        {
+            server.found.models.store(Arc::new(known));
+            compile(&shared);
+        }
         let replicas = &server.found.replicas;
         let is_whole = |all: &[Arc<Replica>]| !all.is_empty() && all.iter().all(|replica| !replica.is_down.load(Relaxed));
         if !is_whole(&replicas.all.load()) || discovered_at.elapsed() >= server.config.refresh {
+            let before = server.found.models.load_full();
             let latest = discover(&inquiry, server).await.err();
+            let models = server.found.models.load_full();
+            if models != before {
+                known_models::store(&shared, provider, models.to_vec()).await;
+            }
             if let Some(problem) = latest.as_ref().filter(|_| problem.is_none()) {
                 tracing::warn!(provider = slug, problem, "discovery failed; the known models stay");
             }
@@ -100,6 +112,7 @@ async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> 
         Ok(addresses) => (Arc::new(addresses.into_iter().take(MAX_REPLICAS).map(replica).collect::<Vec<_>>()), None),
         Err(problem) => (Arc::clone(&known), Some(problem)),
     };
+    let mut has_listed = false;
     let (mut models, before) = (Vec::new(), found.models.load_full());
     for (replica, response) in all.iter().zip(join_all(all.iter().map(|replica| engines::models(inquiry, &replica.origin, &before))).await)
     {
@@ -111,6 +124,7 @@ async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> 
                 replica.slots.store(slots.unwrap_or(0), Relaxed);
                 replica.models.store(Arc::new(served.iter().map(|model| model.name.clone()).collect()));
                 models.extend(served);
+                has_listed = true;
             }
             Err(failure) => problem = problem.or(Some(failure)),
         }
@@ -128,6 +142,7 @@ async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> 
         tracing::info!(provider = provider.info.slug, models = models.len(), "discovered models");
         found.models.store(Arc::new(models));
     }
+    found.has_listed.fetch_or(has_listed, Relaxed);
     problem.map_or(Ok(()), Err)
 }
 

@@ -64,7 +64,7 @@ impl Shared {
         let kind = FailureKind {
             cause,
             region: self.region.to_string(),
-            model: self.known_model(request.model, error).to_owned(),
+            model: self.known_model(request.model, error),
             provider: fault.provider_name.clone().unwrap_or_default(),
             status: fault.status,
             error_type: fault.label().to_owned(),
@@ -79,13 +79,17 @@ impl Shared {
         if self.missed.is_ours(error) { Some(FailureCause::NoEndpoint) } else { error.cause(fault) }
     }
 
-    /// Empty unless it is configured, because a client may have chosen any text.
-    fn known_model<'a>(&self, asked: &'a str, error: &'a EdgeError) -> &'a str {
+    /// Empty unless it is configured, because a client may have chosen any text. A server that has not listed its models has `PROVIDER/*`.
+    fn known_model(&self, asked: &str, error: &EdgeError) -> String {
         let model = match error {
             EdgeError::NoRoute { models, .. } => models.first().map_or(asked, String::as_str),
             _ => asked,
         };
-        if self.state.load().snapshot.model(model).is_some() { model } else { "" }
+        let state = self.state.load();
+        match state.resolve(model) {
+            Some((index, _)) => state.model(index).slug.to_string(),
+            None => state.silent_server_of(model).map(|server| format!("{}/*", server.info.slug)).unwrap_or_default(),
+        }
     }
 
     /// What `GET /admin/v1/failures` returns.
@@ -109,7 +113,8 @@ impl Shared {
     pub(crate) fn failing(&self, list: &FailureList) -> Vec<FailingRequests> {
         let state = self.state.load();
         let providers_of = |model: &str| {
-            state.targets().iter().filter(|target| *target.model == *model).map(|target| target.provider.name.to_string()).collect()
+            let serving = state.targets().iter().filter(|target| *target.model == *model).map(|target| &*target.provider);
+            serving.chain(state.silent_server_of(model)).map(|provider| provider.name.to_string()).collect()
         };
         list.failing(self.clock.unix_millis(), &providers_of)
     }

@@ -18,7 +18,7 @@ use crate::net::memory::{Room, Urgency};
 use crate::pipeline::admit::{Admissible, Admitted, Permit, Subject, admit};
 use crate::pipeline::arrive;
 use crate::pipeline::intake::InFlight;
-use crate::pipeline::model_name::{ModelName, similar};
+use crate::pipeline::model_name::{ModelName, unknown_model};
 use crate::pipeline::relayed::{Relayed, RelayedRequest};
 use crate::pipeline::session::{Credential, LIFETIME};
 use crate::records::times::Times;
@@ -159,7 +159,7 @@ impl Client {
 pub(super) fn named(state: &RoutingState, name: &str) -> Result<ModelIndex, EdgeError> {
     let name = ModelName::parse(name.strip_prefix("models/").unwrap_or(name)).slug;
     let name = &name[..name.floor_char_boundary(256)];
-    let index = state.named(name).ok_or_else(|| EdgeError::UnknownModel { similar: similar(state, name), model: name.to_owned() })?;
+    let index = state.named(name).ok_or_else(|| unknown_model(state, name))?;
     let model = state.model(index);
     match &model.config.successor {
         Some(successor) => Err(EdgeError::ModelDeprecated { model: model.slug.to_string(), successor: successor.clone() }),

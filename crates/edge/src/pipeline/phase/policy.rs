@@ -17,7 +17,7 @@ use super::ModelRequest;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::pipeline::effective_policy::EffectivePolicy;
-use crate::pipeline::model_name::{ModelName, similar};
+use crate::pipeline::model_name::{ModelName, unknown_model};
 
 /// Rejects a request that names an unknown or forbidden model, tier or tool, would have its data kept or moved, or has unknown fields where those are refused.
 pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
@@ -117,7 +117,7 @@ fn models_of(
             let model = name.slug.to_owned();
             return Err(match name.slug.strip_suffix(":free").filter(|paid| state.snapshot.model(paid).is_some()) {
                 Some(paid) => EdgeError::FreeVariantEnded { paid: paid.to_owned(), model },
-                None => EdgeError::UnknownModel { similar: similar(state, name.slug), model },
+                None => unknown_model(state, name.slug),
             });
         };
         let model = state.model(index);

@@ -1,0 +1,45 @@
+//! The models that an inference server listed last, kept beside the ledger. They outlast a restart during which the server is down.
+//!
+//! The file is a cache: one that cannot be read, or is for another address, is skipped.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::active_config::discovery::ServedModel;
+use crate::active_config::state::Provider;
+use crate::shared::Shared;
+
+#[derive(Serialize, Deserialize)]
+struct Known {
+    address: String,
+    models: Vec<ServedModel>,
+}
+
+pub(super) async fn load(shared: &Shared, provider: &Provider) -> Option<Vec<ServedModel>> {
+    let path = path(shared, provider)?;
+    let text = tokio::task::spawn_blocking(move || std::fs::read(path)).await.ok()?.ok()?;
+    let known: Known = tidegate_json::from_slice(&text).ok()?;
+    (known.address == address(provider)).then_some(known.models)
+}
+
+pub(super) async fn store(shared: &Shared, provider: &Provider, models: Vec<ServedModel>) {
+    let Some(path) = path(shared, provider) else { return };
+    let known = Known { address: address(provider), models };
+    let write = move || {
+        let unfinished = path.with_extension("new");
+        std::fs::write(&unfinished, serde_json::to_vec(&known)?)?;
+        std::fs::rename(unfinished, path)
+    };
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
+        tracing::warn!(provider = provider.info.slug, %error, "the discovered models are not kept over a restart");
+    }
+}
+
+fn path(shared: &Shared, provider: &Provider) -> Option<PathBuf> {
+    Some(shared.config.ledger.directory.as_ref()?.join(format!("models-{}.json", provider.info.slug)))
+}
+
+fn address(provider: &Provider) -> String {
+    format!("{}:{}{}", provider.origin.host, provider.origin.port, provider.origin.base_path)
+}
