@@ -1,4 +1,4 @@
-//! Sends budget alerts and spend alerts, signed as Standard Webhooks specifies, with a `text` that Slack shows.
+//! Sends alerts about budgets, spend and outages, signed as Standard Webhooks specifies, with a `text` that Slack shows.
 //!
 //! Every edge that sees an event claims it, and one wins: by the control plane's log, else by the region's Redis.
 
@@ -26,8 +26,8 @@ use crate::shared::Shared;
 use crate::spend::alerts::{Alert, BudgetEvent, Event, Level};
 use crate::spend::unusual::{Growth, UnusualSpend};
 
-struct Sender {
-    shared: Arc<Shared>,
+pub(super) struct Sender {
+    pub(super) shared: Arc<Shared>,
     pool: Arc<Pool>,
     /// Names this process in claims.
     claimant: String,
@@ -37,6 +37,7 @@ struct Sender {
 pub(crate) fn start(shared: Arc<Shared>, tasks: &Tasks) {
     let Some(mut alerts) = shared.quotas.alerts.take_receiver() else { return };
     let sender = Arc::new(Sender { shared, pool: Pool::new(tasks.clone()), claimant: format!("{:032x}", fastrand::u128(..)) });
+    super::outage_alerts::start(Arc::clone(&sender), tasks);
     let (places, each) = (Arc::new(Semaphore::new(AT_ONCE)), tasks.clone());
     until_shutdown(tasks, "alerts", async move {
         while let (Ok(place), Some(alert)) = (Arc::clone(&places).acquire_owned().await, alerts.recv().await) {
@@ -59,30 +60,42 @@ impl Sender {
             Event::Spend(spend) => ("spend.unusual", of_spend(spend)),
         };
         let body = envelope(kind, &id, &text, &data, self.shared.clock.unix_millis());
-        let (mut is_ours, mut problem) = (false, String::new());
+        if !self.deliver(&alert.webhook, &id, &body, Some(alert.expires_ms)).await {
+            // The next request raises it again.
+            self.shared.quotas.alerts.forget(alert);
+        }
+    }
+
+    /// Sends an event, with retries. With `claim_until_ms`, only the edge that wins the claim does. False if it was not delivered.
+    pub(super) async fn deliver(&self, webhook: &str, id: &str, body: &str, claim_until_ms: Option<u64>) -> bool {
+        let mut is_ours = claim_until_ms.is_none();
+        let mut problem = String::new();
         for pause in PAUSES {
             tokio::time::sleep(Duration::from_secs(pause)).await;
             let attempt = async {
-                is_ours = is_ours || self.claim(alert, &id).await?;
+                is_ours = is_ours || self.claim(id, claim_until_ms.unwrap_or_default()).await?;
                 if !is_ours {
                     return Ok("sent_elsewhere");
                 }
                 let (state, now) = (self.shared.state.load_full(), self.shared.clock.unix_seconds());
-                post(&self.pool, &state, now, (&alert.webhook, &id, &body)).await.map(|()| "sent")
+                post(&self.pool, &state, now, (webhook, id, body)).await.map(|()| "sent")
             };
             match attempt.await {
-                Ok(result) => return self.shared.metrics.policy("alert", &alert.webhook, result),
+                Ok(result) => {
+                    self.shared.metrics.policy("alert", webhook, result);
+                    return true;
+                }
                 Err(latest) => problem = latest,
             }
         }
-        tracing::warn!(webhook = alert.webhook, problem, "an alert was not delivered; the next request raises it again");
-        self.shared.metrics.policy("alert", &alert.webhook, "failed");
-        self.shared.quotas.alerts.forget(alert);
+        tracing::warn!(webhook, problem, "an alert was not delivered");
+        self.shared.metrics.policy("alert", webhook, "failed");
+        false
     }
 
-    /// Whether this edge is the one to send it.
-    async fn claim(&self, alert: &Alert, id: &str) -> Result<bool, String> {
-        let expires_ms = alert.expires_ms.min(self.shared.clock.unix_millis() + LONGEST_CLAIM_MS);
+    /// Whether this edge is the one to send the event.
+    pub(super) async fn claim(&self, id: &str, expires_ms: u64) -> Result<bool, String> {
+        let expires_ms = expires_ms.min(self.shared.clock.unix_millis() + LONGEST_CLAIM_MS);
         if let Some(totals) = &self.shared.mesh_totals {
             let (mut client, cluster_id) = totals.client().map_err(|status| status.message().to_owned())?;
             let claim = client.claim(AlertClaim { cluster_id, alert: id.to_owned(), claimant: self.claimant.clone(), expires_ms });
@@ -131,7 +144,7 @@ fn signature(secret: &str, content: &str) -> String {
     format!("v1,{}", STANDARD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), content.as_bytes())))
 }
 
-fn envelope(kind: &str, id: &str, text: &str, data: &Value, now_ms: u64) -> String {
+pub(super) fn envelope(kind: &str, id: &str, text: &str, data: &Value, now_ms: u64) -> String {
     // Clients choose the names of users, and Slack reads `<!channel>` and `<url|label>` as markup.
     let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     json!({ "type": kind, "id": id, "timestamp": UnixMillis(now_ms).to_string(), "text": text, "data": data }).to_string()

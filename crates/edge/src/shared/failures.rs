@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_admin::read::{
-    FailingRequests, FailureCause, FailureKind, FailureList, FailureQuery, ModelOutcomes, ProcessProblem, ProviderState, Unusable,
-};
+use tidegate_admin::read::{FailingRequests, FailureCause, FailureKind, FailureList, FailureQuery, ModelOutcomes, ProcessProblem, ProviderState, Unusable};
 use tidegate_ledger::Facets;
 use tidegate_routing::{BlockReason, EndpointIndex, Outage, OutageReason, Timestamp};
 use tidegate_runtime::Shutdown;

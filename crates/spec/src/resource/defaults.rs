@@ -52,6 +52,8 @@ pub struct Defaults {
     pub jurisdictions: Vec<(String, Vec<String>)>,
     /// Serve requests without an API key, for testing. Allowed only if every listener is on a loopback address.
     pub anonymous: bool,
+    /// Slugs of the webhooks that are told when a model becomes unavailable or the server has a problem, and when that is over.
+    pub outage_alerts: Vec<String>,
     /// Guardrails, alerts and other features for every request.
     pub rules: Rules,
 }
@@ -81,6 +83,7 @@ impl Validator<'_> {
                 self.error(place, format!("region `{region}` is named twice"), "name each region once: each has a part of its own");
             }
         }
+        self.webhooks(&raw.outage_alerts, names, place.get("outage_alerts"));
         self.preferences(place);
         self.jurisdictions(&raw.jurisdictions, place.get("jurisdictions"));
         self.rules(&raw.rules, Some(names), place.get("rules"));

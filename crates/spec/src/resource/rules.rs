@@ -71,14 +71,7 @@ impl Validator<'_> {
             for (index, name) in raw.guardrails.iter().enumerate() {
                 self.reference(name, &names.guardrails, ("guardrail", "guardrails"), place.get("guardrails").item(index));
             }
-            for (index, name) in raw.alerts.iter().enumerate() {
-                self.reference(
-                    name,
-                    &names.webhooks,
-                    ("provider with `service: webhook` named", "providers"),
-                    place.get("alerts").item(index),
-                );
-            }
+            self.webhooks(&raw.alerts, names, place.get("alerts"));
             if let Some(name) = &raw.default_class {
                 self.reference(name, &names.classes, ("class", "classes"), place.get("default_class"));
             }
@@ -90,6 +83,12 @@ impl Validator<'_> {
         for (index, pattern) in raw.mcp_tools.iter().flatten().enumerate().filter(|(_, pattern)| !pattern.contains('/') && *pattern != "*")
         {
             self.error(place.get("mcp_tools").item(index), format!("`{pattern}` matches no tool"), "write `SERVER/TOOL`, or `SERVER/*`");
+        }
+    }
+
+    pub(super) fn webhooks(&mut self, slugs: &[String], names: &Names, place: Place<'_>) {
+        for (index, slug) in slugs.iter().enumerate() {
+            self.reference(slug, &names.webhooks, ("provider with `service: webhook` named", "providers"), place.item(index));
         }
     }
 

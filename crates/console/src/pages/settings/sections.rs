@@ -186,7 +186,7 @@ pub(super) const SECTIONS: &[Section] = &[
         name: "webhooks",
         title: "Webhooks",
         noun: "webhook",
-        about: "Receivers of budget and spend alerts. One gets them where `rules.alerts` of the defaults, a team or a key names it.",
+        about: "Receivers of alerts. `outage_alerts` of the defaults subscribes one to outages, and `rules.alerts` to budgets and spend.",
         provider: Some(ProviderKind::Service(&["webhook"])),
         first: &["base_url", "allow_private_addresses", "allow_plain_http"],
         examples: ("slack", &[("base_url", "https://hooks.slack.com/services")]),
@@ -254,6 +254,7 @@ pub(super) const SECTIONS: &[Section] = &[
         first: &[
             "rules.guardrails",
             "rules.alerts",
+            "outage_alerts",
             "rules.cache",
             "rules.spend_alert_minimum",
             "rules.spend_alert_factor",

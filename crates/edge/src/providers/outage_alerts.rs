@@ -1,0 +1,147 @@
+//! Tells the webhooks of `defaults.outage_alerts` when a model becomes unavailable or the process has a problem, and when that is over.
+//!
+//! Each edge judges by its own requests. Edges that find an outage at about the same time claim it, and the winner also sends the recovery.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tidegate_admin::read::{FailureQuery, ModelOutcomes, in_region};
+use tidegate_admin::words::list;
+use tidegate_runtime::Tasks;
+use tokio::sync::mpsc;
+
+use super::renewal::until_shutdown;
+use super::webhooks::{Sender, envelope};
+
+/// Starts the task, which runs until `tasks` shut down.
+pub(super) fn start(sender: Arc<Sender>, tasks: &Tasks) {
+    let mut announcer =
+        Announcer { sender, tasks: tasks.clone(), queues: HashMap::new(), outages: Outages::default(), problems: BTreeMap::new() };
+    until_shutdown(tasks, "outage-alerts", async move {
+        loop {
+            tokio::time::sleep(EVERY).await;
+            if !announcer.sender.shared.state.load().config.defaults.outage_alerts.is_empty() {
+                announcer.announce_models().await;
+                announcer.announce_problems();
+            }
+        }
+    });
+}
+
+struct Announcer {
+    sender: Arc<Sender>,
+    tasks: Tasks,
+    /// The ID and body of each event, by webhook. Each has one task, so that no recovery overtakes its outage.
+    queues: HashMap<String, mpsc::Sender<(String, String)>>,
+    outages: Outages,
+    /// Those that were announced.
+    problems: BTreeMap<&'static str, String>,
+}
+
+/// The models that are unavailable, each with whether this edge has announced it.
+#[derive(Default)]
+struct Outages(BTreeMap<String, bool>);
+
+impl Outages {
+    fn begun(&self, now: &[ModelOutcomes]) -> Vec<String> {
+        now.iter().filter(|one| one.is_unavailable() && !self.0.contains_key(&one.model)).map(|one| one.model.clone()).collect()
+    }
+
+    /// Forgets the outages that are over, and returns those that this edge has announced. A model that nobody asks for has not recovered.
+    fn end(&mut self, now: &[ModelOutcomes]) -> Vec<String> {
+        let serving = now.iter().filter(|one| one.served > RECOVERED_FACTOR * (one.failed + one.waiting));
+        let with_server = |model: &str| [model.to_owned(), format!("{}/*", model.split('/').next().unwrap_or_default())];
+        serving.flat_map(|one| with_server(&one.model)).filter(|model| self.0.remove(model) == Some(true)).collect()
+    }
+}
+
+impl Announcer {
+    async fn announce_models(&mut self) {
+        let shared = Arc::clone(&self.sender.shared);
+        let region = &*shared.region;
+        let recent = shared.recent_failures(&FailureQuery::default());
+        let mut begun = Vec::new();
+        for model in self.outages.begun(&recent.models) {
+            let now_ms = shared.clock.unix_millis();
+            let name = format!("outage {model} {region} {}", now_ms / CLAIM_MS);
+            // If nobody can decide, two messages are better than none.
+            let is_ours = self.sender.claim(&blake3::hash(name.as_bytes()).to_hex()[..32], now_ms + CLAIM_MS).await.unwrap_or(true);
+            begun.extend(is_ours.then(|| model.clone()));
+            self.outages.0.insert(model, is_ours);
+        }
+        if !begun.is_empty() {
+            let mut failing = shared.failing(&recent);
+            failing.retain(|one| one.models.iter().any(|model| begun.contains(model)));
+            let causes: BTreeSet<_> = failing.iter().map(|one| one.cause).collect();
+            let why: String = failing.iter().map(|one| format!(" {}", one.sentence)).collect();
+            let text = format!("Unavailable{}: {}.{why}", in_region(region), list(&begun, MOST_NAMES));
+            self.send("model.unavailable", &text, &json!({ "region": region, "models": begun, "causes": causes }));
+        }
+        let ended = self.outages.end(&recent.models);
+        if !ended.is_empty() {
+            let text = format!("Available again{}: {}.", in_region(region), list(&ended, MOST_NAMES));
+            self.send("model.recovered", &text, &json!({ "region": region, "models": ended }));
+        }
+    }
+
+    fn announce_problems(&mut self) {
+        let now = self.sender.shared.problems.reported();
+        let before = std::mem::replace(&mut self.problems, now.clone());
+        for (kind, message) in now.iter().filter(|(kind, _)| !before.contains_key(*kind)) {
+            self.send("server.problem", message, &json!({ "problem": kind }));
+        }
+        for (kind, message) in before.iter().filter(|(kind, _)| !now.contains_key(*kind)) {
+            self.send("server.recovered", &format!("Resolved: {message}"), &json!({ "problem": kind }));
+        }
+    }
+
+    fn send(&mut self, kind: &str, text: &str, data: &Value) {
+        let shared = &self.sender.shared;
+        let id = format!("evt_{:032x}", fastrand::u128(..));
+        let body = envelope(kind, &id, text, data, shared.clock.unix_millis());
+        for webhook in &shared.state.load().config.defaults.outage_alerts {
+            let queue = self.queues.entry(webhook.clone()).or_insert_with(|| {
+                let (queue, mut events) = mpsc::channel::<(String, String)>(QUEUED);
+                let sender = Arc::clone(&self.sender);
+                let webhook = webhook.clone();
+                until_shutdown(&self.tasks, "outage-alert", async move {
+                    while let Some((id, body)) = events.recv().await {
+                        sender.deliver(&webhook, &id, &body, None).await;
+                    }
+                });
+                queue
+            });
+            if queue.try_send((id.clone(), body.clone())).is_err() {
+                shared.metrics.policy("alert", webhook, "failed");
+            }
+        }
+    }
+}
+
+const EVERY: Duration = Duration::from_secs(5);
+/// Edges that find an outage within one such period send one event.
+const CLAIM_MS: u64 = 600_000;
+/// More than just a majority, so that a model of which half the requests fail does not flap.
+const RECOVERED_FACTOR: u64 = 3;
+const QUEUED: usize = 64;
+const MOST_NAMES: usize = 10;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_ends_when_requests_are_served_and_not_when_they_stop() {
+        let now = |model: &str, served, failed| [ModelOutcomes { model: model.to_owned(), served, failed, ..ModelOutcomes::default() }];
+        let mut outages = Outages([("a/m".to_owned(), true), ("b/m".to_owned(), false), ("gpu/*".to_owned(), true)].into());
+        assert!(outages.begun(&now("a/m", 0, 9)).is_empty());
+        assert_eq!(outages.begun(&now("c/m", 0, 9)), ["c/m"]);
+        assert!(outages.end(&[]).is_empty() && outages.end(&now("a/m", 10, 9)).is_empty());
+        assert_eq!(outages.end(&now("a/m", 1, 0)), ["a/m"]);
+        assert!(outages.end(&now("b/m", 1, 0)).is_empty(), "another edge has announced it");
+        assert_eq!(outages.end(&now("gpu/qwen", 1, 0)), ["gpu/*"]);
+        assert!(outages.0.is_empty());
+    }
+}
