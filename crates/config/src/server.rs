@@ -131,7 +131,7 @@ fn merge(below: &mut Node, above: Node) {
 }
 
 /// The sections that configure the process. All others are resources.
-const SETTINGS: [&str; 18] = [
+const SETTINGS: [&str; 19] = [
     "region",
     "public_url",
     "listeners",
@@ -149,6 +149,7 @@ const SETTINGS: [&str; 18] = [
     "ledger",
     "storage",
     "files",
+    "backups",
     "keys_pepper",
 ];
 

@@ -111,6 +111,12 @@ impl Edge {
         Ok(())
     }
 
+    /// Whether a client has sent an API key that is not known.
+    #[must_use]
+    pub fn has_rejected_unknown_key(&self) -> bool {
+        self.shared.problems.unknown_key.get().is_some()
+    }
+
     /// Shows a problem of the process in `/status` and the console, and sends it to `defaults.outage_alerts`. `None` ends the problem of this kind.
     pub fn report_problem(&self, kind: &'static str, message: Option<String>) {
         self.shared.problems.report(kind, message);

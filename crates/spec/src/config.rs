@@ -10,7 +10,7 @@ use crate::document::{self, Environment, Place, Problem, Reading, Report};
 use crate::file::{File, Removable};
 use crate::mesh::{Check, MeshConfig};
 use crate::process::console::ConsoleConfig;
-use crate::process::{ControlFiles, EdgeConfig, same_port};
+use crate::process::{BackupsConfig, ControlFiles, EdgeConfig, same_port};
 use crate::validator::{Files, SAME_SECRET_HELP, Sealed, Secrets, Validator};
 
 /// A configuration that an edge can use.
@@ -33,6 +33,8 @@ pub struct ProcessConfig {
     pub may_remove: Vec<Removable>,
     /// `None` while the console is off.
     pub console: Option<ConsoleConfig>,
+    /// Only `tidegate serve` uses them.
+    pub backups: BackupsConfig,
 }
 
 /// How much of a configuration a file holds.
@@ -124,8 +126,16 @@ impl Validator<'_> {
         if !self.is_part && file.control.is_none() {
             self.standalone_sign_in(file, root);
         }
-        let process =
-            ProcessConfig { log: file.log.config(), telemetry, control: control_files, may_remove: file.may_remove.clone(), console };
+        file.backups.iter().for_each(|backups| self.backups(backups, root.get("backups")));
+        let backups = file.backups.clone().unwrap_or_default();
+        let process = ProcessConfig {
+            log: file.log.config(),
+            telemetry,
+            control: control_files,
+            may_remove: file.may_remove.clone(),
+            console,
+            backups,
+        };
         self.request_limits(&file.limits, root.get("limits"));
         let storage = self.storage(&file.storage, file.keys_pepper.as_ref(), &file.quota, root);
         let masking = file.guardrails.0.iter().find(|(_, guardrail)| guardrail.action == Action::Mask);

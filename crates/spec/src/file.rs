@@ -9,8 +9,8 @@ use tidegate_routing::Settings;
 
 use crate::process::console::{Binding, ConsoleConfig};
 use crate::process::{
-    AccessLogConfig, ControlLinkConfig, EdgeAdmin, FilesConfig, Generations, LedgerConfig, Limits, ListenerConfig, Log, Operations,
-    QuotaConfig, StorageConfig, Telemetry, WorkerConfig, default_region,
+    AccessLogConfig, BackupsConfig, ControlLinkConfig, EdgeAdmin, FilesConfig, Generations, LedgerConfig, Limits, ListenerConfig, Log,
+    Operations, QuotaConfig, StorageConfig, Telemetry, WorkerConfig, default_region,
 };
 use crate::resource::{
     Class, Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, JsonObject, KeyConfig, ModelConfig,
@@ -59,6 +59,8 @@ pub struct File {
     pub storage: StorageConfig,
     /// Where files and batches are kept, and how batches run. Changes require a restart.
     pub files: FilesConfig,
+    /// The backups of `tidegate serve`. Changes require a restart. Default: daily, in the data directory.
+    pub backups: Option<BackupsConfig>,
     /// Adds the catalog that ships with this version: models, endpoints and list prices of the providers in this file, and of the well-known ones
     /// whose key variable is set. Entries of this file win over built-in ones of the same name.
     pub catalog: Option<CatalogChoice>,

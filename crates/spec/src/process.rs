@@ -1,6 +1,7 @@
 //! The settings of one process: ports, directories, stores and identities. They are not replicated, and a change requires a restart.
 
 mod access;
+mod backups;
 pub mod console;
 mod control_link;
 pub mod control_node;
@@ -14,6 +15,7 @@ mod quota;
 mod storage;
 
 pub use access::{AdminCertificate, AdminToken, EdgeAdmin};
+pub use backups::BackupsConfig;
 pub use control_link::{ControlEndpoint, ControlFiles, ControlLinkConfig};
 pub(crate) use edge::default_region;
 pub use edge::{AccessLogConfig, EdgeConfig, Generations, RuntimeModel, WorkerConfig};

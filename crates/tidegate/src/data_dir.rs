@@ -6,6 +6,7 @@
 //! | `control/` | the Raft log, usage totals and the audit archive |
 //! | `ledger/` | the edge's journal |
 //! | `responses/` | cached and stored responses |
+//! | `backups/` | scheduled backups, unless `backups.directory` is set |
 //! | `lock` | locked while a server has the directory |
 //! | `server.json` | the addresses of the last start; locked while they are served |
 

@@ -16,6 +16,8 @@ pub(crate) struct StatusProblems {
     pub(crate) control_lost: Since,
     /// The store of files and batches cannot be read.
     pub(crate) files: Since,
+    /// A client has sent an API key that is not known. That never ends.
+    pub(crate) unknown_key: Since,
     /// What the process around the edge has found, by kind.
     reported: Mutex<BTreeMap<&'static str, String>>,
 }

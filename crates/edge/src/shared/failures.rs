@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_admin::read::{FailingRequests, FailureCause, FailureKind, FailureList, FailureQuery, ModelOutcomes, ProcessProblem, ProviderState, Unusable};
+use tidegate_admin::read::{
+    FailingRequests, FailureCause, FailureKind, FailureList, FailureQuery, ModelOutcomes, ProcessProblem, ProviderState, Unusable,
+};
 use tidegate_ledger::Facets;
 use tidegate_routing::{BlockReason, EndpointIndex, Outage, OutageReason, Timestamp};
 use tidegate_runtime::Shutdown;
 
 use super::Shared;
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::{AuthFailure, Caller};
 use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Retention};
 use crate::error::{EdgeError, Fault};
@@ -35,6 +37,9 @@ impl Shared {
         let fault = error.plain_fault(false);
         let cause = self.cause_of(error, &fault);
         self.rejections.keep(arrived, caller, model, &fault, cause);
+        if matches!(error, EdgeError::Auth(AuthFailure::Unknown)) {
+            self.problems.unknown_key.holds(self.clock.unix_seconds());
+        }
         let Some(cause) = cause else { return };
         // The request's own policy may not be known yet.
         let request =

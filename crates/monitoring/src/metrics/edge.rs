@@ -270,6 +270,12 @@ pub(super) const FOLLOWING: Section = Section {
             "1 while the file says something else than what runs: it was `refused`, or waits for a `restart`.",
         ),
         gauge(
+            "tidegate_backup_age_seconds",
+            &[],
+            "Time since the newest scheduled backup of `tidegate serve`; without any, since its start.",
+        ),
+        gauge("tidegate_backup_interval_seconds", &[], "The time between two such backups. Both are absent while backups are off."),
+        gauge(
             "tidegate_config_refused_timestamp_seconds",
             &["source"],
             "Time at which the edge began rejecting its latest configuration, from a `file` or the `control_plane`. Absent otherwise.",

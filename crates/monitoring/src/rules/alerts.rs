@@ -266,6 +266,13 @@ sum by (region) (increase(tidegate_ledger_dropped_total[1h])) > 0
             summary: "Usage records are being lost in {{ $labels.region }}: bills will be too low.",
         },
         Alert {
+            name: "TidegateBackupOld",
+            severity: Severity::Warning,
+            expression: "tidegate_backup_age_seconds > 1.5 * tidegate_backup_interval_seconds".to_owned(),
+            hold: "1m",
+            summary: "The newest backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old.",
+        },
+        Alert {
             name: "TidegateDiskFull",
             severity: Severity::Critical,
             expression: "\

@@ -1,7 +1,7 @@
 //! `tidegate control`: runs a control node, or administers the cluster.
 
 mod audit;
-mod backup;
+pub(super) mod backup;
 mod cluster;
 pub(super) mod finalize;
 

@@ -7,10 +7,13 @@
 //! | `control_plane` | the embedded control node: bootstrap and restore |
 //! | `console` | the console's address and certificate |
 //! | `config_file` | applies the resources of `--config`, at the start and when the file changes |
+//! | `backups`, `empty_start` | scheduled backups; a start without the data that was expected |
 
+mod backups;
 mod config_file;
 mod console;
 mod control_plane;
+mod empty_start;
 pub(super) mod server;
 pub(super) mod settings;
 
@@ -155,6 +158,9 @@ fn welcome(server: &Server, is_first_start: bool, args: &ServeArgs, output: &mut
         output.line(format_args!("  Operations  {operations}  (/metrics /livez /readyz)"));
     }
     output.line(format_args!("  Data        {}\n", directory.path().display()));
+    if is_first_start && args.restore.is_none() {
+        output.line("  This is a new data directory, without API keys or usage.");
+    }
     if is_first_start {
         output.line("  Sign in with this link. It works once, for an hour:\n");
         output.line(format_args!("    {}\n", server.sign_in_link(FIRST_LINK_VALID_FOR)));

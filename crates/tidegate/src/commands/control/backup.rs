@@ -9,8 +9,8 @@ use std::time::SystemTime;
 
 use anyhow::{Context, bail};
 
-/// Writes a backup. An older file of the same name stays until the new one is on the disk.
-pub(super) fn write(path: &Path, backup: &[u8]) -> anyhow::Result<()> {
+/// Writes a backup that only its owner can read. An older file of the same name stays until the new one is on the disk.
+pub(in crate::commands) fn write(path: &Path, backup: &[u8]) -> anyhow::Result<()> {
     if fs::symlink_metadata(path).is_ok_and(|there| !there.is_file()) {
         // A link or a device, such as `/dev/stdout`, takes the bytes and must not be replaced.
         return fs::write(path, backup).with_context(|| format!("write {}", path.display()));
@@ -18,7 +18,7 @@ pub(super) fn write(path: &Path, backup: &[u8]) -> anyhow::Result<()> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let mut file = tempfile::Builder::new()
         .prefix(".unfinished-")
-        .permissions(Permissions::from_mode(0o666))
+        .permissions(Permissions::from_mode(0o600))
         .tempfile_in(folder)
         .with_context(|| format!("write to {}", folder.display()))?;
     file.write_all(backup).and_then(|()| file.as_file().sync_all()).with_context(|| format!("write {}", path.display()))?;

@@ -189,7 +189,7 @@ impl SetupProgress {
 /// Time for responses of the admin API that are being written.
 pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// In the data directory.
-const DIRECTORY: &str = "control";
+pub(super) const DIRECTORY: &str = "control";
 /// The name of the generated admin token in the audit log.
 const ADMIN: &str = "admin-token";
 const DEFAULT_ADMIN: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 7203);

@@ -26,9 +26,11 @@ use tidegate_runtime::{Clock, Tasks};
 use tidegate_spec::process::ControlFiles;
 use tokio::runtime::Runtime;
 
+use super::backups::{self, Backups};
 use super::config_file::ConfigFile;
 use super::console::{ConsolePlan, host_of};
 use super::control_plane::{self, Restore, STOP_TIMEOUT, SetupProgress};
+use super::empty_start;
 use super::settings::Setup;
 use crate::admin_client::ControlPlane;
 use crate::commands::edge::{self, Reloads, follow};
@@ -64,6 +66,9 @@ pub(in crate::commands) struct Server {
     plane: ControlPlane,
     file: Option<ConfigFile>,
     reloads: Reloads,
+    backups: Option<Backups>,
+    /// It began with an empty directory, and has had no API key since.
+    is_new: bool,
     environment: Environment,
     /// What went wrong at the start, for the welcome text.
     pub(super) problem: Option<String>,
@@ -89,6 +94,11 @@ impl Server {
             console.require_confidential()?;
         }
         let is_restored = options.restore.is_some();
+        let is_new = !is_restored && !options.is_dev && !setup.directory.join(control_plane::DIRECTORY).exists();
+        if is_new {
+            let backups = backups::directory(&setup.config.process.backups, &setup.directory);
+            empty_start::mark_if_unexpected(&setup.directory, setup.directory.has_served(), &backups)?;
+        }
         let EmbeddedNode { node, dial } = Box::pin(control_plane::start(&setup, options.admin, options.restore, &registry)).await?;
         let tokens = control_plane::tokens(&setup)?;
         let Setup { directory, mut config, environment, mut file } = setup;
@@ -107,6 +117,9 @@ impl Server {
         }
 
         let reloads = Reloads::register(&registry).context("register metrics")?;
+        let makes_backups = config.process.backups.enabled && !options.is_dev;
+        let backups = makes_backups.then(|| Backups::new(&config.process.backups, &directory, node.admin().in_process(), &registry));
+        let backups = backups.transpose().context("register metrics")?;
         let telemetry = match &config.process.telemetry {
             Some(telemetry) => Telemetry::start(telemetry, &registry, &background).context("start trace export")?,
             None => Telemetry::off(),
@@ -156,6 +169,8 @@ impl Server {
             plane,
             file,
             reloads,
+            backups,
+            is_new,
             environment,
             problem,
             background,
@@ -171,6 +186,11 @@ impl Server {
             tracing::error!(reason, "the edge serves no requests");
             self.problem = Some(format!("It serves no requests: {reason}"));
         }
+        if let Some(problem) = empty_start::problem(&self.directory) {
+            tracing::error!(problem, "data is missing");
+            self.problem = Some(problem);
+        }
+        self.look_after_data().await;
         self.published = Some(self.directory.publish(&self.addresses)?);
         for (name, address) in &self.edge.bound().listeners {
             tracing::info!(listener = %name, %address, "listening");
@@ -225,12 +245,25 @@ impl Server {
                     self.reload().await;
                 }
                 _ = ticks.tick() => {
+                    self.look_after_data().await;
                     if self.file.as_mut().is_some_and(|file| file.watch.look()) {
                         self.reload().await;
                     }
                 }
             }
         }
+    }
+
+    /// Makes a backup when one is due, and reports data that is missing.
+    async fn look_after_data(&mut self) {
+        let empty = empty_start::problem(&self.directory);
+        if let Some(backups) = &mut self.backups {
+            // The backups of an empty server would displace those that have the data.
+            self.edge.report_problem("backup", backups.advance(empty.is_none()).await);
+        }
+        self.is_new = self.is_new && !self.setup_progress().has_key;
+        let unknown_keys = (self.is_new && self.edge.has_rejected_unknown_key()).then(|| empty_start::unknown_keys(&self.directory));
+        self.edge.report_problem("empty_start", empty.or(unknown_keys));
     }
 
     async fn reload(&mut self) {
