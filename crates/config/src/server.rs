@@ -3,6 +3,8 @@
 //! The two parts are checked separately and by their usual rules. The settings are layered: the server's defaults, then the file, then
 //! `TIDEGATE__` variables, then the command line.
 
+mod paths;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -31,23 +33,27 @@ pub struct Settings {
 
 /// Reads the settings of the process. Without a file, they are those of the layers.
 pub fn settings(path: Option<&Path>, layers: &Layers, environment: &Environment) -> (Option<Settings>, Report) {
-    let reading = read_part(path, environment, |tree, report| {
-        keep_sections(tree, |section| SETTINGS.contains(&section));
-        let mut defaults = layers.defaults.clone();
-        // Responses are in one place only.
-        if tree.get("storage").and_then(|storage| storage.get("redis")).is_some_and(|redis| !redis.is_null()) {
-            defaults["storage"].as_object_mut().map(|storage| storage.remove("directory"));
-        }
-        if tree.get("files").and_then(|files| files.get("objects")).is_some_and(|objects| !objects.is_null()) {
-            defaults.as_object_mut().map(|all| all.remove("files"));
-        }
-        if let Some(mut all) = layer("the defaults of `tidegate serve`", &defaults, report) {
-            all.span = tree.span;
-            merge(&mut all, tree.clone());
-            *tree = all;
-        }
-        layer("the command line", &layers.flags, report).into_iter().for_each(|flags| merge(tree, flags));
-    });
+    let reading = read_part(
+        path,
+        environment,
+        |section| SETTINGS.contains(&section),
+        |tree, report| {
+            let mut defaults = layers.defaults.clone();
+            // Responses are in one place only.
+            if tree.get("storage").and_then(|storage| storage.get("redis")).is_some_and(|redis| !redis.is_null()) {
+                defaults["storage"].as_object_mut().map(|storage| storage.remove("directory"));
+            }
+            if tree.get("files").and_then(|files| files.get("objects")).is_some_and(|objects| !objects.is_null()) {
+                defaults.as_object_mut().map(|all| all.remove("files"));
+            }
+            if let Some(mut all) = layer("the defaults of `tidegate serve`", &defaults, report) {
+                all.span = tree.span;
+                merge(&mut all, tree.clone());
+                *tree = all;
+            }
+            layer("the command line", &layers.flags, report).into_iter().for_each(|flags| merge(tree, flags));
+        },
+    );
     let mut reading = match reading {
         Ok(reading) => reading,
         Err(report) => return (None, *report),
@@ -70,11 +76,15 @@ pub fn settings(path: Option<&Path>, layers: &Layers, environment: &Environment)
 /// Reads the resources, as `tidegate apply` does.
 pub fn resources(path: &Path, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
     let mut is_empty = false;
-    let reading = read_part(Some(path), environment, |tree, report| {
-        // The tree cannot tell: it is a mapping in any case, and has the overrides of the environment.
-        is_empty = report.sources[0].text.lines().map(str::trim).all(|line| line.is_empty() || line == "---" || line.starts_with('#'));
-        keep_sections(tree, |section| !SETTINGS.contains(&section));
-    });
+    let reading = read_part(
+        Some(path),
+        environment,
+        |section| !SETTINGS.contains(&section),
+        |_, report| {
+            // The tree cannot tell: it is a mapping in any case, and has the overrides of the environment.
+            is_empty = report.sources[0].text.lines().map(str::trim).all(|line| line.is_empty() || line == "---" || line.starts_with('#'));
+        },
+    );
     match reading {
         // An editor or an unfinished copy may have emptied it.
         Ok(Reading { mut report, tree, .. }) if is_empty => {
@@ -90,11 +100,17 @@ pub fn resources(path: &Path, environment: &Environment, check: Check) -> (Optio
 fn read_part(
     path: Option<&Path>,
     environment: &Environment,
+    is_kept: fn(&str) -> bool,
     edit: impl FnOnce(&mut Node, &mut Report),
 ) -> Result<Reading<File>, Box<Report>> {
     let (name, text) = match path {
         Some(path) => (path.display().to_string(), read_file(path)?),
         None => ("the configuration".to_owned(), "{}".to_owned()),
+    };
+    let edit = |tree: &mut Node, report: &mut Report| {
+        keep_sections(tree, is_kept);
+        path.into_iter().for_each(|path| paths::resolve(tree, path, &mut report.problems));
+        edit(tree, report);
     };
     document::read_with(&name, text, environment, edit).map_err(Box::new)
 }

@@ -1,0 +1,67 @@
+//! Resolves the relative paths of a server's file against its directory.
+//!
+//! Releases before 0.4.0 resolved them against the working directory. So what exists there still wins, with a warning.
+
+use std::path::{Path, PathBuf};
+
+use tidegate_spec::document::{Node, Problem, Value};
+
+use super::SETTINGS;
+
+pub(super) fn resolve(tree: &mut Node, file: &Path, problems: &mut Vec<Problem>) {
+    let Some(directory) = std::path::absolute(file).ok().and_then(|file| file.parent().map(Path::to_owned)) else { return };
+    if directory.canonicalize().ok() == Path::new(".").canonicalize().ok() {
+        return;
+    }
+    let mut resolver = Resolver { directory, problems };
+    let Value::Mapping(sections) = &mut tree.value else { return };
+    for section in sections.entries_mut() {
+        if SETTINGS.contains(&&*section.key) || ["providers", "issuers", "catalog_file"].contains(&&*section.key) {
+            resolver.visit(&section.key, &mut section.node);
+        }
+    }
+}
+
+struct Resolver<'a> {
+    directory: PathBuf,
+    problems: &'a mut Vec<Problem>,
+}
+
+impl Resolver<'_> {
+    /// The reader limits the depth of the tree.
+    fn visit(&mut self, key: &str, node: &mut Node) {
+        match &mut node.value {
+            Value::Mapping(_) if FREE_TEXT.contains(&key) => {}
+            Value::Mapping(entries) => entries.entries_mut().for_each(|entry| self.visit(&entry.key, &mut entry.node)),
+            Value::Sequence(items) => items.iter_mut().for_each(|item| self.visit(key, item)),
+            Value::Scalar { .. } => self.scalar(key, node),
+        }
+    }
+
+    fn scalar(&mut self, key: &str, node: &mut Node) {
+        // A variable's path is relative to where it was set.
+        let Some(text) = node.text().filter(|_| node.span.source() == 0 && !node.is_null()) else { return };
+        let (prefix, path) = match text.strip_prefix("file:") {
+            Some(path) => ("file:", Path::new(path)),
+            None if PATHS.contains(&key) && !text.starts_with("env:") => ("", Path::new(text)),
+            None => return,
+        };
+        if path.is_absolute() || path.as_os_str().is_empty() {
+            return;
+        }
+        let beside = self.directory.join(path);
+        let is_created = ["directory", "access_log"].contains(&key) && !beside.exists();
+        if path.exists() || (is_created && rustix::fs::access(&self.directory, rustix::fs::Access::WRITE_OK).is_err()) {
+            let problem =
+                Problem::error(node.span, format!("`{}` is taken from the working directory, not from beside this file", path.display()));
+            self.problems.push(problem.warning().help("write the whole path"));
+        } else {
+            node.value = Value::Scalar { text: format!("{prefix}{}", beside.display()).into(), plain: false };
+        }
+    }
+}
+
+/// The settings whose values are paths. A secret's path begins with `file:`.
+const PATHS: [&str; 7] = ["cert", "key", "ca", "client_ca", "directory", "extra_roots", "catalog_file"];
+/// Mappings whose names and values the operator chooses.
+const FREE_TEXT: [&str; 6] = ["headers", "models", "mappings", "deployments", "author_countries", "attributes"];
