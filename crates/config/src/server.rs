@@ -51,7 +51,10 @@ pub fn settings(path: Option<&Path>, layers: &Layers, environment: &Environment)
                 merge(&mut all, tree.clone());
                 *tree = all;
             }
-            layer("the command line", &layers.flags, report).into_iter().for_each(|flags| merge(tree, flags));
+            if let Some(mut flags) = layer("the command line", &layers.flags, report) {
+                keep_tls(tree, &mut flags);
+                merge(tree, flags);
+            }
         },
     );
     let mut reading = match reading {
@@ -113,6 +116,21 @@ fn read_part(
         edit(tree, report);
     };
     document::read_with(&name, text, environment, edit).map_err(Box::new)
+}
+
+/// Gives the listener of the flags the other settings of the file's first listener with TLS. An address must not turn TLS off, nor a certificate mTLS.
+fn keep_tls(file: &Node, flags: &mut Node) {
+    let listeners = file.get("listeners").map_or(&[][..], Node::items);
+    let Some(secure) = listeners.iter().find(|listener| listener.get("tls").is_some_and(|tls| !tls.is_null())) else { return };
+    let Value::Mapping(sections) = &mut flags.value else { return };
+    for section in sections.entries_mut().filter(|section| &*section.key == "listeners") {
+        if let Value::Sequence(listeners) = &mut section.node.value {
+            for listener in listeners {
+                let own = std::mem::replace(listener, secure.clone());
+                merge(listener, own);
+            }
+        }
+    }
 }
 
 fn keep_sections(tree: &mut Node, is_kept: impl Fn(&str) -> bool) {

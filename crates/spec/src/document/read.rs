@@ -151,11 +151,20 @@ fn apply_environment(tree: &mut Node, environment: &Environment, report: &mut Re
         let source = report.sources.len();
         report.sources.push(Source { name: format!("environment variable {name}"), text: text.clone() });
         let Some(value) = Node::read(text, source, &mut report.problems) else { continue };
+        let span = Span::new(source, 0..text.len());
+        let secure_before = secure_listeners(tree);
         if let Err(message) = set(tree, &keys, value) {
-            let span = Span::new(source, 0..text.len());
             report.problems.push(Problem::error(span, message).help("keys are joined by `__`, list items are numbered from 0"));
+        } else if secure_listeners(tree) < secure_before {
+            let problem = Problem::error(span, "this variable removes TLS from a listener of the file").warning();
+            report.problems.push(problem.help("to change only the address, set `TIDEGATE__LISTENERS__0__ADDRESS`"));
         }
     }
+}
+
+fn secure_listeners(tree: &Node) -> usize {
+    let listeners = tree.get("listeners").map_or(&[][..], Node::items);
+    listeners.iter().filter(|listener| listener.get("tls").is_some_and(|tls| !tls.is_null())).count()
 }
 
 fn set(node: &mut Node, keys: &[String], value: Node) -> Result<(), String> {

@@ -58,7 +58,7 @@ pub(crate) struct ServeArgs {
     /// Let the file take over fields that the console, the API or `tidegate apply` has set to other values.
     #[arg(long, requires = "config")]
     force_conflicts: bool,
-    /// Address of the client API, in place of the file's `listeners`. Default: 127.0.0.1:8080, or 127.0.0.1:8443 with `--tls-cert`.
+    /// Address of the client API, in place of the file's `listeners`, whose TLS it keeps. Default: 127.0.0.1:8080, or 127.0.0.1:8443 with `--tls-cert`.
     #[arg(long, value_name = "ADDRESS", env = "TIDEGATE_LISTEN", help_heading = "Network")]
     listen: Option<SocketAddr>,
     /// Address of the web console. Default: 127.0.0.1:7204, or a free port if that is in use.
