@@ -8,7 +8,7 @@ mod paths;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use tidegate_spec::document::json::canonical;
 use tidegate_spec::document::{self, Node, Problem, Reading, Source, Value, read_file};
 use tidegate_spec::{Check, Config, Environment, File, Report, Scope, Secrets};
@@ -33,47 +33,85 @@ pub struct Settings {
 
 /// Reads the settings of the process. Without a file, they are those of the layers.
 pub fn settings(path: Option<&Path>, layers: &Layers, environment: &Environment) -> (Option<Settings>, Report) {
-    let reading = read_part(
-        path,
-        environment,
-        |section| SETTINGS.contains(&section),
-        |tree, report| {
-            let mut defaults = layers.defaults.clone();
-            // Responses are in one place only.
-            if tree.get("storage").and_then(|storage| storage.get("redis")).is_some_and(|redis| !redis.is_null()) {
-                defaults["storage"].as_object_mut().map(|storage| storage.remove("directory"));
-            }
-            if tree.get("files").and_then(|files| files.get("objects")).is_some_and(|objects| !objects.is_null()) {
-                defaults.as_object_mut().map(|all| all.remove("files"));
-            }
-            if let Some(mut all) = layer("the defaults of `tidegate serve`", &defaults, report) {
-                all.span = tree.span;
-                merge(&mut all, tree.clone());
-                *tree = all;
-            }
-            if let Some(mut flags) = layer("the command line", &layers.flags, report) {
-                keep_tls(tree, &mut flags);
-                merge(tree, flags);
-            }
-        },
-    );
-    let mut reading = match reading {
+    let reading = match layered(path, layers, environment, |section| SETTINGS.contains(&section)) {
         Ok(reading) => reading,
         Err(report) => return (None, *report),
     };
+    let sections = SETTINGS.into_iter().filter_map(|name| Some((name, canonical(reading.tree.get(name)?)))).collect();
+    let (config, report) = tidegate_spec::validate(reading, environment, Secrets::Required, Scope::Part, |_| Ok(()));
+    (config.map(|config| Settings { config, sections }), report)
+}
+
+/// Whether a file is for `tidegate serve`, or was written by `tidegate export`. An edge could not run with it.
+pub fn is_for_server(path: &Path) -> bool {
+    let Ok(text) = read_file(path) else { return false };
+    let Some(tree) = Node::read(&text, 0, &mut Vec::new()) else { return false };
+    let has = |section: &str| tree.get(section).is_some();
+    let is_sealed = |credential: &Node| credential.text().or_else(|| credential.get("secret")?.text()) == Some("sealed");
+    let providers = tree.get("providers").map_or(&[][..], Node::entries);
+    let is_exported = text.starts_with(EXPORTED)
+        || providers.iter().filter_map(|provider| provider.node.get("credentials")).flat_map(Node::items).any(is_sealed);
+    let has_clients = has("issuers") || tree.get("defaults").is_some_and(|defaults| defaults.get("anonymous").is_some());
+    let has_own_console = tree.get("console").is_some_and(|console| console.get("session_key").is_none());
+    !has("keys") && !has("control") && (is_exported || has("backups") || has_own_console || (has("listeners") && !has_clients))
+}
+
+/// Validates the whole file without a data directory. What it refers to may have been made in the console, so an unknown name is an error only if
+/// `secrets` are required.
+pub fn check(path: &Path, environment: &Environment, secrets: Secrets, check: Check) -> (Option<Config>, Report) {
+    let mut environment = environment.clone();
+    environment.set(GENERATED, "generated at the first start of the server".to_owned());
+    let secret = format!("env:{GENERATED}");
+    let defaults = json!({ "console": { "url": DERIVED_URL, "session_key": secret }, "storage": { "secret": secret } });
+    let reading = match layered(Some(path), &Layers { defaults, flags: json!({}) }, &environment, |_| true) {
+        Ok(reading) => reading,
+        Err(report) => return (None, *report),
+    };
+    let (config, mut report) = tidegate_spec::validate(reading, &environment, secrets, Scope::Part, check);
+    if secrets == Secrets::Optional {
+        let soften = |problem: Problem| if problem.is_unknown_name { problem.warning().help("or make it in the console") } else { problem };
+        report.problems = report.problems.into_iter().map(soften).collect();
+    }
+    (config, report)
+}
+
+/// The sections that `is_kept` accepts, between the defaults and the flags.
+fn layered(
+    path: Option<&Path>,
+    layers: &Layers,
+    environment: &Environment,
+    is_kept: fn(&str) -> bool,
+) -> Result<Reading<File>, Box<Report>> {
+    let mut reading = read_part(path, environment, is_kept, |tree, report| {
+        let mut defaults = layers.defaults.clone();
+        // Responses are in one place only.
+        if tree.get("storage").and_then(|storage| storage.get("redis")).is_some_and(|redis| !redis.is_null()) {
+            defaults["storage"].as_object_mut().map(|storage| storage.remove("directory"));
+        }
+        if tree.get("files").and_then(|files| files.get("objects")).is_some_and(|objects| !objects.is_null()) {
+            defaults.as_object_mut().map(|all| all.remove("files"));
+        }
+        if let Some(mut all) = layer("the defaults of `tidegate serve`", &defaults, report) {
+            all.span = tree.span;
+            merge(&mut all, tree.clone());
+            *tree = all;
+        }
+        if let Some(mut flags) = layer("the command line", &layers.flags, report) {
+            keep_tls(tree, &mut flags);
+            merge(tree, flags);
+        }
+    })?;
     if let Some(control) = reading.tree.get("control") {
         let problem = Problem::at(&reading.tree, control, "`tidegate serve` has its own control node");
         reading.report.problems.push(problem.help("remove `control`, or run this file with `tidegate edge`"));
-        return (None, reading.report);
+        return Err(Box::new(reading.report));
     }
     let session_key = reading.tree.get("console").and_then(|console| console.get("session_key"));
     if let Some(own) = session_key.filter(|own| own.text() != layers.defaults["console"]["session_key"].as_str()) {
         let problem = Problem::at(&reading.tree, own, "`tidegate serve` has its session key in its data directory");
         reading.report.problems.push(problem.help("remove `session_key`; to use yours, put it into `secrets/session-key` there"));
     }
-    let sections = SETTINGS.into_iter().filter_map(|name| Some((name, canonical(reading.tree.get(name)?)))).collect();
-    let (config, report) = tidegate_spec::validate(reading, environment, Secrets::Required, Scope::Part, |_| Ok(()));
-    (config.map(|config| Settings { config, sections }), report)
+    Ok(reading)
 }
 
 /// Reads the resources, as `tidegate apply` does.
@@ -163,6 +201,13 @@ fn merge(below: &mut Node, above: Node) {
         }
     });
 }
+
+/// The default of `console.url`, which stands for a URL that follows from the listeners.
+pub const DERIVED_URL: &str = "https://derived.invalid";
+/// How the output of `tidegate export` begins.
+pub const EXPORTED: &str = "# Exported at revision";
+/// Stands for the secrets of the data directory in [`check`].
+const GENERATED: &str = "TIDEGATE_GENERATED_SECRET";
 
 /// The sections that configure the process. All others are resources.
 const SETTINGS: [&str; 19] = [

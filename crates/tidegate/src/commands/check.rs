@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
-use tidegate_config::{Config, Environment, Report, Secrets};
+use tidegate_config::{Config, Environment, Report, Secrets, server};
 use tidegate_edge::config::EndpointConfig;
 use tidegate_ledger::UnixMillis;
 use tidegate_spec::document::Finding;
@@ -23,15 +23,25 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
         anyhow::ensure!(!args.probe, "a control node has no providers: probe the file that you give to `tidegate apply`");
         return control(args, secrets, output);
     }
-    let (config, report) = crate::config_file::load(&args.file, &Environment::of_process(), secrets);
+    let is_for_server = server::is_for_server(&args.file);
+    let (config, report) = if is_for_server {
+        server::check(&args.file, &Environment::of_process(), secrets, tidegate_edge::check)
+    } else {
+        crate::config_file::load(&args.file, &Environment::of_process(), secrets)
+    };
+    let is_good = !report.has_errors();
     let probes = config.as_ref().filter(|_| args.probe).map(|config| probe::all(&config.mesh)).transpose()?.unwrap_or_default();
     if args.json {
-        let result = CheckResult { probes: &probes, ..CheckResult::of(config.as_ref(), &report) };
+        let result = CheckResult { probes: &probes, good: is_good, ..CheckResult::of(config.as_ref(), &report) };
         output.line(serde_json::to_string_pretty(&result)?);
     } else {
         show_problems(&report, output);
+        let reader = if is_for_server { "for `tidegate serve` or `tidegate apply`, " } else { "" };
+        if is_good && config.is_none() {
+            output.good(args.file.display(), format_args!("{reader}if the server has what it refers to"));
+        }
         if let Some(config) = &config {
-            output.good(args.file.display(), Counts::of(config));
+            output.good(args.file.display(), format_args!("{reader}{}", Counts::of(config)));
             outdated(config).iter().for_each(|warning| output.line(format_args!("warning: {warning}")));
             let unknown = not_looked_up(config);
             if !unknown.is_empty() {
@@ -54,7 +64,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
     if probes.iter().any(|probe| !probe.good) {
         return Ok(ExitCode::FAILURE);
     }
-    Ok(if config.is_some() { ExitCode::SUCCESS } else { ExitCode::from(BAD_CONFIG) })
+    Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::from(BAD_CONFIG) })
 }
 
 /// The file of a control node.

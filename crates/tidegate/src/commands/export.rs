@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{Args, ValueHint};
 use tidegate_config::export::{self, CatalogEntries, Specs};
+use tidegate_config::server::EXPORTED;
 use tidegate_proto::Kind;
 
 use crate::admin_client::{AdminClient, ControlPlane};
@@ -47,11 +48,7 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
     let entries = if args.expand { CatalogEntries::Expanded } else { CatalogEntries::Compact };
     let document = export::document(&specs, entries);
     let revision = &listed["revision"];
-    let text = if args.plane.json {
-        format!("{document:#}\n")
-    } else {
-        format!("# Exported at revision {revision}.\n{}", export::yaml(&document))
-    };
+    let text = if args.plane.json { format!("{document:#}\n") } else { format!("{EXPORTED} {revision}.\n{}", export::yaml(&document)) };
     match &args.output {
         Some(path) => {
             std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;

@@ -6,13 +6,11 @@ use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail};
 use tidegate_admin::Token;
+use tidegate_config::server::DERIVED_URL;
 use tidegate_console::{Console, ConsoleConfig, PublicUrl, Source, StartError};
 use tidegate_edge::config::{ListenerConfig, ListenerTls};
 use tidegate_runtime::tls::{self, CertificateFiles, CertificateStore, Reloader, ServerTlsOptions, TlsVersion};
 use tidegate_runtime::{Clock, Tasks};
-
-/// The default of `console.url`, which stands for a URL that follows from the listeners.
-pub(super) const DERIVED_URL: &str = "https://derived.invalid";
 
 /// The console's settings, completed from the API's first listener.
 pub(super) struct ConsolePlan {

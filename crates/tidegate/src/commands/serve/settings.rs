@@ -5,12 +5,11 @@ use std::path::Path;
 use anyhow::{Context, bail};
 use secrecy::SecretString;
 use serde_json::{Value, json};
-use tidegate_config::server::{self, Layers, Settings};
+use tidegate_config::server::{self, DERIVED_URL, Layers, Settings};
 use tidegate_config::{Config, Environment};
 use tidegate_runtime::sealing::Kek;
 
 use super::config_file::ConfigFile;
-use super::console::DERIVED_URL;
 use crate::commands::show_problems;
 use crate::console::new_session_key;
 use crate::data_dir::{LockedDataDir, Secret};
