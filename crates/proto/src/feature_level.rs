@@ -56,6 +56,8 @@ impl Command {
     pub fn required_level(&self) -> FeatureLevel {
         match &self.body {
             Some(Body::SetFeatureLevel(set)) => FeatureLevel(set.level).max(FeatureLevel::V3),
+            Some(Body::Change(change)) if change.credentials.iter().any(has_replaced) => FeatureLevel::V5,
+            Some(Body::PutCredential(put)) if put.credential.iter().any(has_replaced) => FeatureLevel::V5,
             Some(Body::Change(change)) if !change.bindings.is_empty() || change.credentials.iter().any(is_bound) => FeatureLevel::V4,
             Some(Body::Change(change)) if !change.ownership.is_empty() => FeatureLevel::V4,
             Some(Body::PutCredential(put)) if put.credential.iter().any(is_bound) => FeatureLevel::V4,
@@ -82,6 +84,11 @@ impl Command {
 
     /// Clears the fields above `level` that the command works without. What it cannot do without stays, and shows in [`Self::required_level`].
     pub fn clear_fields_above(&mut self, level: FeatureLevel) {
+        match self.body.as_mut().filter(|_| level < FeatureLevel::V5) {
+            Some(Body::Change(change)) => change.credentials.iter_mut().for_each(|sealed| sealed.replaced.clear()),
+            Some(Body::PutCredential(put)) => put.credential.iter_mut().for_each(|sealed| sealed.replaced.clear()),
+            _ => {}
+        }
         match self.body.as_mut().filter(|_| level < FeatureLevel::V4) {
             Some(Body::HealthBatch(batch)) => {
                 batch.quality.clear();
@@ -115,6 +122,10 @@ impl Command {
             _ => {}
         }
     }
+}
+
+fn has_replaced(sealed: &SealedCredential) -> bool {
+    !sealed.replaced.is_empty()
 }
 
 fn is_bound(sealed: &SealedCredential) -> bool {

@@ -18,7 +18,7 @@ use super::privileges::{NeededRole, Review, Staging, authorize};
 use super::request::WriteContext;
 use super::validation::{Changes, RejectingEdge, Secrets};
 use super::views::{ChangeView, IdView, Written};
-use crate::ownership::{Conflict, ROOT};
+use crate::ownership::{Conflict, Mode, ROOT};
 use crate::proposer::SubmitError;
 use crate::state::{Id, ManagerChanges, State};
 
@@ -88,6 +88,8 @@ pub(super) struct ChangeResponse {
     needed_by_batches: Vec<IdView>,
     /// Secrets that are new or changed.
     secrets: Vec<CredentialName>,
+    /// Secrets of the file that are not used, because they were replaced in the console or by command.
+    replaced_secrets: Vec<CredentialName>,
     /// Why all edges get the change at once although `immediate` is not set.
     #[serde(skip_serializing_if = "Option::is_none")]
     not_staged: Option<String>,
@@ -146,7 +148,9 @@ impl Admin {
             if let (Conflicts::Reject(help), false) = (options.conflicts, plan.conflicts.is_empty()) {
                 return Err(conflict_error(&plan.conflicts, help));
             }
-            let (new_secrets, missing) = new_secrets(&state, options.secrets)?;
+            let (mut new_secrets, missing) = new_secrets(&state, options.secrets)?;
+            let is_file = intent.writer.mode == Mode::Apply;
+            let replaced: Vec<&SecretInput> = new_secrets.extract_if(.., |new| is_file && new.was_replaced(&state)).collect();
             let secrets: Secrets = new_secrets.iter().filter_map(|new| Some((new.name(), new.secret.clone()?))).collect();
             let review = Review { inspect: &self.parts.inspect, state: &state, changes: &plan.changes, secrets: &secrets };
             // The first configuration is not staged, because there is nothing before it to protect. Staged, it would leave most edges without a
@@ -163,6 +167,7 @@ impl Admin {
             let name = |new: &&SecretInput| CredentialName { provider: new.provider.clone(), credential: new.credential.clone() };
             let mut response = ChangeResponse {
                 secrets: new_secrets.iter().map(name).collect(),
+                replaced_secrets: replaced.iter().map(name).collect(),
                 not_staged,
                 rejecting_edges: edges.rejecting.clone(),
                 ..ChangeResponse::of(&state, &plan, options.dry_run)
@@ -172,7 +177,10 @@ impl Admin {
                 return Ok(response);
             }
             authorize(&context.principal, &response.plan.needs)?;
-            let change = self.sealed_change(review, &plan.managers, &new_secrets, immediate)?;
+            let mut change = self.sealed_change(review, &plan.managers, &new_secrets, immediate)?;
+            if is_file {
+                change.credentials.iter_mut().for_each(|sealed| sealed.replaced.clear());
+            }
             match self.write(context, command::Body::Change(change)).await {
                 Ok(applied) => return Ok(ChangeResponse { written: Some((&applied).into()), ..response }),
                 // Another change came first: plan again on the new state.
@@ -251,6 +259,7 @@ impl ChangeResponse {
                 .map(|(id, _)| id.into())
                 .collect(),
             secrets: Vec::new(),
+            replaced_secrets: Vec::new(),
             not_staged: None,
             rejecting_edges: Vec::new(),
             written: None,
@@ -261,6 +270,15 @@ impl ChangeResponse {
 impl SecretInput {
     fn name(&self) -> String {
         format!("{}/{}", self.provider, self.credential)
+    }
+
+    /// Whether the credential had this secret before somebody replaced it.
+    fn was_replaced(&self, state: &State) -> bool {
+        let name = self.name();
+        let present = state.get(Kind::Credential, &name).and_then(|resource| SealedCredential::decode(resource.body.clone()).ok());
+        present
+            .zip(self.secret.as_ref())
+            .is_some_and(|(present, secret)| present.replaced.iter().any(|old| old.fingerprint == fingerprint(&old.cluster, &name, secret)))
     }
 }
 

@@ -11,7 +11,9 @@ use schemars::JsonSchema;
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use tidegate_admin::{AdminError, Json, Result};
-use tidegate_proto::v1::{Change, Command, PutCredential, RefusalCode, RewrapCredentials, RewrappedKey, SealedCredential, command};
+use tidegate_proto::v1::{
+    Change, Command, PutCredential, RefusalCode, ReplacedSecret, RewrapCredentials, RewrappedKey, SealedCredential, command,
+};
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::Shutdown;
 use tidegate_runtime::sealing::Binding;
@@ -26,6 +28,7 @@ use crate::state::{Id, State};
 
 /// How often a secret is sealed again because another version was put meanwhile.
 const ATTEMPTS: usize = 3;
+const MOST_REPLACED: usize = 32;
 /// How often a node looks whether it has to store destinations. Nothing waits for that, because the rules hold without them.
 const MIGRATION_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -202,7 +205,7 @@ impl Admin {
     }
 }
 
-/// Seals a secret as the next version of a credential, still without destinations.
+/// Seals a secret as the next version of a credential, still without destinations. It remembers the secrets that it replaces.
 pub(super) fn seal(parts: &AdminParts, state: &State, provider: &str, credential: &str, secret: &SecretString) -> Result<SealedCredential> {
     let Some(kek) = parts.keyring.as_ref().and_then(|keyring| keyring.current()) else {
         let help = "make a pair with `tidegate kek new` and name its public file as `sealing.key_file` in the control node's configuration";
@@ -216,7 +219,7 @@ pub(super) fn seal(parts: &AdminParts, state: &State, provider: &str, credential
     if http::HeaderValue::try_from(text).is_err() && !text.trim_start().starts_with('{') {
         return Err(AdminError::bad_request(format!("the secret `{name}` has a control character: check for a line break at its end")));
     }
-    let version = present.map_or(0, |present| present.version).saturating_add(1);
+    let version = present.as_ref().map_or(0, |present| present.version).saturating_add(1);
     let place = Binding { cluster: &status.cluster_id, credential: &name, version };
     let sealed = kek
         .seal(place, secret)
@@ -232,7 +235,17 @@ pub(super) fn seal(parts: &AdminParts, state: &State, provider: &str, credential
         fingerprint: fingerprint(&status.cluster_id, &name, secret),
         cluster: status.cluster_id,
         destinations: Vec::new(),
+        replaced: present.map(replaced_with).unwrap_or_default(),
     })
+}
+
+/// What a credential has replaced, and itself. The first one always stays, because it is most likely the file's.
+fn replaced_with(SealedCredential { mut replaced, fingerprint, cluster, .. }: SealedCredential) -> Vec<ReplacedSecret> {
+    if replaced.len() >= MOST_REPLACED {
+        replaced.remove(1);
+    }
+    replaced.push(ReplacedSecret { fingerprint, cluster });
+    replaced
 }
 
 /// See `SealedCredential.fingerprint`.

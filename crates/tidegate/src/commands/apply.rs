@@ -185,6 +185,7 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
         show(&plan, LONGEST, output);
     }
     Needs::of_file(&declared).warn(&client, output);
+    replaced_secrets(&plan).for_each(|warning| output.note(format_args!("warning: {warning}")));
     let is_rejected = ownership::has_conflicts(&plan) && !args.force_conflicts;
     if args.dry_run || is_rejected || (nothing(&plan) && !ownership::changes(&plan)) {
         if args.plane.json {
@@ -218,6 +219,14 @@ pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitC
         show_bodies(&plan, output);
     }
     Ok(if nothing(&plan) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// A warning for each secret of the file that is not used.
+pub(super) fn replaced_secrets(plan: &Value) -> impl Iterator<Item = String> {
+    plan["replaced_secrets"].as_array().into_iter().flatten().map(|secret| {
+        let [provider, credential] = ["provider", "credential"].map(|field| secret[field].as_str().unwrap_or_default());
+        format!("the secret {provider}/{credential} was replaced in the console or by command, and stays so until the file has a new one")
+    })
 }
 
 pub(super) fn history(args: &HistoryArgs, output: &mut Output) -> anyhow::Result<ExitCode> {

@@ -113,7 +113,7 @@ pub(super) fn cards(cx: &Context<'_>, target: &Target) -> Markup {
     html! {
         div.columns {
             @if cx.may(Right::Operate) { (ui::card("Connection", &format!("An edge of each region {call}, at the saved address. No response body is shown."), test)) }
-            @if cx.may(Right::ChangeSecrets) && !names.is_empty() { (ui::card("Replace a secret", "All edges get it at once.", replace)) }
+            @if cx.may(Right::ChangeSecrets) && !names.is_empty() { (ui::card("Replace a secret", "It is used at once. A file that has the old secret does not bring that back.", replace)) }
         }
     }
 }

@@ -73,6 +73,7 @@ impl ConfigFile {
             if ownership::has_conflicts(&plan) && !force_conflicts {
                 return Err(ownership::rejection(&plan, "`tidegate serve --force-conflicts`"));
             }
+            apply::replaced_secrets(&plan).for_each(|warning| tracing::warn!("{warning}"));
             for kept in plan["kept"].as_array().into_iter().flatten() {
                 let (kind, name) = (kept["kind"].as_str(), kept["name"].as_str());
                 tracing::warn!(kind, name, "no longer in the file, but not deleted, because API keys belong to it");
