@@ -35,7 +35,7 @@ pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, R
 pub use models::{Model, ModelEndpoint, ModelList};
 pub use quality::{ExperimentList, FindingRow, QualityTable, ValidRow};
 pub use requests::{Explanation, FailedQuery, Outcome, RequestError, RequestId, RequestKind, RequestList, RequestQuery, RequestSummary};
-pub use usage::{RegionProgress, UsagePeriod, UsageQuery, UsageReport, UsageScope};
+pub use usage::{RegionProgress, Spender, UsageNames, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 
 use crate::access::Permission::Read;
 use crate::extract::{Path, Query};

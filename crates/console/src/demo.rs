@@ -107,7 +107,13 @@ impl Demo {
             Owner::Workspace(name) => filter.workspace = Some(name),
             Owner::Key(id) => filter.key = Some(id),
         }
-        let query = UsageQuery { by: vec![Facet::Key], period: UsagePeriod::All, filter, scope: tidegate_admin::read::UsageScope::Region };
+        let query = UsageQuery {
+            by: vec![Facet::Key],
+            by_person: false,
+            period: UsagePeriod::All,
+            filter,
+            scope: tidegate_admin::read::UsageScope::Region,
+        };
         budget.used_micro_usd += Row::sum(&self.usage(source, regions, &query)?).charged.micro_dollars_rounded_up().unsigned_abs();
         Ok(())
     }

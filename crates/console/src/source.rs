@@ -11,7 +11,7 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 use tidegate_admin::read::{
     Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList, Health,
-    Owner, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsageQuery,
+    Owner, RegionProgress, RequestList, RequestQuery, Spender, UptimeSlot, UsageQuery,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_identity::PersonId;
@@ -81,6 +81,10 @@ pub trait Source: Send + Sync + 'static {
     /// The names of keys by id, revoked ones included where they are known.
     async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>>;
 
+    /// The people of the personal keys and tokens among these ids of usage, revoked keys included.
+    fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
+        ids.iter().filter_map(|id| Some((id.clone(), Spender::of_token(id)?))).collect()
+    }
     /// Whether sign-ins and personal keys can be stored. A standalone edge cannot, and neither can a cluster below feature level 4.
     fn stores_people(&self) -> bool;
     /// `None` unless they have signed in or were disabled.

@@ -37,6 +37,16 @@ impl PersonId {
         one.trim_end_matches('/') == other.trim_end_matches('/')
     }
 
+    /// Whether two subjects name one person. An e-mail address does in any letter case; other subjects are opaque.
+    pub fn is_same_subject(one: &str, other: &str) -> bool {
+        one == other || (one.contains('@') && one.eq_ignore_ascii_case(other))
+    }
+
+    /// Whether both are the same person, however they are written.
+    pub fn is(&self, other: &Self) -> bool {
+        self.is_at(other.issuer()) && Self::is_same_subject(self.subject(), other.subject())
+    }
+
     /// Whether this person is known by that identity provider.
     pub fn is_at(&self, issuer: &str) -> bool {
         Self::is_same_issuer(self.issuer(), issuer)

@@ -452,6 +452,8 @@ pub(crate) enum UsageFacet {
     Endpoint,
     /// Id of the key; for the mesh also its name.
     Key,
+    /// The person of a personal key or token, with their e-mail address or name.
+    Person,
     /// Organisation of the key.
     #[value(alias = "organization")]
     Organisation,

@@ -1,6 +1,7 @@
 //! `GET /admin/v1/usage`.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,8 @@ use tidegate_ledger::{FIRST_TOKEN_BOUNDS_MS, Facet, Filter, Period, Row, UnixMil
 pub struct UsageQuery {
     /// What rows are grouped by.
     pub by: Vec<Facet>,
+    /// Whether they are also grouped by person. Stored rows have only the key, so they are read by [`Self::with_keys`].
+    pub by_person: bool,
     /// The time that a row covers.
     pub period: UsagePeriod,
     /// Which usage counts.
@@ -48,7 +51,7 @@ pub enum UsageScope {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct UsageParameters {
-    /// A comma-separated list of `model` (the default), `provider`, `endpoint`, `key`, `organisation`, `workspace`, `app`, `region`, `tags` and `user`.
+    /// A comma-separated list of `model` (the default), `provider`, `endpoint`, `key`, `person`, `organisation`, `workspace`, `app`, `region`, `tags` and `user`.
     by: String,
     /// `hour`, `day` (the default) or `all`.
     period: String,
@@ -92,7 +95,9 @@ impl TryFrom<UsageParameters> for UsageQuery {
         };
         let names = given(parameters.by);
         let default = if parameters.user.is_empty() { "model" } else { "user" };
-        let by = names.as_deref().unwrap_or(default).split(',').map(facet).collect::<Result<_, _>>()?;
+        let names = || names.as_deref().unwrap_or(default).split(',');
+        let by = names().filter(|name| *name != "person").map(facet).collect::<Result<_, _>>()?;
+        let by_person = names().any(|name| name == "person");
         let period = match parameters.period.as_str() {
             "" | "day" => UsagePeriod::Day,
             "hour" => UsagePeriod::Hour,
@@ -116,7 +121,7 @@ impl TryFrom<UsageParameters> for UsageQuery {
             from: number("from", parameters.from)?,
             until: number("until", parameters.until)?,
         };
-        let query = UsageQuery { by, period, filter, scope };
+        let query = UsageQuery { by, by_person, period, filter, scope };
         let is_detail = |facet: &Facet| matches!(facet, Facet::Model | Facet::Provider | Facet::Endpoint | Facet::App | Facet::Tags);
         if query.is_of_end_users() && (period == UsagePeriod::Hour || query.by.iter().any(is_detail)) {
             return Err("totals of end users are per day, and by `user`, `key`, `organisation`, `workspace` and `region` only".to_owned());
@@ -130,6 +135,44 @@ impl UsageQuery {
     pub fn is_of_end_users(&self) -> bool {
         self.filter.user.is_some() || self.by.contains(&Facet::User)
     }
+
+    /// The query for the stored rows that this one needs.
+    #[must_use]
+    pub fn with_keys(&self) -> Self {
+        let key = (self.by_person && !self.by.contains(&Facet::Key)).then_some(Facet::Key);
+        Self { by: self.by.iter().copied().chain(key).collect(), ..self.clone() }
+    }
+}
+
+/// The person whose personal key or token has caused some usage.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Spender {
+    /// `ISSUER#SUBJECT`, or a pseudonym if their name was erased.
+    pub id: String,
+    /// Their e-mail address or name, or else their subject.
+    pub name: String,
+}
+
+impl Spender {
+    /// The holder of the tokens that usage has under `key`, where nothing else is known of them.
+    pub fn of_token(key: &str) -> Option<Self> {
+        let (_, subject) = key.strip_prefix("jwt:")?.split_once(':')?;
+        Some(Self { id: key.to_owned(), name: subject.to_owned() })
+    }
+
+    /// Whether their name was erased.
+    pub fn is_erased(&self) -> bool {
+        self.id == self.name
+    }
+}
+
+/// What the ids in stored rows stand for.
+#[derive(Debug, Default)]
+pub struct UsageNames {
+    /// The names of keys.
+    pub keys: BTreeMap<String, String>,
+    /// The people of personal keys and tokens.
+    pub people: BTreeMap<String, Spender>,
 }
 
 /// Usage totals. `scope` says whose they are, so that a caller does not count a region twice.
@@ -170,7 +213,7 @@ struct UsageRow {
     /// The start of the hour or day, in RFC 3339. Absent with `period=all`.
     #[serde(skip_serializing_if = "Option::is_none")]
     period: Option<String>,
-    /// One text field for each name in `by`. `key` is the id, and comes with `key_name`.
+    /// One text field for each name in `by`. `key` and `person` are ids, and come with `key_name` and `person_name`.
     #[serde(flatten)]
     group: Map<String, Value>,
     #[serde(flatten)]
@@ -209,12 +252,24 @@ struct Totals {
 }
 
 impl UsageReport {
-    /// Groups the ledger's rows as the query says. `scope` says whose rows they are. `key_name` finds a key's name by its id.
-    pub fn new(query: &UsageQuery, region: &str, scope: UsageScope, mut rows: Vec<Row>, key_name: &dyn Fn(&str) -> Option<String>) -> Self {
+    /// Groups the ledger's rows as the query says. `scope` says whose rows they are.
+    pub fn new(query: &UsageQuery, region: &str, scope: UsageScope, mut rows: Vec<Row>, names: &UsageNames) -> Self {
         if query.period == UsagePeriod::All {
             rows.iter_mut().for_each(|row| row.period = Period::Total);
         }
-        let rows = Row::grouped(rows, &query.by);
+        // A row's key gives way to its person where keys are not asked for, and where it would tell an erased name.
+        let is_by_key = query.by.contains(&Facet::Key);
+        for row in &mut rows {
+            match names.people.get(&*row.facets.key) {
+                Some(person) if !is_by_key || (person.is_erased() && Spender::of_token(&row.facets.key).is_some()) => {
+                    row.facets.key = person.id.as_str().into();
+                }
+                None if !is_by_key => row.facets.key = Default::default(),
+                Some(_) | None => {}
+            }
+        }
+        let by_id: BTreeMap<&str, &Spender> = names.people.values().map(|person| (&*person.id, person)).collect();
+        let rows = Row::grouped(rows, &query.with_keys().by);
         let is_used = |row: &&Row| UsageTotals { unavailable: 0, ..row.totals } != UsageTotals::default();
         let shown = rows.iter().filter(is_used).map(|row| {
             let mut group = Map::new();
@@ -223,8 +278,13 @@ impl UsageReport {
                 let shown = if *facet == Facet::Tags { value.replace(';', ",").trim_start_matches(',').into() } else { value.into() };
                 group.insert(facet.as_str().to_owned(), shown);
                 if *facet == Facet::Key {
-                    group.insert("key_name".to_owned(), key_name(value).unwrap_or_else(|| value.to_owned()).into());
+                    group.insert("key_name".to_owned(), names.keys.get(value).map_or(value, String::as_str).into());
                 }
+            }
+            if query.by_person {
+                let person = names.people.get(&*row.facets.key).or_else(|| by_id.get(&*row.facets.key).copied());
+                let Spender { id, name } = person.cloned().unwrap_or_default();
+                group.extend([("person".to_owned(), id.into()), ("person_name".to_owned(), name.into())]);
             }
             UsageRow { period: (row.period != Period::Total).then(|| start_of(row.period)), group, totals: (&row.totals).into() }
         });

@@ -1,26 +1,31 @@
 //! People: listing them, and disabling one with their sessions, tokens and keys.
 
-use std::collections::BTreeSet;
+mod directory;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use http::StatusCode;
 use prost::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tidegate_admin::read::{RequestQuery, Spender};
 use tidegate_admin::{AdminError, Json, Path, Query, Result};
 use tidegate_identity::{Claims, PersonId};
-use tidegate_proto::v1::{Key, Person, SetPersonDisabled, command};
+use tidegate_proto::v1::{ErasePerson, Key, Person, SetPersonDisabled, command};
 use tidegate_proto::{FeatureLevel, Kind};
 
-use super::Admin;
+use self::directory::Directory;
 use super::keys::{KeyBlocked, WaitQuery, confirm};
 use super::request::{Consistency, ReasonOnly, Write};
 use super::views::{PersonSpec, Written};
+use super::{Admin, edge_queries};
 use crate::state::State;
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct PersonPath {
-    /// `jwt:NAME:SUBJECT` as usage shows it, where NAME is an entry of `issuers`; or `ISSUER#SUBJECT` with that name or the value of `iss`.
+    /// Their e-mail address or name as lists show it, in any letter case; `jwt:NAME:SUBJECT` as usage shows it, where NAME is an entry of `issuers`; or
+    /// `ISSUER#SUBJECT` with that name or the value of `iss`. Only the last one may name somebody who is not known yet.
     id: String,
 }
 
@@ -52,15 +57,48 @@ pub(super) struct PersonView {
     person: PersonSpec,
     /// The ids of their personal keys that are not revoked.
     keys: Vec<String>,
+    /// The ids of those that are. What they have spent stays with the person.
+    revoked_keys: Vec<String>,
+    /// The other keys that they created in the console. Disabling the person stops them, unless `keep_team_keys` is set.
+    team_keys: Vec<NamedKey>,
     /// The claims of their last sign-in to the console. Absent in a list.
     #[serde(skip_serializing_if = "Option::is_none")]
     claims: Option<Value>,
 }
 
+#[derive(Clone, Serialize, JsonSchema)]
+struct NamedKey {
+    id: String,
+    name: String,
+}
+
+/// The keys that are not personal, by the end of their creator's name.
+struct TeamKeys(HashMap<String, Vec<NamedKey>>);
+
+impl TeamKeys {
+    fn of(state: &State) -> Self {
+        let mut all = HashMap::<String, Vec<NamedKey>>::new();
+        for key in all_keys(state).filter(|key| key.person.is_empty()) {
+            if let Some(at) = key.creator.rfind('<') {
+                all.entry(key.creator[at..].to_owned()).or_default().push(NamedKey { id: key.public_id, name: key.name });
+            }
+        }
+        Self(all)
+    }
+
+    /// The console names a creator by their `sub`.
+    fn created_by(&self, id: &str, person: &Person) -> Vec<NamedKey> {
+        let Some(id) = PersonId::parse(id) else { return Vec::new() };
+        let claims = Claims::parse(&person.claims).unwrap_or_default();
+        let creator = PersonId::new(id.issuer(), claims.subject("sub").unwrap_or(id.subject()));
+        self.0.get(&creator.actor_suffix()).cloned().unwrap_or_default()
+    }
+}
+
 impl PersonView {
-    fn new(id: &str, mut person: Person, state: &State) -> Self {
-        let keys = std::mem::take(&mut person.keys).into_iter().filter(|key| state.get(Kind::Key, key).is_some()).collect();
-        Self { id: id.to_owned(), person: person.into(), keys, claims: None }
+    fn new(id: &str, mut person: Person, state: &State, team_keys: &TeamKeys) -> Self {
+        let (keys, revoked_keys) = std::mem::take(&mut person.keys).into_iter().partition(|key| state.get(Kind::Key, key).is_some());
+        Self { id: id.to_owned(), team_keys: team_keys.created_by(id, &person), person: person.into(), keys, revoked_keys, claims: None }
     }
 }
 
@@ -69,16 +107,19 @@ pub(super) async fn list(admin: Admin, consistency: Consistency, Query(query): Q
     let search = query.search.unwrap_or_default().to_lowercase();
     let is_found = |(id, person): &(&str, Person)| [id, &*person.name].iter().any(|text| text.to_lowercase().contains(&search));
     let mut found = people_after(&state, query.after.as_deref().unwrap_or_default()).filter(is_found);
-    let people = found.by_ref().take(limit).map(|(id, person)| PersonView::new(id, person, &state)).collect();
+    let team_keys = TeamKeys::of(&state);
+    let people = found.by_ref().take(limit).map(|(id, person)| PersonView::new(id, person, &state, &team_keys)).collect();
     Ok(Json(PeopleList { revision: state.revision(), people, more: found.next().is_some() }))
 }
 
 pub(super) async fn get(admin: Admin, Path(path): Path<PersonPath>, consistency: Consistency) -> Result<Json<PersonView>> {
     let state = admin.read(consistency).await?;
-    let id = resolve(&state, &path.id)?;
-    let person = state.person(id.as_str());
+    let id = admin.find_person(&state, &path.id).await?;
+    // Somebody who was found by their tokens has no record.
+    let person = state.person(id.as_str()).or_else(|| (!path.id.contains('#')).then(Person::default));
     let person = person.ok_or_else(|| AdminError::not_found(format!("`{id}` has neither signed in to the console nor been disabled")))?;
-    Ok(Json(PersonView { claims: serde_json::from_slice(&person.claims).ok(), ..PersonView::new(id.as_str(), person, &state) }))
+    let claims = serde_json::from_slice(&person.claims).ok();
+    Ok(Json(PersonView { claims, ..PersonView::new(id.as_str(), person, &state, &TeamKeys::of(&state)) }))
 }
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -105,6 +146,8 @@ pub(super) struct PersonDisabled {
     name: Option<String>,
     /// The ids of the keys that are disabled with them.
     keys: Vec<String>,
+    /// Their names, in the same order.
+    key_names: Vec<String>,
     /// Names connected edges that are too old to reject their tokens. Those edges do reject their keys.
     outdated_edges: Option<String>,
 }
@@ -117,14 +160,14 @@ pub(super) async fn disable(
 ) -> Result<Json<PersonDisabled>> {
     context.needs_reason()?;
     let state = admin.read(context.consistency).await?;
-    let id = resolve(&state, &path.id)?;
+    let id = admin.find_person(&state, &path.id).await?;
     let ids = ids_of(&state, &id);
     let known = ids.iter().filter_map(|id| state.person(id.as_str())).max_by_key(|person| !person.name.is_empty());
     if known.is_none() {
         reject_display_name(&state, &id)?;
     }
-    let keys: Vec<String> =
-        keys_of(&state, &ids).filter(|key| !body.keep_team_keys || !key.person.is_empty()).map(|key| key.public_id).collect();
+    let stopping = keys_of(&state, &ids).filter(|key| !body.keep_team_keys || !key.person.is_empty());
+    let (keys, key_names): (Vec<String>, _) = stopping.map(|key| (key.public_id, key.name)).unzip();
     let set = SetPersonDisabled { disabled: true, other_keys: keys.clone(), kill_streams: body.kill_streams, ..naming(&id, &ids) };
     let applied = admin.write(&context, command::Body::SetPersonDisabled(set)).await?;
     Ok(Json(PersonDisabled {
@@ -132,6 +175,7 @@ pub(super) async fn disable(
         id: id.to_string(),
         name: known.map(|person| person.name).filter(|name| !name.is_empty()),
         keys,
+        key_names,
         outdated_edges: admin.upgrades().edges_below(FeatureLevel::V4).await,
     }))
 }
@@ -143,7 +187,7 @@ pub(super) async fn enable(
 ) -> Result<Json<Written>> {
     context.needs_reason()?;
     let state = admin.read(context.consistency).await?;
-    let id = resolve(&state, &path.id)?;
+    let id = admin.find_person(&state, &path.id).await?;
     let ids = ids_of(&state, &id);
     let is_listed = |subject: &String| ids.iter().any(|id| id.subject() == subject);
     if issuers(&state).any(|(_, issuer)| id.is_at(&issuer.issuer) && issuer.disabled_subjects.iter().any(is_listed)) {
@@ -155,7 +199,63 @@ pub(super) async fn enable(
     Ok(Json((&admin.write(&context, command::Body::SetPersonDisabled(set)).await?).into()))
 }
 
+pub(super) async fn erase(
+    admin: Admin,
+    Path(path): Path<PersonPath>,
+    Write(context, ReasonOnly): Write<ReasonOnly>,
+) -> Result<Json<Written>> {
+    context.needs_reason()?;
+    let state = admin.read(context.consistency).await?;
+    let ids = ids_of(&state, &admin.find_person(&state, &path.id).await?);
+    let creators: Vec<String> = ids.iter().map(PersonId::actor_suffix).collect();
+    let created = all_keys(&state).filter(|key| creators.iter().any(|creator| key.creator.ends_with(creator)));
+    let erase = ErasePerson { people: ids.iter().map(PersonId::to_string).collect(), keys: created.map(|key| key.public_id).collect() };
+    Ok(Json((&admin.write(&context, command::Body::ErasePerson(erase)).await?).into()))
+}
+
 impl Admin {
+    /// The people of the personal keys and tokens among these ids of usage.
+    pub fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
+        if ids.iter().all(String::is_empty) {
+            return BTreeMap::new();
+        }
+        let directory = Directory::of(&self.parts.published.load());
+        ids.iter().filter_map(|id| Some((id.clone(), directory.spender(id)?))).collect()
+    }
+
+    /// The one person that the text names. See [`PersonPath`].
+    async fn find_person(&self, state: &State, text: &str) -> Result<PersonId> {
+        let directory = Directory::of(state);
+        let is_usage_id = PersonId::split_usage_key(text).is_some();
+        // An address may have a `#` too, as those of guests at Microsoft Entra ID do.
+        if is_usage_id || (PersonId::parse(text).is_some() && directory.find(text, &[]).is_empty()) {
+            let id = resolve(state, text)?;
+            let stored = state.person(id.as_str()).map(|_| id.clone());
+            if let Some(known) = stored.or_else(|| ids_of(state, &id).into_iter().find(|id| state.person(id.as_str()).is_some())) {
+                return Ok(known);
+            }
+            return if is_usage_id { self.holder_of_tokens(&directory, text, id).await } else { Ok(id) };
+        }
+        match directory.find(text, &self.token_ids().await.unwrap_or_default()).as_slice() {
+            [] => Err(nobody(text)),
+            [one] => Ok(one.clone()),
+            several => {
+                let ids: Vec<String> = several.iter().map(|id| format!("`{id}`")).collect();
+                Err(AdminError::bad_request(format!("`{text}` matches {} people: use one of {}", ids.len(), ids.join(", "))))
+            }
+        }
+    }
+
+    /// `id` as their tokens have it, if any was used. The newest requests are not in the usage totals yet.
+    async fn holder_of_tokens(&self, directory: &Directory, usage_id: &str, id: PersonId) -> Result<PersonId> {
+        let Some(token_ids) = self.token_ids().await else { return Ok(id) };
+        if let Some(holder) = token_ids.iter().filter_map(|known| directory.holder(known)).find(|holder| holder.is(&id)) {
+            return Ok(holder);
+        }
+        let query = RequestQuery { key: Some(usage_id.to_owned()), limit: Some(1), ..RequestQuery::default() };
+        if edge_queries::requests(self, query).await.requests.is_empty() { Err(nobody(usage_id)) } else { Ok(id) }
+    }
+
     /// The name of the person of a new personal key. An older edge would serve that key without the person's limits.
     pub(super) async fn person_for_key(&self, state: &State, id: &str) -> Result<String> {
         if let Some(edges) = self.upgrades().edges_below(FeatureLevel::V4).await {
@@ -182,6 +282,11 @@ fn issuers(state: &State) -> impl Iterator<Item = (&str, Issuer)> {
 fn people_after<'a>(state: &'a State, after: &'a str) -> impl Iterator<Item = (&'a str, Person)> {
     let all = state.newest().of_kind(Kind::Person).skip_while(move |(id, _)| id.name() <= after);
     all.filter_map(|(id, resource)| Some((id.name(), Person::decode(resource.body.clone()).ok()?)))
+}
+
+fn nobody(text: &str) -> AdminError {
+    let help = "see `tidegate people list` and `tidegate usage --by person`. To disable somebody in advance, write `ISSUER#SUBJECT`";
+    AdminError::not_found(format!("`{text}` matches nobody who has signed in or used a token: {help}"))
 }
 
 /// The person that any form of an id names.
@@ -211,10 +316,11 @@ fn ids_of(state: &State, id: &PersonId) -> Vec<PersonId> {
         names.filter_map(|name| claims.subject(name).ok()).chain([stored.subject()]).map(str::to_owned).collect()
     };
     let people: Vec<_> = state.people_at(id.issuer()).collect();
-    let named = people.iter().filter(|person| subjects(person).iter().any(|subject| subject == id.subject()));
+    let named = people.iter().filter(|person| subjects(person).iter().any(|subject| PersonId::is_same_subject(subject, id.subject())));
     let subs: BTreeSet<&str> = named.filter_map(|(_, claims)| claims.subject("sub").ok()).collect();
     let same = people.iter().filter(|(_, claims)| claims.subject("sub").is_ok_and(|sub| subs.contains(sub)));
     let mut ids = vec![id.clone()];
+    ids.extend(people.iter().map(|(stored, _)| stored).filter(|stored| stored.is(id)).cloned());
     for person in same {
         ids.extend(subjects(person).iter().flat_map(|subject| [id, &person.0].map(|at| PersonId::new(at.issuer(), subject))));
     }
@@ -242,8 +348,12 @@ fn reject_display_name(state: &State, id: &PersonId) -> Result<()> {
 /// Their personal keys, and the other keys that they created in the console.
 fn keys_of<'a>(state: &'a State, ids: &'a [PersonId]) -> impl Iterator<Item = Key> {
     let creators: Vec<String> = ids.iter().map(PersonId::actor_suffix).collect();
-    let keys = state.newest().of_kind(Kind::Key).filter_map(|(_, resource)| Key::decode(resource.body.clone()).ok());
-    keys.filter(move |key| ids.iter().any(|id| key.person == id.as_str()) || creators.iter().any(|creator| key.creator.ends_with(creator)))
+    all_keys(state)
+        .filter(move |key| ids.iter().any(|id| key.person == id.as_str()) || creators.iter().any(|creator| key.creator.ends_with(creator)))
+}
+
+fn all_keys(state: &State) -> impl Iterator<Item = Key> {
+    state.newest().of_kind(Kind::Key).filter_map(|(_, resource)| Key::decode(resource.body.clone()).ok())
 }
 
 const PAGE: usize = 100;

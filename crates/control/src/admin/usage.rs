@@ -7,8 +7,9 @@ use std::time::Duration;
 use prost::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tidegate_admin::read::{RegionProgress, UsagePeriod, UsageQuery, UsageReport, UsageScope};
+use tidegate_admin::read::{RegionProgress, UsageNames, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 use tidegate_admin::{AdminError, Json, Query, Result};
+use tidegate_identity::PersonId;
 use tidegate_ledger::{Facet, Filter, Period, Row, is_own_key};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Key, Resource};
@@ -28,9 +29,10 @@ pub(super) async fn report(admin: &Admin, query: UsageQuery) -> Result<UsageRepo
     // Before the rows, so that they have at least what the report says they have.
     let (mut regions, kept_since) = admin.usage_coverage(&query).await?;
     regions.retain(|one| query.filter.region.as_ref().is_none_or(|wanted| *wanted == one.region));
-    let rows = admin.usage_rows(&query).await?;
-    let names = admin.key_names(rows.iter().map(|row| row.facets.key.to_string()).collect()).await?;
-    let report = UsageReport::new(&query, store(admin)?.region(), UsageScope::Mesh, rows, &|id| names.get(id).cloned());
+    let rows = admin.usage_rows(&query.with_keys()).await?;
+    let keys: BTreeSet<String> = rows.iter().map(|row| row.facets.key.to_string()).collect();
+    let names = UsageNames { people: admin.people_of(&keys), keys: admin.key_names(keys).await? };
+    let report = UsageReport::new(&query, store(admin)?.region(), UsageScope::Mesh, rows, &names);
     Ok(report.with_coverage(regions, kept_since))
 }
 
@@ -76,6 +78,14 @@ impl Admin {
             Ok((usage::regions(&reported, &connected, &unheard, now_ms), store.kept_since(series)?))
         });
         Ok(coverage.await?)
+    }
+
+    /// The ids under which tokens have usage. `None` if the store cannot say.
+    pub(super) async fn token_ids(&self) -> Option<Vec<String>> {
+        let question = Question { series: Series::Lifetime, filter: Filter::default(), by: vec![Facet::Key], by_period: false };
+        let now_ms = self.parts.clock.unix_millis();
+        let rows = store(self).ok()?.report(move |store| Ok(store.query(&[question], &[], now_ms)?.0.concat())).await.ok()?;
+        Some(rows.iter().map(|row| row.facets.key.to_string()).filter(|key| key.starts_with(PersonId::USAGE_PREFIX)).collect())
     }
 
     /// The names of the keys with these ids, revoked ones included.

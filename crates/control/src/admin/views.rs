@@ -196,13 +196,15 @@ pub(super) struct PersonSpec {
     /// Null if they have not signed in to the console.
     name: Option<String>,
     disabled: bool,
+    /// Whether their name and claims were erased.
+    erased: bool,
     /// Where their last sign-in gave them the role `member`.
     workspaces: Vec<String>,
 }
 
 impl From<Person> for PersonSpec {
-    fn from(Person { name, disabled, workspaces, .. }: Person) -> Self {
-        PersonSpec { name: (!name.is_empty()).then_some(name), disabled, workspaces }
+    fn from(Person { name, disabled, erased, workspaces, .. }: Person) -> Self {
+        PersonSpec { name: (!name.is_empty()).then_some(name), disabled, erased, workspaces }
     }
 }
 

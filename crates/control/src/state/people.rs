@@ -5,7 +5,7 @@
 use prost::Message;
 use tidegate_identity::{Claims, PersonId};
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Person, RecordSignIn, RefusalCode, Refused, SetPersonDisabled};
+use tidegate_proto::v1::{ErasePerson, Person, RecordSignIn, RefusalCode, Refused, SetPersonDisabled};
 
 use super::draft::{Draft, refuse};
 use super::resources::{BODY_BYTES, Reach};
@@ -15,6 +15,13 @@ impl State {
     /// A person who has signed in to the console, or was disabled.
     pub fn person(&self, id: &str) -> Option<Person> {
         Person::decode(self.get(Kind::Person, id)?.body.clone()).ok()
+    }
+
+    /// Somebody who was disabled under the same e-mail address in another letter case.
+    pub fn disabled_as(&self, id: &PersonId) -> Option<Person> {
+        let stored = self.newest().of_kind(Kind::Person).take_while(|_| id.subject().contains('@')).map(|(stored, _)| stored.name());
+        let same = stored.filter(|stored| PersonId::parse(stored).is_some_and(|stored| stored.is(id)));
+        same.filter_map(|stored| self.person(stored)).find(|person| person.disabled)
     }
 
     /// Everyone who is stored for an identity provider, with the claims of their last sign-in.
@@ -39,7 +46,8 @@ pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Res
     if known.disabled {
         return Err(disabled(&id));
     }
-    let signed_in = |known| Person { name: name.clone(), claims: claims.clone(), workspaces: workspaces.clone(), has_issuer, ..known };
+    let signed_in =
+        |known| Person { name: name.clone(), claims: claims.clone(), workspaces: workspaces.clone(), has_issuer, erased: false, ..known };
     let mut person = signed_in(known);
     for other_id in other_ids.iter().filter(|other| **other != id) {
         let Some(mut other) = draft.state.person(other_id).filter(|other| !other.disabled) else { continue };
@@ -94,6 +102,25 @@ pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> 
             draft.cut_streams();
         }
         put(draft, id, &Person { disabled: asked.disabled, ..person })?;
+    }
+    Ok(())
+}
+
+/// Their `sub` stays, which keeps them disabled.
+pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Refused> {
+    let people: Vec<_> = asked.people.iter().filter_map(|id| Some((id, draft.state.person(id)?))).collect();
+    if people.is_empty() || people.iter().any(|(_, person)| !person.disabled) {
+        return Err(refuse(RefusalCode::Conflict, "their next sign-in would store the name again: disable the person first"));
+    }
+    for (id, person) in people {
+        let claims = Claims::parse(&person.claims).map(|claims| claims.withheld().to_stored().into()).unwrap_or_default();
+        put(draft, id, &Person { name: String::new(), claims, erased: true, ..person })?;
+    }
+    for public_id in &asked.keys {
+        let Ok((id, mut key)) = keys::present(draft, public_id) else { continue };
+        let Some(at) = key.creator.rfind(" <") else { continue };
+        key.creator.replace_range(..at, "(erased)");
+        keys::put(draft, &id, &key)?;
     }
     Ok(())
 }

@@ -1,11 +1,14 @@
 //! `tidegate people …`: the people who sign in with an identity provider.
 
+use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::{Value, json};
+use tidegate_config::visible;
 
+use super::apply::confirmed;
 use super::keys::report_revocation;
 use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
 use crate::output::{Output, table};
@@ -18,16 +21,16 @@ pub(crate) enum PeopleCommand {
         /// Only people whose name or ID contains this text.
         #[arg(long, value_name = "TEXT")]
         search: Option<String>,
-        /// Maximum number of people to list.
-        #[arg(long, default_value_t = 1_000)]
-        limit: u32,
+        /// Maximum number of people to list. Default: all.
+        #[arg(long)]
+        limit: Option<usize>,
         #[command(flatten)]
         plane: ControlPlane,
     },
     /// Show a person with the claims of their last sign-in.
     Show(Person),
     /// End a person's console sessions, and reject their tokens and keys.
-    #[command(after_help = "Example:\n  tidegate people disable jwt:company:00u1abc --wait --kill-streams")]
+    #[command(after_help = "Example:\n  tidegate people disable ann@example.org --wait --kill-streams")]
     Disable {
         #[command(flatten)]
         person: Person,
@@ -50,11 +53,19 @@ pub(crate) enum PeopleCommand {
         #[command(flatten)]
         reason: Reason,
     },
+    /// Erase the name and claims of a disabled person. Their spend stays, under a pseudonym.
+    Erase {
+        #[command(flatten)]
+        person: Person,
+        #[command(flatten)]
+        reason: Reason,
+    },
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Person {
-    /// `jwt:NAME:SUBJECT` as usage shows it, or `ISSUER#SUBJECT` as `tidegate people list` does.
+    /// Their e-mail address or name as lists show it, in any letter case. `jwt:NAME:SUBJECT` and `ISSUER#SUBJECT` work too, and the latter
+    /// also for somebody who is not known yet.
     #[arg(value_name = "PERSON")]
     id: String,
     #[command(flatten)]
@@ -66,15 +77,18 @@ pub(super) fn run(command: &PeopleCommand, output: &mut Output) -> anyhow::Resul
         PeopleCommand::List { search, limit, plane } => list(search.as_deref().unwrap_or_default(), *limit, plane, output)?,
         PeopleCommand::Show(person) => output.line(serde_json::to_string_pretty(&AdminClient::new(&person.plane)?.get(&person.path(""))?)?),
         PeopleCommand::Disable { person, wait, kill_streams, keep_team_keys, reason } => {
+            let keep_team_keys = *keep_team_keys || offer_to_keep(person, output)?;
             let body =
                 json!({ "kill_streams": kill_streams, "keep_team_keys": keep_team_keys, "reason": reason.or("tidegate people disable") });
             return Ok(disabled(person, &person.post(if *wait { "/disable?wait=all" } else { "/disable" }, &body)?, output));
         }
         PeopleCommand::Enable { person, reason } => {
-            match person.post("/enable", &json!({ "reason": reason.or("tidegate people enable") }))? {
-                response if person.plane.json => output.line(response),
-                response => output.line(format_args!("{} is enabled (revision {})", person.id, response["revision"])),
-            }
+            let response = person.post("/enable", &json!({ "reason": reason.or("tidegate people enable") }))?;
+            person.report("is enabled", &response, output);
+        }
+        PeopleCommand::Erase { person, reason } => {
+            let response = person.post("/erase", &json!({ "reason": reason.or("tidegate people erase") }))?;
+            person.report("has no stored name any more", &response, output);
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -88,10 +102,45 @@ impl Person {
     fn post(&self, below: &str, body: &Value) -> anyhow::Result<Value> {
         AdminClient::new(&self.plane)?.send_json(Method::POST, &self.path(below), body)
     }
+
+    fn report(&self, what: &str, response: &Value, output: &mut Output) {
+        if self.plane.json {
+            output.line(response);
+        } else {
+            output.line(format_args!("{} {what} (revision {})", self.id, response["revision"]));
+        }
+    }
 }
 
-fn list(search: &str, limit: u32, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
-    let response = AdminClient::new(plane)?.get(&format!("/people?limit={limit}&search={}", encode(search)))?;
+/// Asks in a terminal whether the keys that the person created for teams shall keep working.
+fn offer_to_keep(person: &Person, output: &mut Output) -> anyhow::Result<bool> {
+    if person.plane.json || !std::io::stdin().is_terminal() {
+        return Ok(false);
+    }
+    // Disabling reports a person who cannot be found.
+    let known = AdminClient::new(&person.plane)?.get(&person.path("")).unwrap_or_default();
+    let names: Vec<&str> = known["team_keys"].as_array().into_iter().flatten().filter_map(|key| key["name"].as_str()).collect();
+    if names.is_empty() {
+        return Ok(false);
+    }
+    output.note(format_args!("They created these keys for teams, which would stop too: {}.", visible(&names.join(", "))));
+    output.note("You can keep them working.");
+    confirmed(output)
+}
+
+fn list(search: &str, limit: Option<usize>, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
+    let client = AdminClient::new(plane)?;
+    let mut people: Vec<Value> = Vec::new();
+    let mut response = loop {
+        let size = limit.map_or(PAGE, |limit| PAGE.min(limit - people.len()));
+        let after = people.last().and_then(|last| last["id"].as_str()).unwrap_or_default();
+        let mut page = client.get(&format!("/people?limit={size}&search={}&after={}", encode(search), encode(after)))?;
+        people.append(page["people"].as_array_mut().unwrap_or(&mut Vec::new()));
+        if page["more"] != true || limit.is_some_and(|limit| people.len() >= limit) {
+            break page;
+        }
+    };
+    response["people"] = people.into();
     if plane.json {
         output.line(&response);
         return Ok(());
@@ -103,7 +152,7 @@ fn list(search: &str, limit: u32, plane: &ControlPlane, output: &mut Output) -> 
     });
     output.text(table(&["ID", "NAME", "STATE", "MEMBER OF", "KEYS"], rows));
     if response["more"] == true {
-        output.note(format_args!("more than {limit} people: raise `--limit`"));
+        output.note("there are more people: raise `--limit`");
     }
     Ok(())
 }
@@ -111,10 +160,15 @@ fn list(search: &str, limit: u32, plane: &ControlPlane, output: &mut Output) -> 
 fn disabled(person: &Person, response: &Value, output: &mut Output) -> ExitCode {
     let code = report_revocation(&format!("{} is disabled", person.id), response, &person.plane, output);
     if !person.plane.json {
-        output.line(format_args!("their disabled keys: {}", joined(&response["keys"])));
+        let named = |(at, id): (usize, &Value)| match (id.as_str().unwrap_or_default(), response["key_names"][at].as_str()) {
+            (id, Some(name)) => format!("{id} ({})", visible(name)),
+            (id, None) => id.to_owned(),
+        };
+        let keys: Value = response["keys"].as_array().into_iter().flatten().enumerate().map(named).collect();
+        output.line(format_args!("their disabled keys: {}", joined(&keys)));
     }
     if response["name"].is_null() {
-        output.note("no sign-in to the console is stored for this subject: compare it with `tidegate usage --by key`");
+        output.note("no sign-in to the console is stored for this subject: compare it with `tidegate usage --by person`");
     }
     let Some(edges) = response["outdated_edges"].as_str() else { return code };
     output.note(format_args!("their tokens still work at {edges}: upgrade, or change the mappings"));
@@ -125,3 +179,5 @@ fn joined(list: &Value) -> String {
     let texts: Vec<&str> = list.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     if texts.is_empty() { "-".to_owned() } else { texts.join(", ") }
 }
+
+const PAGE: usize = 1_000;

@@ -155,8 +155,12 @@ impl Rows {
 
     /// The columns that rows are grouped by, besides the period.
     fn names(&self, args: &UsageArgs) -> Vec<String> {
-        let key_name = |facet: UsageFacet| (facet == UsageFacet::Key && self.has_key_names).then(|| "key_name".to_owned());
-        args.by.iter().flat_map(|facet| [Some(name(*facet)), key_name(*facet)]).flatten().collect()
+        let has_name = |facet: UsageFacet| facet == UsageFacet::Person || (facet == UsageFacet::Key && self.has_key_names);
+        args.by
+            .iter()
+            .flat_map(|facet| [Some(name(*facet)), has_name(*facet).then(|| format!("{}_name", name(*facet)))])
+            .flatten()
+            .collect()
     }
 
     /// Names of the columns.

@@ -11,7 +11,7 @@ use prost::Message;
 use secrecy::SecretString;
 use tidegate_admin::read::{
     Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList, Health,
-    Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
+    Owner, ReadSource, RegionProgress, RequestList, RequestQuery, Spender, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source};
@@ -155,7 +155,8 @@ impl Source for ControlSource {
     }
 
     async fn regions(&self) -> Result<Vec<RegionProgress>> {
-        let query = UsageQuery { by: Vec::new(), period: UsagePeriod::Day, filter: Filter::default(), scope: UsageScope::Mesh };
+        let query =
+            UsageQuery { by: Vec::new(), by_person: false, period: UsagePeriod::Day, filter: Filter::default(), scope: UsageScope::Mesh };
         Ok(self.admin.usage_coverage(&query).await?.0)
     }
 
@@ -233,13 +234,17 @@ impl Source for ControlSource {
         self.admin.key_names(ids).await
     }
 
+    fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
+        self.admin.people_of(ids)
+    }
+
     fn stores_people(&self) -> bool {
         self.published.load().feature_level() >= FeatureLevel::V4
     }
 
     fn person(&self, id: &PersonId) -> Option<PersonInfo> {
         let state = self.published.load();
-        let Person { disabled, disabled_ms, claims, keys, .. } = state.person(id.as_str())?;
+        let Person { disabled, disabled_ms, claims, keys, .. } = state.person(id.as_str()).or_else(|| state.disabled_as(id))?;
         let claims = keys.iter().any(|key| state.get(Kind::Key, key).is_some()).then(|| Claims::parse(&claims)).flatten();
         Some(PersonInfo { disabled, disabled_ms, key_holder: claims.and_then(|claims| claims.get("sub").as_str().map(str::to_owned)) })
     }

@@ -57,7 +57,7 @@ pub(crate) async fn download(cx: &Context<'_>) -> Result<Response> {
         // The source, not the cache: the demo's history is on no bill.
         let rows = async |by: Vec<Facet>| {
             let filter = Filter { from: day, until: day + 1, ..cx.scope.usage_filter() };
-            let query = UsageQuery { by, period: UsagePeriod::Day, filter, scope: UsageScope::Region };
+            let query = UsageQuery { by, by_person: false, period: UsagePeriod::Day, filter, scope: UsageScope::Region };
             cx.data.source.usage(&query).await.map(|rows| Row::grouped(rows, &query.by))
         };
         // Items first: what arrives between the two reads is then a charge without line items, and never a negative one.

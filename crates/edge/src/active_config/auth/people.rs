@@ -10,7 +10,11 @@ use crate::config::{ClaimMapping, IssuerConfig};
 
 /// Everyone who has signed in to the console or was disabled. A clone shares its contents.
 #[derive(Clone, Default)]
-pub(crate) struct People(imbl::HashMap<String, Arc<Person>>);
+pub(crate) struct People {
+    by_id: imbl::HashMap<String, Arc<Person>>,
+    /// The disabled people whose subject is an e-mail address, by that in lower case.
+    disabled_addresses: imbl::HashMap<String, Vec<PersonId>>,
+}
 
 /// One version of a person's resource.
 #[derive(Debug)]
@@ -31,23 +35,32 @@ pub(super) struct Grant<'a> {
 
 impl People {
     pub(crate) fn get(&self, id: &str) -> Option<&Arc<Person>> {
-        self.0.get(id)
+        self.by_id.get(id)
     }
 
     pub(crate) fn is_disabled(&self, id: &PersonId) -> bool {
-        self.get(id.as_str()).is_some_and(|person| person.record.disabled)
+        let in_another_case =
+            || self.disabled_addresses.get(&id.subject().to_ascii_lowercase()).into_iter().flatten().any(|one| one.is(id));
+        self.get(id.as_str()).is_some_and(|person| person.record.disabled) || (!self.disabled_addresses.is_empty() && in_another_case())
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Person>> {
-        self.0.values()
+        self.by_id.values()
     }
 
     pub(super) fn set(&mut self, person: &Arc<Person>) {
-        self.0.insert(person.id.to_string(), Arc::clone(person));
+        self.remove(person.id.as_str());
+        self.by_id.insert(person.id.to_string(), Arc::clone(person));
+        if person.record.disabled && person.id.subject().contains('@') {
+            self.disabled_addresses.entry(person.id.subject().to_ascii_lowercase()).or_default().push(person.id.clone());
+        }
     }
 
     pub(super) fn remove(&mut self, id: &str) {
-        self.0.remove(id);
+        let Some(person) = self.by_id.remove(id) else { return };
+        if let Some(same) = self.disabled_addresses.get_mut(&person.id.subject().to_ascii_lowercase()) {
+            same.retain(|one| *one != person.id);
+        }
     }
 }
 

@@ -1,15 +1,25 @@
 //! Usage totals: those of the region if it has a ledger, else those of this edge.
 
-use tidegate_admin::read::{UsagePeriod, UsageQuery, UsageReport, UsageScope};
+use std::collections::BTreeSet;
+
+use tidegate_admin::read::{Spender, UsageNames, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Filter, Period, Row};
 
 use crate::shared::Shared;
 
 pub(super) async fn report(shared: &Shared, query: &UsageQuery) -> Result<UsageReport> {
+    if query.by_person && shared.config.control.is_some() {
+        return Err(AdminError::bad_request("only control nodes have totals per person"));
+    }
     let (scope, rows) = rows(shared, query).await?;
     let keys = shared.keys.load();
-    Ok(UsageReport::new(query, &shared.region, scope, rows, &|id| keys.by_id(id).map(|key| key.name.to_string())))
+    let mut names = UsageNames::default();
+    for id in rows.iter().map(|row| &*row.facets.key).collect::<BTreeSet<_>>() {
+        names.keys.extend(keys.by_id(id).map(|key| (id.to_owned(), key.name.to_string())));
+        names.people.extend(Spender::of_token(id).map(|person| (id.to_owned(), person)));
+    }
+    Ok(UsageReport::new(query, &shared.region, scope, rows, &names))
 }
 
 /// The rows that pass the query's filter, not yet grouped, and whose they are.
