@@ -133,6 +133,8 @@ impl Resolution {
 /// What is stored of a person.
 #[derive(Debug, Clone, Default)]
 pub struct PersonInfo {
+    /// Empty if it is unknown or erased.
+    pub name: String,
     /// Whether they have no access.
     pub disabled: bool,
     /// When they were last disabled, in Unix milliseconds. Sessions from before stay ended.

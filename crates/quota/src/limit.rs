@@ -47,6 +47,9 @@ pub struct Limit {
     /// The model to use instead of those that this limit has no room for.
     #[serde(skip)]
     pub fallback: Option<Arc<str>>,
+    /// The most by which a grant raises `amount` for one person.
+    #[serde(skip)]
+    pub max_grant: Option<u64>,
 }
 
 impl Limit {
@@ -68,6 +71,7 @@ impl Limit {
             per_user: false,
             of_person: false,
             fallback: None,
+            max_grant: None,
         }
     }
 

@@ -147,13 +147,14 @@ fn limits_json(limits: &[Limit]) -> Value {
             Dimension::Spend(Window::Total) => "spend_total",
             Dimension::FreeRequestsPerDay => "free_requests_per_day",
         };
-        let dollars = || json!(Money::from_picodollars(i128::from(limit.amount) * 1_000_000).to_string());
-        let amount = if limit.dimension.is_spend() { dollars() } else { json!(limit.amount) };
+        let dollars = |micro: u64| json!(Money::from_picodollars(i128::from(micro) * 1_000_000).to_string());
+        let amount = if limit.dimension.is_spend() { dollars(limit.amount) } else { json!(limit.amount) };
         let fields = [
             (name, amount),
             ("model", json!(limit.model.as_deref())),
             ("provider", json!(limit.provider.as_deref())),
             ("per_user", json!(limit.per_user)),
+            ("max_grant", json!(limit.max_grant.map(dollars))),
             ("shadow", json!(limit.shadow)),
             ("global", json!(limit.global)),
             ("warn_at", json!(limit.warn_at)),

@@ -1,6 +1,7 @@
 //! People: listing them, and disabling one with their sessions, tokens and keys.
 
 mod directory;
+pub(super) mod grants;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

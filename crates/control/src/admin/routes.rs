@@ -63,6 +63,7 @@ pub(super) fn api() -> Routes<Admin> {
         .post("/people/{id}/disable", people::disable, KEYS.to("disablePerson", "End a person's sessions, tokens and keys"))
         .post("/people/{id}/enable", people::enable, KEYS.to("enablePerson", "Enable a person and the keys that were disabled with them"))
         .post("/people/{id}/erase", people::erase, KEYS.to("erasePerson", "Erase the name and claims of a disabled person"))
+        .put("/people/{id}/grant", people::grants::put, KEYS.to("grantPerson", "Raise a budget per user for one person, until a date"))
         .get("/credentials", credentials::list, READ.to("listCredentials", "List provider credentials, without their secrets"))
         .put("/credentials", credentials::put, SECRETS.to("putCredential", "Encrypt and store a provider's secret. It cannot be read back"))
         .get("/credentials/sealed", credentials::sealed, SECRETS.to("listSealedKeys", "Wrapped data keys, for `tidegate kek rewrap`"))

@@ -200,11 +200,29 @@ pub(super) struct PersonSpec {
     erased: bool,
     /// Where their last sign-in gave them the role `member`.
     workspaces: Vec<String>,
+    /// What they may spend on top of budgets per user. An expired one stays until their next grant.
+    grants: Vec<GrantSpec>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct GrantSpec {
+    workspace: String,
+    /// `day`, `week`, `month` or `total`.
+    period: String,
+    amount_usd: String,
+    /// Unix seconds.
+    expires_at: u64,
 }
 
 impl From<Person> for PersonSpec {
-    fn from(Person { name, disabled, erased, workspaces, .. }: Person) -> Self {
-        PersonSpec { name: (!name.is_empty()).then_some(name), disabled, erased, workspaces }
+    fn from(Person { name, disabled, erased, workspaces, grants, .. }: Person) -> Self {
+        let grants = grants.into_iter().map(|grant| GrantSpec {
+            period: grant.dimension.trim_start_matches("spend_").to_owned(),
+            amount_usd: tidegate_ledger::Money::from_picodollars(i128::from(grant.micro_dollars) * 1_000_000).to_string(),
+            workspace: grant.workspace,
+            expires_at: grant.expires_at,
+        });
+        PersonSpec { name: (!name.is_empty()).then_some(name), disabled, erased, workspaces, grants: grants.collect() }
     }
 }
 

@@ -4,8 +4,9 @@
 
 use prost::Message;
 use tidegate_identity::{Claims, PersonId};
+use tidegate_ledger::{Money, UnixMillis};
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{ErasePerson, Person, RecordSignIn, RefusalCode, Refused, SetPersonDisabled};
+use tidegate_proto::v1::{ErasePerson, GrantPerson, Person, PersonGrant, RecordSignIn, RefusalCode, Refused, SetPersonDisabled};
 
 use super::draft::{Draft, refuse};
 use super::resources::{BODY_BYTES, Reach};
@@ -103,6 +104,25 @@ pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> 
         }
         put(draft, id, &Person { disabled: asked.disabled, ..person })?;
     }
+    Ok(())
+}
+
+pub(super) fn grant(draft: &mut Draft<'_>, asked: &GrantPerson) -> Result<(), Refused> {
+    let Some(grant) = &asked.grant else { return Err(refuse(RefusalCode::Malformed, "the grant is missing")) };
+    let now = draft.now_seconds();
+    for id in &asked.people {
+        let mut person = draft.state.person(id).unwrap_or_default();
+        person.grants.retain(|old| old.expires_at > now && (&old.workspace, &old.dimension) != (&grant.workspace, &grant.dimension));
+        person.grants.extend((grant.micro_dollars > 0).then(|| grant.clone()));
+        put(draft, id, &person)?;
+    }
+    // The audit log has only digests of resources, so the action says what was granted.
+    let PersonGrant { workspace, dimension, micro_dollars, expires_at } = grant;
+    let amount = Money::from_picodollars(i128::from(*micro_dollars) * 1_000_000);
+    draft.note(match micro_dollars {
+        0 => format!("end_grant of {dimension} in {workspace}"),
+        _ => format!("grant ${amount} more of {dimension} in {workspace} until {}", UnixMillis(expires_at.saturating_mul(1_000))),
+    });
     Ok(())
 }
 

@@ -56,6 +56,9 @@ pub(super) struct WrittenLimit {
     fallback: Option<String>,
     /// Each user gets the full amount. A user is the holder of a JWT, the `user` of a request under `rules.trust_user`, or else the key.
     per_user: bool,
+    /// The most US dollars that a team's owner can grant one person on top. Only for a workspace's budget with `per_user`, for all models.
+    #[serde(with = "As::<Option<Dollars>>")]
+    max_grant: Option<u64>,
     /// Burst size, for per-minute rates only. Default: 10 s worth of requests, 60 s worth of tokens.
     burst: Option<u64>,
     /// Count and report, but never reject.
@@ -96,6 +99,7 @@ impl Convert<Limit> for WrittenLimit {
             provider: counted(self.provider, &self.providers),
             per_user: self.per_user,
             fallback: self.fallback.map(Into::into),
+            max_grant: self.max_grant,
             burst: self.burst,
             shadow: self.shadow,
             warn_at: self.warn_at,
@@ -139,6 +143,11 @@ impl Validator<'_> {
         if limit.fallback.as_ref().is_some_and(|fallback| limit.provider.is_some() || limit.counts_model(fallback)) {
             let help = "give the limit `model` or `models` that leave the fallback out, and no provider";
             self.error(place.get("fallback"), "this fallback would never be used", help);
+        }
+        let is_of_each_member = limit.scope == Scope::Workspace && limit.per_user && limit.dimension.is_spend();
+        if limit.max_grant.is_some() && (!is_of_each_member || limit.model.is_some() || limit.provider.is_some()) {
+            let help = "grants raise a budget of a workspace that has `per_user: true`, and names no model or provider";
+            self.error(place.get("max_grant"), "no grant can raise this limit", help);
         }
         limit
     }

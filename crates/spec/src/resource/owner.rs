@@ -10,7 +10,7 @@ use super::limit::{Dollars, WrittenLimits};
 use super::preferences::WrittenPreferences;
 use super::rules::Rules;
 use crate::document::{Place, suggest};
-use crate::validator::{Names, Validator};
+use crate::validator::{Names, Validator, validate_body};
 use crate::value::{As, Convert, Decimal, Named};
 
 /// An organization, which owns and pays for keys.
@@ -79,6 +79,11 @@ impl WorkspaceConfig {
     #[must_use]
     pub fn new(name: impl Into<String>, organisation: impl Into<String>) -> Self {
         Self { name: name.into(), organisation: organisation.into(), ..Self::default() }
+    }
+
+    /// The limits of a stored workspace, as they are written.
+    pub fn limits_in(body: &[u8]) -> Vec<Limit> {
+        validate_body(body, |_, workspace: &Self, _| workspace.limits.clone()).unwrap_or_default()
     }
 }
 

@@ -53,6 +53,31 @@ pub(crate) enum PeopleCommand {
         #[command(flatten)]
         reason: Reason,
     },
+    /// Let a person spend more of a workspace's budget per user, until a date.
+    #[command(after_help = "\
+The budget needs `max_grant`, which is the most that can be granted. No other limit is raised.
+
+Examples:
+  tidegate people grant ann@example.org --workspace engineering --amount 50 --until 2027-01-31
+  tidegate people grant ann@example.org --workspace engineering --amount 0")]
+    Grant {
+        #[command(flatten)]
+        person: Person,
+        /// The workspace that has the budget.
+        #[arg(long)]
+        workspace: String,
+        /// US dollars on top of the budget, in each of its periods. It replaces an earlier grant, and 0 ends that.
+        #[arg(long, value_name = "USD")]
+        amount: String,
+        /// The last day, in UTC.
+        #[arg(long, value_name = "DAY")]
+        until: Option<String>,
+        /// The period of the budget, if the workspace has several that allow grants.
+        #[arg(long, value_parser = ["day", "week", "month", "total"])]
+        period: Option<String>,
+        #[command(flatten)]
+        reason: Reason,
+    },
     /// Erase the name and claims of a disabled person. Their spend stays, under a pseudonym.
     Erase {
         #[command(flatten)]
@@ -85,6 +110,12 @@ pub(super) fn run(command: &PeopleCommand, output: &mut Output) -> anyhow::Resul
         PeopleCommand::Enable { person, reason } => {
             let response = person.post("/enable", &json!({ "reason": reason.or("tidegate people enable") }))?;
             person.report("is enabled", &response, output);
+        }
+        PeopleCommand::Grant { person, workspace, amount, until, period, reason } => {
+            let reason = reason.or("tidegate people grant");
+            let body = json!({ "workspace": workspace, "amount_usd": amount, "until": until, "period": period, "reason": reason });
+            let response = AdminClient::new(&person.plane)?.send_json(Method::PUT, &person.path("/grant"), &body)?;
+            person.report(&format!("has a grant of ${amount} in {workspace}"), &response, output);
         }
         PeopleCommand::Erase { person, reason } => {
             let response = person.post("/erase", &json!({ "reason": reason.or("tidegate people erase") }))?;

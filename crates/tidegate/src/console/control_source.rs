@@ -244,9 +244,10 @@ impl Source for ControlSource {
 
     fn person(&self, id: &PersonId) -> Option<PersonInfo> {
         let state = self.published.load();
-        let Person { disabled, disabled_ms, claims, keys, .. } = state.person(id.as_str()).or_else(|| state.disabled_as(id))?;
+        let Person { name, disabled, disabled_ms, claims, keys, .. } = state.person(id.as_str()).or_else(|| state.disabled_as(id))?;
         let claims = keys.iter().any(|key| state.get(Kind::Key, key).is_some()).then(|| Claims::parse(&claims)).flatten();
-        Some(PersonInfo { disabled, disabled_ms, key_holder: claims.and_then(|claims| claims.get("sub").as_str().map(str::to_owned)) })
+        let key_holder = claims.and_then(|claims| claims.get("sub").as_str().map(str::to_owned));
+        Some(PersonInfo { name, disabled, disabled_ms, key_holder })
     }
 
     fn ids_of_sub(&self, issuer: &str, sub: &str) -> Vec<PersonId> {

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Once};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -80,6 +80,8 @@ pub(crate) struct Account {
     pub(crate) person: Option<Box<PersonalAccount>>,
     /// `None` when its owners are there, and its limits can be counted.
     pub(super) refusal: Option<Box<Refusal>>,
+    /// When the first of its person's grants expires, in Unix seconds.
+    grant_ends: Option<u64>,
     /// What it was put together from.
     owners: Arc<Owners>,
 }
@@ -264,7 +266,9 @@ impl Account {
         let person = person.map(|person| PersonalAccount::of(person, own.key, grant.as_ref(), named, owners)).transpose()?.map(Box::new);
         let of_person = mapped.into_iter().flat_map(|policy| &policy.limits).map(|limit| Limit { of_person: true, ..limit.clone() });
         let shared = workspace.into_iter().flat_map(|one| &one.limits).chain(organisation.into_iter().flat_map(|one| &one.limits));
-        let limits: Vec<Limit> = own.policy.own.limits.iter().cloned().chain(of_person).chain(shared.cloned()).collect();
+        let mut limits: Vec<Limit> = own.policy.own.limits.iter().cloned().chain(of_person).chain(shared.cloned()).collect();
+        let granted = own.person.zip(workspace).filter(|(person, _)| !person.record.grants.is_empty());
+        let grant_ends = granted.and_then(|(person, workspace)| person.raise(&mut limits, &workspace.name, unix_seconds()));
         let counted_in = named.or_else(|| person.as_ref()?.host.as_ref()?.organisation.as_deref());
         let subject = Subject {
             // A key without an organisation counts by itself.
@@ -307,6 +311,7 @@ impl Account {
             ])?,
             limits,
             refusal: None,
+            grant_ends,
             owners: Arc::clone(owners),
         })
     }
@@ -324,6 +329,7 @@ impl Account {
             rules: None,
             person: None,
             refusal: None,
+            grant_ends: None,
             owners: Arc::clone(owners),
         }
     }
@@ -333,9 +339,9 @@ impl Account {
         Self { refusal: Some(Box::new(Refusal { failure, reason, logged: Once::new() })), ..self }
     }
 
-    /// Whether it was put together from these owners.
+    /// Whether it was put together from these owners, and no grant in it has expired. That needs no control plane.
     pub(super) fn is_of(&self, owners: &Arc<Owners>) -> bool {
-        Arc::ptr_eq(&self.owners, owners)
+        Arc::ptr_eq(&self.owners, owners) && self.grant_ends.is_none_or(|end| unix_seconds() < end)
     }
 }
 
@@ -359,6 +365,12 @@ impl PersonalAccount {
             grace: mapping.and_then(|mapping| mapping.policy.grace),
         })
     }
+}
+
+/// Read only for people who have a grant.
+#[cold]
+fn unix_seconds() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
 fn stricter(one: StoreDown, other: StoreDown) -> StoreDown {

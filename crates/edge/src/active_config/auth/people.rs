@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tidegate_identity::{Claims, PersonId};
 use tidegate_proto::v1;
+use tidegate_quota::Limit;
 
 use super::AuthFailure;
 use crate::config::{ClaimMapping, IssuerConfig};
@@ -68,6 +69,18 @@ impl Person {
     /// Somebody whose resource has not arrived. Their keys do not work.
     pub(crate) fn unknown(id: PersonId) -> Self {
         Self { id, record: v1::Person::default(), revision: 0 }
+    }
+
+    /// Adds their grants in `workspace` to the limits that allow one. Returns when the first of these expires. Times are Unix seconds.
+    pub(super) fn raise(&self, limits: &mut [Limit], workspace: &str, now: u64) -> Option<u64> {
+        let raise = |limit: &mut Limit| {
+            let most = limit.max_grant?;
+            let mut grants = self.record.grants.iter().filter(|grant| grant.workspace == workspace && grant.expires_at > now);
+            let grant = grants.find(|grant| grant.dimension == limit.dimension.as_str())?;
+            limit.amount = limit.amount.saturating_add(grant.micro_dollars.min(most));
+            Some(grant.expires_at)
+        };
+        limits.iter_mut().filter_map(raise).min()
     }
 
     /// What applies to this person's key in `workspace`. The mappings are those of now, and the claims those of the last sign-in.
