@@ -21,6 +21,8 @@ pub(crate) struct ActiveRules {
     pub(crate) guardrails: Option<Arc<Guardrails>>,
     /// Webhooks, each with the level that names it; `None` is the mesh.
     pub(crate) alerts: Vec<(Option<Scope>, String)>,
+    /// Whom to ask about a spent budget, from the top level down.
+    pub(crate) contacts: Vec<(Option<Scope>, String)>,
     /// `None` if there is no webhook, or spend alerts are off.
     pub(crate) spend_alert: Option<SpendAlert>,
     pub(crate) tags: CostTags,
@@ -94,6 +96,7 @@ impl RuleCompiler {
         let rules = Arc::new(ActiveRules {
             spend_alert: (has_webhook && factor > 0)
                 .then(|| SpendAlert { minimum: Money::from_picodollars(i128::from(minimum) * 1_000_000), factor }),
+            contacts: scopes.into_iter().zip(levels).filter_map(|(scope, rules)| Some((scope, rules.budget_contact.clone()?))).collect(),
             tags: CostTags::of(&levels),
             guardrails: self.guardrails(levels.iter().flat_map(|rules| rules.guardrails.clone()).collect())?,
             alerts: scopes

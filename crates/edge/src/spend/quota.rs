@@ -89,11 +89,15 @@ pub(crate) struct Refused {
     pub(crate) at_ms: u64,
     /// The micro-dollars that were asked for.
     pub(crate) wanted: u64,
+    /// For a budget that has no room: the sentences about its owner, its reset and a contact.
+    pub(crate) about_budget: String,
 }
 
 impl Refused {
     pub(crate) fn explanation(&self) -> limit_response::Explanation {
-        limit_response::explain(&self.refusal)
+        let mut explanation = limit_response::explain(&self.refusal);
+        explanation.message.push_str(&self.about_budget);
+        explanation
     }
 
     pub(crate) fn headers(&self) -> LimitHeaders {
@@ -233,7 +237,15 @@ impl Quotas {
                 if let Some(bucket) = refusal.bucket.as_ref().filter(|_| is_spent) {
                     self.alerts.raise(Level::Exhausted, (bucket, refusal.remaining), request.limits, caller, micros_of(request.id));
                 }
-                Err(Box::new(Refused { refusal, at_ms: request.id.timestamp_ms(), wanted: request.estimate.micro_dollars }))
+                let budget = refusal.bucket.as_ref().filter(|_| refusal.kind == RefusalKind::Funds);
+                let about_budget =
+                    budget.map(|bucket| limit_response::about_budget(&bucket.limit, request.limits, caller, micros_of(request.id)));
+                Err(Box::new(Refused {
+                    about_budget: about_budget.unwrap_or_default(),
+                    refusal,
+                    at_ms: request.id.timestamp_ms(),
+                    wanted: request.estimate.micro_dollars,
+                }))
             }
         }
     }

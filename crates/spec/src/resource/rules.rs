@@ -26,6 +26,8 @@ pub struct Rules {
     pub spend_alert_minimum: Option<u64>,
     /// A spend alert needs this many times the usual spend of that hour of the day. 0 sends none. Default: 3.
     pub spend_alert_factor: Option<u32>,
+    /// Whom the error of a spent budget tells to ask, such as an e-mail address. The level of the budget decides, or else the nearest above it.
+    pub budget_contact: Option<String>,
     /// Cost tags of every request, such as `{cost_center: 4711}`. At most 8. Of two values for a name, the level nearest to the key wins.
     pub tags: BTreeMap<String, String>,
     /// Names of the cost tags that a request may set in the header `x-tidegate-tags`. At most 8.
@@ -77,6 +79,9 @@ impl Validator<'_> {
             }
         }
         self.tags(raw, place);
+        if raw.budget_contact.as_ref().is_some_and(|text| text.is_empty() || text.len() > 200 || text.contains(char::is_control)) {
+            self.error(place.get("budget_contact"), "not a contact", "write one line of 1 to 200 bytes");
+        }
         if raw.spend_alert_minimum == Some(0) {
             self.error(place.get("spend_alert_minimum"), "every new key would send an alert", "use more than 0");
         }

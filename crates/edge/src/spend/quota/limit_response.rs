@@ -4,7 +4,11 @@ use std::time::Duration;
 
 use http::{HeaderName, HeaderValue};
 use smallvec::SmallVec;
-use tidegate_quota::{Dimension, Funding, Limit, Mode, Refusal, RefusalKind, Reservation, Scope, TokenKind, Window};
+use tidegate_identity::PersonId;
+use tidegate_ledger::UnixMillis;
+use tidegate_quota::{Dimension, Funding, Limit, LimitSet, Mode, Refusal, RefusalKind, Reservation, Scope, TokenKind, Window};
+
+use crate::active_config::auth::Caller;
 
 /// Headers about limits.
 pub(crate) type LimitHeaders = SmallVec<[(HeaderName, HeaderValue); 9]>;
@@ -104,6 +108,35 @@ pub(crate) fn explain(refusal: &Refusal) -> Explanation {
             remedy: "Wait as `Retry-After` says.",
         },
     }
+}
+
+/// Whose budget it is, when it resets, and whom to ask. Each sentence begins with a space.
+#[cold]
+pub(crate) fn about_budget(limit: &Limit, limits: &LimitSet, caller: &Caller, now_us: u64) -> String {
+    let subject = limits.subject();
+    let key = format!("the API key `{}`", caller.name);
+    let name = caller.person.as_ref().map(|person| &*person.record.name).filter(|name| !name.is_empty());
+    let name = name.or_else(|| Some(PersonId::split_usage_key(&caller.name)?.1));
+    let user = match (limits.user(), name.filter(|_| caller.is_person())) {
+        (Some(user), _) => format!("the user `{user}`"),
+        (None, Some(name)) => name.to_owned(),
+        (None, None) => key.clone(),
+    };
+    let owner = match limit.scope {
+        Scope::Key if limit.of_person || (caller.is_person() && !caller.is_personal_key) => user.clone(),
+        Scope::Key => key,
+        Scope::Workspace => format!("the workspace `{}`", subject.workspace.as_deref().unwrap_or_default()),
+        Scope::Organisation => format!("the organization `{}`", subject.organisation),
+    };
+    let owner = if limit.per_user && owner != user { format!("{user} in {owner}") } else { owner };
+    let reset = match limit.dimension.window().filter(|window| *window != Window::Total) {
+        Some(window) => format!("resets at {}", UnixMillis(limit.period(now_us, window).end / 1_000).to_string().replace(".000Z", "Z")),
+        None => "does not reset".to_owned(),
+    };
+    let account = caller.account();
+    let contacts = account.rules.iter().flat_map(|rules| &rules.contacts);
+    let contact = contacts.filter(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope)).next_back();
+    format!(" It belongs to {owner}, and {reset}.{}", contact.map(|(_, contact)| format!(" Contact: {contact}")).unwrap_or_default())
 }
 
 /// The limit itself may have room: only the part that this edge may use alone is used up.
