@@ -94,6 +94,11 @@ impl Viewer {
         Rights(self.grants.iter().filter(|(_, granted)| granted.contains(scope)).map(|(role, _)| *role).collect())
     }
 
+    /// Whether this viewer is the person with this `ISSUER#SUBJECT`.
+    pub(crate) fn is_person(&self, id: &str) -> bool {
+        PersonId::parse(id).is_some_and(|id| self.id == id.actor_suffix() || self.person.as_ref().is_some_and(|own| own.is(&id)))
+    }
+
     /// Whether this viewer is the actor of an audit entry or the creator of a key. A person's display name may have changed since.
     pub(crate) fn is(&self, actor: &str) -> bool {
         actor == self.actor || (self.id.starts_with('<') && actor.ends_with(&self.id))
@@ -113,6 +118,8 @@ pub(crate) enum Right {
     Details,
     /// Those of everyone in the scope.
     AllDetails,
+    /// The names of other people, beside what they have spent.
+    Names,
     /// Create, rotate and revoke keys: at least one's own.
     ChangeKeys,
     /// Change the keys of everyone in the scope, and their limits.
@@ -135,6 +142,7 @@ impl Rights {
             Right::Read => true,
             Right::Details => *role != Role::Finance,
             Right::AllDetails => matches!(role, Role::Admin(_) | Role::Owner),
+            Right::Names => matches!(role, Role::Admin(_) | Role::Owner | Role::Finance),
             Right::ChangeKeys => matches!(role, Role::Admin(AdminRole::KeyAdmin) | Role::Owner | Role::Member),
             Right::ChangeAllKeys => matches!(role, Role::Admin(AdminRole::KeyAdmin) | Role::Owner),
             Right::ChangePeople => *role == Role::Admin(AdminRole::KeyAdmin),
@@ -169,6 +177,7 @@ impl Right {
             Right::Read => "any role",
             Right::Details => "`member`, `owner` or a role of the admin API",
             Right::AllDetails => "`owner` or a role of the admin API",
+            Right::Names => "`finance`, `owner` or a role of the admin API",
             Right::ChangeKeys => "`member`, `owner` or `key-admin`",
             Right::ChangeAllKeys => "`owner` or `key-admin`",
             Right::ChangePeople => "`key-admin`",

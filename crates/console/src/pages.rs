@@ -31,6 +31,7 @@ pub(crate) mod settings;
 pub(crate) mod setup;
 mod shelf;
 pub(crate) mod sign_in;
+mod spenders;
 pub(crate) mod statement;
 pub(crate) mod status;
 mod tags;

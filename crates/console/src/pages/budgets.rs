@@ -17,6 +17,7 @@ use tidegate_identity::PersonId;
 use tidegate_ledger::{Facet, Money, UnixMillis};
 
 use super::fields::{items, text};
+use super::spenders::Spenders;
 use super::statement::Month;
 use super::{breakdown, keys};
 use crate::access::{Right, Scope};
@@ -131,7 +132,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 
 /// A person, an end user, or the name of a key that has neither.
 fn user_name(cx: &Context<'_>, budget: &Budget) -> Option<String> {
-    let user = budget.user.as_deref().filter(|_| cx.rights.has(Right::AllDetails))?;
+    let user = budget.user.as_deref().filter(|_| cx.rights.has(Right::Names))?;
+    if let Some(person) = Spenders::load(cx, [user]).of(user) {
+        return Some(person.name.clone());
+    }
     let subject = || PersonId::parse(user).map_or_else(|| user.to_owned(), |person| person.subject().to_owned());
     Some(cx.data.source.key(user).map_or_else(subject, |key| format!("key {}", key.name)))
 }

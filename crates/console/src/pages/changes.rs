@@ -14,6 +14,7 @@ use crate::context::{Context, Format, Page};
 use crate::csv;
 use crate::params::{Link, encode};
 use crate::ui::{self, Paging, format};
+use tidegate_identity::PersonId;
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if cx.data.source.admin().is_none() {
@@ -22,12 +23,27 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         return cx.respond(&Value::Null, None, || Page { title: "Changes".into(), body, ..Page::default() });
     }
     let before = cx.query.number::<u64>("cursor")?.map(|index| index.to_string()).unwrap_or_default();
-    let (size, search) = (if cx.format()? == Format::Csv { DOWNLOAD } else { PAGE }, cx.query.get("q").map(str::to_lowercase));
-    let read = if search.is_some() { DOWNLOAD } else { size };
+    let (size, search) = (if cx.format()? == Format::Csv { usize::MAX } else { PAGE }, cx.query.get("q").map(str::to_lowercase));
+    let read = if search.is_some() { READ_AT_ONCE } else { size.min(READ_AT_ONCE) };
     let mut audit: Value = cx.read(Link::new("/audit".to_owned()).with("limit", read).with("before", before)).await?;
-    let all = items(&audit["entries"]);
-    let keys = all.iter().flat_map(|entry| items(&entry["changes"])).filter(|change| change["kind"] == "key");
-    let names = cx.key_names(keys.map(|change| text(&change["name"]).to_owned()).collect::<BTreeSet<_>>()).await;
+    let mut entries = items(&audit["entries"]).to_vec();
+    let mut last_read = entries.len();
+    while size == usize::MAX && last_read == read {
+        let before = &entries[entries.len() - 1]["index"];
+        let older: Value = cx.read(Link::new("/audit".to_owned()).with("limit", read).with("before", before)).await?;
+        last_read = items(&older["entries"]).len();
+        entries.extend_from_slice(items(&older["entries"]));
+    }
+    let all = &entries;
+    let ids = |kind: &str| -> BTreeSet<String> {
+        let changes = all.iter().flat_map(|entry| items(&entry["changes"])).filter(|change| change["kind"] == kind);
+        changes.map(|change| text(&change["name"]).to_owned()).collect()
+    };
+    let mut names = cx.key_names(ids("key")).await;
+    names.extend(ids("person").into_iter().filter_map(|id| {
+        let name = cx.data.source.person(&PersonId::parse(&id)?)?.name;
+        (!name.is_empty()).then_some((id, name))
+    }));
     let is_found = |entry: &&Value| {
         let texts = || [action(entry), text(&entry["actor"]).to_owned(), text(&entry["reason"]).to_owned()].into_iter();
         let changes = || items(&entry["changes"]).iter().flat_map(|change| [resource(change, &names), text(&change["name"]).to_owned()]);
@@ -43,6 +59,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let archived = data["audit"]["archived"].as_u64().filter(|count| *count > 0);
     let note =
         archived.map(|count| format!("{} older entries are in each node's `audit_archive`.", format::grouped(count))).unwrap_or_default();
+    if size == usize::MAX && archived.is_some() {
+        cx.lacks(note.clone());
+    }
     cx.respond(&data, Some(as_csv), || Page {
         title: "Changes".into(),
         body: html! {
@@ -97,7 +116,7 @@ fn revision_table(cx: &Context<'_>, revisions: &[Value]) -> Markup {
     }
 }
 
-fn audit_table(entries: &[Value], key_names: &BTreeMap<String, String>) -> Markup {
+fn audit_table(entries: &[Value], names: &BTreeMap<String, String>) -> Markup {
     let rows = html! {
         (ui::head(&["Time", "By", "Action", "Changed", "Reason"]))
         tbody.dense {
@@ -105,8 +124,8 @@ fn audit_table(entries: &[Value], key_names: &BTreeMap<String, String>) -> Marku
                 tr {
                     td { (time(entry)) }
                     (actor(entry))
-                    td.clip title=(text(&entry["action"])) { (action(entry)) }
-                    td.clip { (changed(entry, key_names)) }
+                    td.wrap title=(text(&entry["action"])) { (action(entry)) }
+                    td.wrap { (changed(entry, names)) }
                     td.wrap.muted { (text(&entry["reason"])) }
                 }
             }
@@ -160,21 +179,22 @@ pub(super) fn action(entry: &Value) -> String {
     sentence
 }
 
-/// Such as `key search-prod`.
-fn resource(change: &Value, key_names: &BTreeMap<String, String>) -> String {
+/// Such as `key search-prod`. `names` has those of keys and people, by their ids.
+fn resource(change: &Value, names: &BTreeMap<String, String>) -> String {
     let (kind, name) = (text(&change["kind"]), text(&change["name"]));
-    match key_names.get(name).filter(|_| kind == "key") {
-        Some(name) => format!("key {name}"),
+    match names.get(name).filter(|_| ["key", "person"].contains(&kind)) {
+        Some(name) => format!("{kind} {name}"),
+        None if kind == "person" => format!("person {}", name.split_once('#').map_or(name, |(_, subject)| subject)),
         None if kind == "override" => name.replacen('/', " ", 1),
         None => format!("{} {name}", kind.replace('_', " ")),
     }
 }
 
-pub(super) fn changed(entry: &Value, key_names: &BTreeMap<String, String>) -> String {
+pub(super) fn changed(entry: &Value, names: &BTreeMap<String, String>) -> String {
     let (changes, unlisted) = (items(&entry["changes"]), entry["more"].as_u64().unwrap_or_default() as usize);
     let Some(first) = changes.first() else { return format::DASH.to_owned() };
     let more = if changes.len() + unlisted > 1 { format!(" and {} more", changes.len() + unlisted - 1) } else { String::new() };
-    format!("{}{more}", resource(first, key_names))
+    format!("{}{more}", resource(first, names))
 }
 
 fn time(entry: &Value) -> String {
@@ -182,5 +202,5 @@ fn time(entry: &Value) -> String {
 }
 
 const PAGE: usize = 50;
-/// Entries in a CSV file, and those that one search reads. `cursor` gets older ones.
-const DOWNLOAD: usize = 1_000;
+/// A search reads so many entries for one page, and a download for each step.
+const READ_AT_ONCE: usize = 1_000;

@@ -10,11 +10,12 @@ use std::collections::BTreeMap;
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_admin::read::{RequestList, RequestQuery, RequestSummary};
+use tidegate_admin::read::{RequestList, RequestQuery, RequestSummary, Spender};
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::UnixMillis;
 
-use crate::context::{Context, Page};
+use super::spenders::Spenders;
+use crate::context::{Context, Format, Page};
 use crate::csv;
 use crate::params::{Choice, choice};
 use crate::ui::{self, format};
@@ -24,6 +25,8 @@ struct Requests {
     #[serde(flatten)]
     list: RequestList,
     key_names: BTreeMap<String, String>,
+    /// By the id of a personal key or of tokens.
+    people: BTreeMap<String, Spender>,
 }
 
 const SOURCES: [Choice<bool>; 2] = [choice("recent", "Recent", false), choice("archive", "Archive", true)];
@@ -34,16 +37,23 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     }
     let (source, catalog) = (cx.query.choice("source", &SOURCES)?.unwrap_or(SOURCES[0]), cx.catalog()?);
     let mut query = search::query(cx, &catalog).await?;
-    let (list, is_whole) = match (&cx.app.archive, source.value) {
-        (_, false) => recent(cx, &query).await?,
-        (Some(archive), true) => {
-            let until_ms = *query.until_ms.get_or_insert(u64::from(cx.today() + 1) * DAY_MS);
-            let since_ms = *query.since_ms.get_or_insert(until_ms.saturating_sub(30 * DAY_MS));
-            (archive.list(&query, since_ms..until_ms).await?, true)
+    let is_download = cx.format()? == Format::Csv && cx.query.get("limit").is_none();
+    if is_download {
+        query.limit = Some(DOWNLOAD_PAGE);
+    }
+    let (mut list, is_whole) = load(cx, source.value, &mut query).await?;
+    while let Some(cursor) = list.next_cursor.take_if(|cursor| is_download && query.cursor.as_ref() != Some(cursor)) {
+        if list.requests.len() >= MOST_DOWNLOADED {
+            return Err(AdminError::bad_request("The file would have more than 200,000 requests. Choose a shorter time, or add a filter."));
         }
-        (None, true) => return Err(AdminError::not_found("There is no archive. An operator can set `console.clickhouse`.")),
-    };
-    let data = Requests { key_names: cx.key_names(list.requests.iter().map(|request| request.key.clone()).collect()).await, list };
+        query.cursor = Some(cursor);
+        let (more, _) = load(cx, source.value, &mut query).await?;
+        list.requests.extend(more.requests);
+        list.next_cursor = more.next_cursor;
+    }
+    let spenders = Spenders::load(cx, list.requests.iter().map(|request| &*request.key));
+    let people = list.requests.iter().filter_map(|request| Some((request.key.clone(), spenders.of(&request.key)?.clone()))).collect();
+    let data = Requests { key_names: cx.key_names(list.requests.iter().map(|request| request.key.clone()).collect()).await, people, list };
     let stored = if cx.app.failure_log.is_some() { " Failed requests are also kept on disk for a week." } else { "" };
     let reach = match (source.value, data.list.oldest_ms) {
         (true, _) => "From ClickHouse. Rejected requests are not exported.".to_owned(),
@@ -72,6 +82,19 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
+/// One page, and whether every edge has responded. The query gets the times that the archive assumes.
+async fn load(cx: &Context<'_>, is_archived: bool, query: &mut RequestQuery) -> Result<(RequestList, bool)> {
+    match (&cx.app.archive, is_archived) {
+        (_, false) => recent(cx, query).await,
+        (Some(archive), true) => {
+            let until_ms = *query.until_ms.get_or_insert(u64::from(cx.today() + 1) * DAY_MS);
+            let since_ms = *query.since_ms.get_or_insert(until_ms.saturating_sub(30 * DAY_MS));
+            Ok((archive.list(query, since_ms..until_ms).await?, true))
+        }
+        (None, true) => Err(AdminError::not_found("There is no archive. An operator can set `console.clickhouse`.")),
+    }
+}
+
 /// Those in the memory of the edges together with the stored failures, and whether every edge has responded.
 async fn recent(cx: &Context<'_>, query: &RequestQuery) -> Result<(RequestList, bool)> {
     let live = cx.data.source.requests(query.clone()).await?;
@@ -92,7 +115,7 @@ async fn recent(cx: &Context<'_>, query: &RequestQuery) -> Result<(RequestList, 
 fn table(cx: &Context<'_>, data: &Requests) -> Markup {
     let or_dash = |text: &str| if text.is_empty() { format::DASH.to_owned() } else { text.to_owned() };
     let rows = html! {
-        (ui::head(&["Time", "Outcome", "Model", "Provider", "Key", "App", "#TTFT", "#Tokens in", "#Out", "#Charged"]))
+        (ui::head(&["Time", "Outcome", "Model", "Provider", "Person or key", "App", "#TTFT", "#Tokens in", "#Out", "#Charged"]))
         tbody.dense {
             @for request in &data.list.requests {
                 @let is_today = request.created_ms / DAY_MS == u64::from(cx.today());
@@ -104,7 +127,12 @@ fn table(cx: &Context<'_>, data: &Requests) -> Markup {
                         (or_dash(request.providers.last().map_or("", String::as_str)))
                         @if request.attempts > 1 { " " span.tag title=(request.providers.join(" → ")) { "attempt " (request.attempts) } }
                     }
-                    td.clip.short { a href=(cx.here().with("key", &request.key)) { (or_dash(data.key_names.get(&request.key).unwrap_or(&request.key))) } }
+                    @let key = or_dash(data.key_names.get(&request.key).unwrap_or(&request.key));
+                    @if let Some(person) = data.people.get(&request.key) {
+                        td.clip.short title={ (person.name) ", " (key) } { a href=(cx.here().with("person", &person.id)) { (person.name) } }
+                    } @else {
+                        td.clip.short title=(key) { a href=(cx.here().with("key", &request.key)) { (key) } }
+                    }
                     td.clip.short.muted { (or_dash(&request.app)) }
                     td.num { (format::or_dash(request.first_token_ms, format::latency)) }
                     td.num { (format::grouped(request.prompt_tokens)) }
@@ -132,9 +160,12 @@ fn as_csv(data: &Requests) -> String {
         "prompt_tokens",
         "completion_tokens",
         "charged_usd",
+        "person",
+        "person_name",
     ];
     let line = |request: &RequestSummary| {
         let RequestSummary { id, region, ending, error_type, model, endpoint, key, app, charged_usd, .. } = request.clone();
+        let person = data.people.get(&key).cloned().unwrap_or_default();
         let [attempts, prompt, completion] =
             [request.attempts as u64, request.prompt_tokens, request.completion_tokens].map(|count| count.to_string());
         [
@@ -151,9 +182,13 @@ fn as_csv(data: &Requests) -> String {
             prompt,
             completion,
             charged_usd,
+            person.id,
+            person.name,
         ]
     };
     csv::table(head, data.list.requests.iter().map(line))
 }
 
 const DAY_MS: u64 = 86_400_000;
+const DOWNLOAD_PAGE: u64 = 1_000;
+const MOST_DOWNLOADED: usize = 200_000;

@@ -13,6 +13,7 @@ use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Money, UsageTotals, tags};
 
 pub(super) use self::month::Month;
+use super::spenders::{self, NOBODY, Spenders};
 use crate::context::{Context, Format, Page};
 use crate::csv;
 use crate::data::{Group, Groups, Slice};
@@ -28,16 +29,20 @@ struct Statement {
     complete: bool,
     by: Vec<String>,
     total: Line,
+    /// With several dimensions, one for each value of the first. The highest charge first.
+    subtotals: Vec<Line>,
     /// The highest charge first. On a page: 100 of them. As JSON or CSV: all.
     rows: Vec<Line>,
 }
 
 #[derive(Default, Serialize)]
 struct Line {
-    /// One for each dimension; empty where it does not apply. A key has its id here.
+    /// One for each dimension; empty where it does not apply. A key or a person has its id here.
     names: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    person_name: Option<String>,
     requests: u64,
     prompt_tokens: u64,
     completion_tokens: u64,
@@ -59,9 +64,11 @@ struct Dimension {
     facet: Facet,
 }
 
-const FACETS: [Choice<Facet>; 8] = [
+/// People are found by their keys.
+const FACETS: [Choice<Facet>; 9] = [
     choice("organisation", "Organization", Facet::Organisation),
     choice("workspace", "Workspace", Facet::Workspace),
+    choice("person", "Person", Facet::Key),
     choice("key", "Key", Facet::Key),
     choice("user", "End user", Facet::User),
     choice("model", "Model", Facet::Model),
@@ -76,11 +83,17 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     facets.sort_by_key(|facet| facet.as_str());
     facets.dedup();
     let (used, before) = (usage(cx, month, &facets).await?, usage(cx, month.before(), &facets).await?);
-    let (total, mut rows) = lines(&by, &facets, &used, &before);
+    let of_keys = facets.iter().position(|facet| *facet == Facet::Key);
+    let people = of_keys.map(|at| Spenders::of_groups(cx, used.iter().chain(&before), at)).unwrap_or_default();
+    let (total, mut rows) = lines(&by, &facets, &people, [&used, &before]);
+    let mut subtotals = if by.len() > 1 { lines(&by[..1], &facets, &people, [&used, &before]).1 } else { Vec::new() };
     let paging = Paging::new(cx.query.number("page")?, 100, rows.len());
     let mut tag_names = BTreeSet::new();
     if cx.format()? == Format::Html {
+        let ranks: BTreeMap<&str, usize> = subtotals.iter().map(|line| &*line.names[0]).zip(0..).collect();
+        rows.sort_by_key(|row| ranks.get(&*row.names[0]).copied());
         rows = rows.drain(paging.skipped()..).take(100).collect();
+        subtotals.retain(|line| rows.iter().any(|row| row.names[0] == line.names[0]));
         let tagged = month.usage(cx, &Slice::days(cx.scope.usage_filter(), &[Facet::Tags])).await?;
         tag_names.extend(
             tagged
@@ -90,16 +103,14 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 .map(|(name, _)| format!("tag:{name}")),
         );
     }
-    if let Some(at) = by.iter().position(|dimension| dimension.facet == Facet::Key) {
-        let names = cx.key_names(rows.iter().map(|row| row.names[at].clone()).collect()).await;
-        rows.iter_mut().for_each(|row| row.key_name = Some(names.get(&row.names[at]).unwrap_or(&row.names[at]).clone()));
-    }
+    add_names(cx, &by, &people, rows.iter_mut().chain(&mut subtotals).collect()).await;
     let is_over = month.days().end <= cx.today();
     let data = Statement {
         month: month.to_string(),
         complete: is_over && cx.regions.iter().all(|region| !region.behind),
         by: by.iter().map(|dimension| dimension.name.clone()).collect(),
         total,
+        subtotals,
         rows,
     };
     cx.respond(&data, Some(as_csv), || Page {
@@ -113,11 +124,24 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             (filters(cx, month, &by, tag_names))
             section.card {
                 @if data.rows.is_empty() { (ui::empty("No usage in this month or the one before", "Choose another month.")) }
-                @else { (table(&data, &by, month)) (paging.links(&cx.here())) }
+                @else { (table(cx, &data, &by, month)) (paging.links(&cx.here())) }
             }
         },
         ..Page::default()
     })
+}
+
+/// Gives the lines the names of their keys and people.
+async fn add_names(cx: &Context<'_>, by: &[Dimension], people: &Spenders, lines: Vec<&mut Line>) {
+    let id = |line: &Line, name: &str| line.names.get(by.iter().position(|dimension| dimension.name == name)?).cloned();
+    let keys: BTreeSet<String> = lines.iter().filter_map(|line| id(line, "key")).collect();
+    let key_names = if keys.is_empty() { BTreeMap::new() } else { cx.key_names(keys).await };
+    for line in lines {
+        let key = id(line, "key");
+        let of_key = || people.of(key.as_deref()?).map(|person| person.name.clone());
+        line.person_name = id(line, "person").map(|person| people.name(&person).to_owned()).or_else(of_key);
+        line.key_name = key.map(|key| key_names.get(&key).cloned().unwrap_or(key));
+    }
 }
 
 /// Totals of end users lack the requests that name nobody. Those are added with an empty name, so that every statement has the same total.
@@ -173,13 +197,17 @@ fn dimensions(cx: &Context<'_>) -> Result<Vec<Dimension>> {
 }
 
 /// The total and the lines. The names of the groups are those of `facets`.
-fn lines(by: &[Dimension], facets: &[Facet], used: &[Groups], before: &[Groups]) -> (Line, Vec<Line>) {
+fn lines(by: &[Dimension], facets: &[Facet], people: &Spenders, [used, before]: [&[Groups]; 2]) -> (Line, Vec<Line>) {
     let (mut total, mut lines) = (Line::default(), BTreeMap::<Vec<&str>, Line>::new());
     for (groups, is_before) in used.iter().map(|groups| (groups, false)).chain(before.iter().map(|groups| (groups, true))) {
         for group in groups.iter().filter(|group| group.totals.requests > 0) {
             let name = |dimension: &Dimension| {
                 let value = facets.iter().position(|facet| *facet == dimension.facet).map_or("", |at| &*group.names[at]);
-                dimension.name.strip_prefix("tag:").map_or(value, |tag| tags::value_of(value, tag))
+                match dimension.name.as_str() {
+                    "person" => people.person_id(value),
+                    "key" => people.shown_key(value),
+                    name => name.strip_prefix("tag:").map_or(value, |tag| tags::value_of(value, tag)),
+                }
             };
             for line in [&mut total, lines.entry(by.iter().map(name).collect()).or_default()] {
                 if is_before { line.before += group.totals.charged } else { line.add(&group.totals) }
@@ -200,6 +228,23 @@ impl Line {
         self.cost += totals.cost;
         self.fee += totals.fee;
         self.charged += totals.charged;
+    }
+
+    /// The name number `at`, which is that of `dimension`.
+    fn name_cell(&self, cx: &Context<'_>, at: usize, dimension: &Dimension, has_people: bool) -> Markup {
+        let id = &self.names[at];
+        let (name, none) = match dimension.name.as_str() {
+            "person" => (self.person_name.as_ref(), NOBODY),
+            "key" => (self.key_name.as_ref(), "(none)"),
+            _ => (None, "(none)"),
+        };
+        let name = if id.is_empty() { none } else { name.unwrap_or(id) };
+        html! {
+            td.clip.muted[id.is_empty()] title=(name) {
+                @if let Some(link) = spenders::link(cx, id).filter(|_| dimension.name == "person") { a href=(link) { (name) } } @else { (name) }
+                @if let Some(person) = self.person_name.as_ref().filter(|_| dimension.name == "key" && !has_people) { small { (person) } }
+            }
+        }
     }
 
     fn cells(&self) -> Markup {
@@ -232,34 +277,41 @@ fn filters(cx: &Context<'_>, month: Month, by: &[Dimension], mut tag_names: BTre
     ui::filters(&cx.here(), &["month", "by"], fields)
 }
 
-fn table(data: &Statement, by: &[Dimension], month: Month) -> Markup {
+fn table(cx: &Context<'_>, data: &Statement, by: &[Dimension], month: Month) -> Markup {
     let before = format!("#{}", month.before().label());
+    let has_people = by.iter().any(|dimension| dimension.name == "person");
     let figures = ["#Requests", "#Input", "#Output", "#Fee", &before, "#Change", "#Charged"];
     let rows = html! {
         (ui::head(&by.iter().map(|dimension| &*dimension.label).chain(figures).collect::<Vec<_>>()))
-        tbody.dense {
-            @for row in &data.rows {
-                tr {
-                    @for (name, dimension) in row.names.iter().zip(by) {
-                        @let name = row.key_name.as_ref().filter(|_| dimension.facet == Facet::Key).unwrap_or(name);
-                        td.clip.muted[name.is_empty()] { @if name.is_empty() { "(none)" } @else { (name) } }
+        tbody.total { tr #total { td colspan=(by.len()) { "Total" } (data.total.cells()) } }
+        @for rows in data.rows.chunk_by(|a, b| by.len() == 1 || a.names[0] == b.names[0]) {
+            tbody.dense {
+                @if let Some(subtotal) = data.subtotals.iter().find(|line| line.names[0] == rows[0].names[0]) {
+                    tr.subtotal { (subtotal.name_cell(cx, 0, &by[0], has_people)) td colspan=(by.len() - 1) {} (subtotal.cells()) }
+                }
+                @for row in rows {
+                    tr {
+                        @for (at, dimension) in by.iter().enumerate() {
+                            @if at == 0 && by.len() > 1 { td {} } @else { (row.name_cell(cx, at, dimension, has_people)) }
+                        }
+                        (row.cells())
                     }
-                    (row.cells())
                 }
             }
         }
-        tfoot { tr #total { td colspan=(by.len()) { "Total" } (data.total.cells()) } }
     };
     ui::table("Charges", rows)
 }
 
 fn as_csv(data: &Statement) -> String {
-    let names = data.by.iter().map(String::as_str).chain(data.by.iter().any(|name| name == "key").then_some("key_name"));
+    let [has_keys, has_people] = ["key", "person"].map(|wanted| data.by.iter().any(|name| name == wanted));
+    let names = data.by.iter().map(String::as_str).chain(has_keys.then_some("key_name")).chain(has_people.then_some("person_name"));
     let figures = ["requests", "prompt_tokens", "completion_tokens", "cost_usd", "fee_usd", "charged_usd", "charged_month_before_usd"];
     let line = |row: &Line| {
         let counts = [row.requests, row.prompt_tokens, row.completion_tokens].map(|count| count.to_string());
         let amounts = [row.cost, row.fee, row.charged, row.before].map(|amount| amount.to_string());
-        csv::line([&data.month].into_iter().chain(&row.names).chain(&row.key_name).chain(&counts).chain(&amounts))
+        let person = row.person_name.as_ref().filter(|_| has_people);
+        csv::line([&data.month].into_iter().chain(&row.names).chain(&row.key_name).chain(person).chain(&counts).chain(&amounts))
     };
     std::iter::once(csv::line(["month"].into_iter().chain(names).chain(figures))).chain(data.rows.iter().map(line)).collect()
 }

@@ -11,6 +11,7 @@ use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Filter, Period, RESPONSE_CACHE, UnixMillis, UsageTotals};
 
 use super::breakdown;
+use super::spenders::{self, NOBODY, Spenders};
 use super::statement::Month;
 use crate::context::{Context, Format, Page, forbidden};
 use crate::csv;
@@ -38,20 +39,23 @@ struct Usage {
 
 #[derive(Serialize)]
 struct Row {
-    /// Empty where the name does not apply. A key has its id here.
+    /// Empty where the name does not apply. A key or a person has its id here.
     name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    person_name: Option<String>,
     #[serde(flatten, serialize_with = "exact")]
     totals: UsageTotals,
 }
 
-/// `None` is by day.
-const BY: [Choice<Option<Facet>>; 9] = [
+/// `None` is by day. People are found by their keys.
+const BY: [Choice<Option<Facet>>; 10] = [
     choice("model", "Model", Some(Facet::Model)),
     choice("provider", "Provider", Some(Facet::Provider)),
     choice("organisation", "Organization", Some(Facet::Organisation)),
     choice("workspace", "Workspace", Some(Facet::Workspace)),
+    choice("person", "Person", Some(Facet::Key)),
     choice("key", "Key", Some(Facet::Key)),
     choice("user", "End user", Some(Facet::User)),
     choice("app", "App", Some(Facet::App)),
@@ -65,7 +69,12 @@ const RANGES: [Choice<u32>; 5] =
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let (by, days, filter) = (cx.query.choice("by", &BY)?.unwrap_or(BY[0]), days(cx)?, filter(cx)?);
     let periods = periods(&days, by.value.is_none());
-    let (used, cached) = load(cx, filter, by.value, &periods).await?;
+    let (mut used, cached) = load(cx, filter, by.value, &periods).await?;
+    let mut people = Spenders::default();
+    if by.value == Some(Facet::Key) {
+        people = Spenders::of_groups(cx, &used, 0);
+        used = spenders::renamed(&used, |key| if by.name == "person" { people.person_id(key) } else { people.shown_key(key) }.into());
+    }
     let mut rows = if by.value.is_some() { by_name(&used) } else { by_day(&periods, &used) };
     let mut charged_usd = match by.value {
         Some(_) => {
@@ -77,7 +86,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if cx.format()? == Format::Html {
         rows = rows.drain(paging.skipped()..).take(50).collect();
     }
-    if by.value == Some(Facet::Key) {
+    if by.name == "person" {
+        rows.iter_mut().for_each(|row| row.person_name = Some(people.name(&row.name).to_owned()));
+        for series in charged_usd.iter_mut().filter(|series| series.name != charts::OTHERS) {
+            series.name = if series.name.is_empty() { NOBODY } else { people.name(&series.name) }.to_owned();
+        }
+    } else if by.name == "key" {
+        rows.iter_mut().for_each(|row| row.person_name = people.of(&row.name).map(|person| person.name.clone()));
         let names =
             cx.key_names(rows.iter().map(|row| row.name.clone()).chain(charged_usd.iter().map(|one| one.name.clone())).collect()).await;
         rows.iter_mut().for_each(|row| row.key_name = Some(names.get(&row.name).unwrap_or(&row.name).clone()));
@@ -169,7 +184,8 @@ fn periods(days: &Range<u32>, daily: bool) -> Vec<Range<u32>> {
 fn by_name(used: &[Groups]) -> Vec<Row> {
     let mut subtotals: HashMap<&str, UsageTotals> = HashMap::default();
     used.iter().flat_map(|groups| groups.iter()).for_each(|group| *subtotals.entry(&group.names[0]).or_default() += group.totals);
-    let mut rows: Vec<Row> = subtotals.into_iter().map(|(name, totals)| Row { name: name.to_owned(), key_name: None, totals }).collect();
+    let mut rows: Vec<Row> =
+        subtotals.into_iter().map(|(name, totals)| Row { name: name.to_owned(), key_name: None, person_name: None, totals }).collect();
     // Requests that the gateway could not serve are no usage.
     rows.retain(|row| row.totals.requests > 0);
     rows.sort_unstable_by(|a, b| b.totals.charged.cmp(&a.totals.charged).then_with(|| a.name.cmp(&b.name)));
@@ -178,7 +194,13 @@ fn by_name(used: &[Groups]) -> Vec<Row> {
 
 fn by_day(periods: &[Range<u32>], used: &[Groups]) -> Vec<Row> {
     let days = breakdown::starts_ms(periods).into_iter().zip(used).rev().filter(|(_, groups)| !groups.is_empty());
-    days.map(|(start_ms, groups)| Row { name: format::date(start_ms), key_name: None, totals: breakdown::sum(groups.iter()) }).collect()
+    days.map(|(start_ms, groups)| Row {
+        name: format::date(start_ms),
+        key_name: None,
+        person_name: None,
+        totals: breakdown::sum(groups.iter()),
+    })
+    .collect()
 }
 
 fn dates(cx: &Context<'_>, data: &Usage) -> Markup {
@@ -235,9 +257,15 @@ fn table(cx: &Context<'_>, data: &Usage, by: Choice<Option<Facet>>) -> Markup {
         (ui::head(&[by.label, "#Requests", "#Input", "#Cached", "#Output", "#Cache savings", "#Cost", "#Fee", "#Charged"]))
         tbody {
             @for row in &data.rows {
-                @let name = row.key_name.as_deref().unwrap_or(if row.name.is_empty() { NONE } else { &row.name });
+                @let is_person = by.name == "person";
+                @let name = row.key_name.as_ref().or(row.person_name.as_ref()).unwrap_or(&row.name);
+                @let name = if !name.is_empty() { name } else if is_person { NOBODY } else { NONE };
+                @let link = if is_person { spenders::link(cx, &row.name) } else { by.value.and_then(|facet| within(cx, facet, &row.name)) };
                 tr {
-                    td.clip { @if let Some(link) = by.value.and_then(|facet| within(cx, facet, &row.name)) { a href=(link) { (name) } } @else { (name) } }
+                    td.clip title=(name) {
+                        @if let Some(link) = link { a href=(link) { (name) } } @else { (name) }
+                        @if let Some(person) = row.person_name.as_ref().filter(|_| !is_person) { small { (person) } }
+                    }
                     (cells(&row.totals))
                 }
             }
@@ -275,10 +303,12 @@ fn exact<S: Serializer>(totals: &UsageTotals, serializer: S) -> std::result::Res
 }
 
 fn as_csv(data: &Usage) -> String {
-    let head = csv::line([data.by].into_iter().chain((data.by == "key").then_some("key_name")).chain(COUNTS).chain(AMOUNTS));
+    let name = ["key", "person"].contains(&data.by).then(|| format!("{}_name", data.by));
+    let head = csv::line([data.by].into_iter().chain(name.as_deref()).chain(COUNTS).chain(AMOUNTS));
     let line = |row: &Row| {
         let (counts, amounts) = columns(&row.totals);
-        csv::line([row.name.clone()].into_iter().chain(row.key_name.clone()).chain(counts.map(|count| count.to_string())).chain(amounts))
+        let name = row.key_name.as_ref().or(row.person_name.as_ref()).cloned();
+        csv::line([row.name.clone()].into_iter().chain(name).chain(counts.map(|count| count.to_string())).chain(amounts))
     };
     std::iter::once(head).chain(data.rows.iter().map(line)).collect()
 }

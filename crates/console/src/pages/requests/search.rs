@@ -64,16 +64,18 @@ fn time(cx: &Context<'_>, name: &str) -> Result<Option<(u64, u64)>> {
     found.map(Some).ok_or_else(|| AdminError::bad_request(format!("`{name}` is not a time such as `2026-11-30` or `2026-11-30T14:05`.")))
 }
 
-/// The personal keys and the tokens of the people whose name or id has this text.
+/// The personal keys, revoked ones too, and the tokens of the people whose name or id has this text.
 async fn keys_of_person(cx: &Context<'_>, catalog: &Catalog, search: &str) -> Result<Vec<String>> {
     // Usage and alerts name a person by `jwt:NAME:SUBJECT`, and the People page by `ISSUER#SUBJECT`.
     let named = PersonId::split_usage_key(search);
     let issuers = catalog.issuers.iter().filter(|issuer| named.is_none_or(|(name, _)| name == issuer.name));
     let by_subject = issuers.map(|issuer| PersonId::new(&issuer.issuer, named.map_or(search, |(_, subject)| subject)));
     let mut people: Vec<PersonId> = by_subject.chain(PersonId::parse(search)).collect();
-    if cx.may(Right::ReadMesh) {
+    let mut revoked = Vec::new();
+    if cx.may(Right::Names) {
         let list: Value = cx.read(Link::new("/people".to_owned()).with("search", search)).await?;
         people.extend(items(&list["people"]).iter().filter_map(|person| PersonId::parse(text(&person["id"]))));
+        revoked.extend(items(&list["people"]).iter().flat_map(|person| items(&person["revoked_keys"])).map(|id| text(id).to_owned()));
     }
     let mut ids = keys_with(cx, "person", |key| {
         let Some(person) = key.person.as_deref().and_then(PersonId::parse) else { return false };
@@ -81,6 +83,7 @@ async fn keys_of_person(cx: &Context<'_>, catalog: &Catalog, search: &str) -> Re
         people.extend(Some(person).filter(|person| is_found && !people.contains(person)));
         is_found
     })?;
+    ids.extend(revoked);
     ids.extend(people.iter().flat_map(|person| catalog.token_ids(person)));
     ids.extend(PersonId::split_usage_key(search).map(|_| search.to_owned()));
     Ok(ids)

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use axum::response::Response;
 use serde_json::Value;
-use tidegate_admin::read::{UsagePeriod, UsageQuery, UsageScope};
+use tidegate_admin::read::{Spender, UsagePeriod, UsageQuery, UsageScope};
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Facets, Filter, ItemName, Money, Period, Row, UnixMillis, UsageTotals, tags};
 
@@ -15,6 +15,7 @@ use super::Month;
 use crate::context::{self, Context};
 use crate::csv;
 use crate::market::author_of;
+use crate::pages::spenders::Spenders;
 use crate::ui::format;
 
 const BY: [Facet; 7] = [Facet::Organisation, Facet::Workspace, Facet::Key, Facet::Region, Facet::Model, Facet::Provider, Facet::Tags];
@@ -52,7 +53,7 @@ pub(crate) async fn download(cx: &Context<'_>) -> Result<Response> {
             (text.to_owned(), Period::day_of(day.0).number()..Period::day_of(day.0).number() + 1)
         }
     };
-    let mut file = csv::line(HEAD);
+    let mut file = csv::line(HEAD.into_iter().chain(["x_PersonId", "x_PersonName"]));
     for day in days {
         // The source, not the cache: the demo's history is on no bill.
         let rows = async |by: Vec<Facet>| {
@@ -67,13 +68,13 @@ pub(crate) async fn download(cx: &Context<'_>) -> Result<Response> {
         }
         let totals = rows(BY.to_vec()).await?;
         let names = cx.key_names(totals.iter().map(|row| row.facets.key.to_string()).collect()).await;
+        let people = Spenders::load(cx, totals.iter().map(|row| &*row.facets.key));
         for Row { facets, totals, .. } in &totals {
+            let charges = charges(totals, items.get(facets).map_or(&[], Vec::as_slice));
+            let Spender { id, name } = people.of(&facets.key).cloned().unwrap_or_default();
+            let facets = Facets { key: people.shown_key(&facets.key).into(), ..facets.clone() };
             let key_name = names.get(&*facets.key).map_or(&*facets.key, String::as_str);
-            file.extend(
-                charges(totals, items.get(facets).map_or(&[], Vec::as_slice))
-                    .iter()
-                    .map(|charge| csv::line(row(day, facets, key_name, charge))),
-            );
+            file.extend(charges.iter().map(|charge| csv::line(row(day, &facets, key_name, charge).iter().chain([&id, &name]))));
         }
         if file.len() > MOST_BYTES {
             return Err(AdminError::bad_request(

@@ -1,0 +1,72 @@
+//! The people behind the keys and tokens of usage, as far as the viewer may know them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use tidegate_admin::read::Spender;
+use tidegate_identity::PersonId;
+
+use crate::access::Right;
+use crate::context::Context;
+use crate::data::{Group, Groups};
+use crate::params::Link;
+
+#[derive(Default)]
+pub(super) struct Spenders {
+    by_key: BTreeMap<String, Spender>,
+    /// By the id of the person.
+    names: BTreeMap<String, String>,
+}
+
+impl Spenders {
+    /// Whoever may not see other people's names gets all of them as one.
+    pub(super) fn load<'k>(cx: &Context<'_>, keys: impl IntoIterator<Item = &'k str>) -> Self {
+        let keys: BTreeSet<&str> = keys.into_iter().collect();
+        let mut by_key = cx.data.source.people_of(&keys.into_iter().map(str::to_owned).collect());
+        if !cx.rights.has(Right::Names) {
+            for person in by_key.values_mut().filter(|person| !cx.viewer.is_person(&person.id)) {
+                *person = Spender { id: HIDDEN.to_owned(), name: HIDDEN.to_owned() };
+            }
+        }
+        Self { names: by_key.values().map(|person| (person.id.clone(), person.name.clone())).collect(), by_key }
+    }
+
+    /// Of groups that have a key as their name number `at`.
+    pub(super) fn of_groups<'g>(cx: &Context<'_>, groups: impl IntoIterator<Item = &'g Groups>, at: usize) -> Self {
+        Self::load(cx, groups.into_iter().flat_map(|groups| groups.iter()).map(|group| &*group.names[at]))
+    }
+
+    pub(super) fn of(&self, key: &str) -> Option<&Spender> {
+        self.by_key.get(key)
+    }
+
+    /// Empty for a key that is not personal.
+    pub(super) fn person_id(&self, key: &str) -> &str {
+        self.of(key).map_or("", |person| &person.id)
+    }
+
+    pub(super) fn name(&self, person_id: &str) -> &str {
+        self.names.get(person_id).map_or("", String::as_str)
+    }
+
+    /// The id of a key as it may be shown. That of tokens has the person's subject, which may be their address.
+    pub(super) fn shown_key<'a>(&'a self, key: &'a str) -> &'a str {
+        self.of(key).filter(|person| person.is_erased() && key.starts_with(PersonId::USAGE_PREFIX)).map_or(key, |person| &person.id)
+    }
+}
+
+/// The same groups with another first name.
+pub(super) fn renamed(used: &[Groups], name: impl Fn(&str) -> Arc<str>) -> Vec<Groups> {
+    let rename = |group: &Group| Group { names: [name(&group.names[0]), Arc::default(), Arc::default()], totals: group.totals };
+    used.iter().map(|groups| groups.iter().map(rename).collect()).collect()
+}
+
+/// The page of a person whose name is shown.
+pub(super) fn link(cx: &Context<'_>, person_id: &str) -> Option<Link> {
+    PersonId::parse(person_id).map(|_| cx.link_to("/people", person_id))
+}
+
+/// Like an erased person, they have no name but this id.
+const HIDDEN: &str = "(other people)";
+/// The label of usage that is nobody's.
+pub(super) const NOBODY: &str = "(service keys)";
