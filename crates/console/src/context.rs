@@ -289,6 +289,18 @@ impl<'a> Context<'a> {
         layout::framed(self, page, None).into_response()
     }
 
+    /// The response to a form. If the input is at fault, that is `form` again, below the message.
+    pub(crate) fn or_form(&self, result: Result<Response>, title: &str, form: impl FnOnce() -> Markup) -> Result<Response> {
+        let Err(error) = &result else { return result };
+        if !error.status.is_client_error() || error.code == "conflict" || error.status == StatusCode::FORBIDDEN {
+            return result;
+        }
+        let problems =
+            if error.problems.is_empty() { vec![error.message.clone()] } else { error.problems.iter().map(ToString::to_string).collect() };
+        let body = maud::html! { (crate::ui::rejection(&self.form, &problems)) (form()) };
+        Ok((error.status, self.show(&Page { title: title.to_owned(), body, ..Page::default() })).into_response())
+    }
+
     pub(crate) fn error(&self, error: AdminError) -> Response {
         if self.format().is_ok_and(|format| format != Format::Html) {
             return error.into_response();

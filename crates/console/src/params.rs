@@ -26,6 +26,11 @@ impl Params {
         self.0.iter().any(|(own, _)| own == name)
     }
 
+    /// What was typed into a field, be it nothing. `None` if the form lacks the field.
+    pub(crate) fn typed(&self, name: &str) -> Option<&str> {
+        self.fields().find(|(own, _)| *own == name).map(|(_, value)| value)
+    }
+
     pub(crate) fn text(&self, name: &str) -> Option<String> {
         self.get(name).map(str::to_owned)
     }

@@ -8,7 +8,7 @@ use maud::{Markup, Render, html};
 use tidegate_ledger::Money;
 
 use crate::market::Growth;
-use crate::params::{Choice, Link};
+use crate::params::{Choice, Link, Params};
 use crate::session::random_id;
 
 pub(crate) fn card(title: &str, note: &str, body: Markup) -> Markup {
@@ -89,11 +89,16 @@ pub(crate) fn field(label: &str, input: Markup) -> Markup {
 
 /// A form that changes something. It has a reason for the audit log, and an idempotency key, so that sending it twice does no harm.
 pub(crate) fn change_form(action: &Link, fields: Markup, button: Markup) -> Markup {
+    change_form_again(action, &Params::default(), fields, button)
+}
+
+/// The same with the reason that `sent` has.
+pub(crate) fn change_form_again(action: &Link, sent: &Params, fields: Markup, button: Markup) -> Markup {
     html! {
         form.change method="post" action=(action) {
             input type="hidden" name="nonce" value=(random_id());
             (fields)
-            label.wide { span { "Reason, for the audit log" } input name="reason" required maxlength="200"; }
+            label.wide { span { "Reason, for the audit log" } input name="reason" value=[sent.get("reason")] required maxlength="200"; }
             div.submit { (button) }
         }
     }
@@ -107,6 +112,19 @@ pub(crate) fn inline_form(action: &Link, hidden: &[(&str, &str)], label: &str, b
             @for (name, value) in hidden { input type="hidden" name=(name) value=(value); }
             input name="reason" required maxlength="200" size="12" placeholder="Reason" aria-label=(label);
             (button)
+        }
+    }
+}
+
+/// Why a form comes back.
+pub(crate) fn rejection(sent: &Params, problems: &[String]) -> Markup {
+    html! {
+        div.notice.bad role="alert" {
+            div.text {
+                strong { "Nothing was changed." }
+                ul { @for problem in problems { li { (message(problem)) } } }
+                @if sent.get("secret").is_some() { "Enter the secret again: it is never sent back to the browser." }
+            }
         }
     }
 }

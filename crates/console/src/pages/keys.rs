@@ -16,7 +16,7 @@ pub(super) use self::visibility::{is_own, is_visible, own_keys, scope_of};
 use super::key_use::KeyUse;
 use super::{limits, teams};
 use crate::access::{Right, Scope};
-use crate::catalog::Team;
+use crate::catalog::{Catalog, Team};
 use crate::context::{Context, Format, Page};
 use crate::csv;
 use crate::params::{Choice, choice};
@@ -49,6 +49,10 @@ const ORDERS: [Choice<Order>; 5] = [
     choice("created", "Newest", Order::Newest),
     choice("id", "By id", Order::Id),
 ];
+
+fn teams_in_scope<'c>(cx: &Context<'_>, catalog: &'c Catalog) -> Vec<&'c Team> {
+    catalog.teams.iter().filter(|team| cx.scope.contains(&Scope::of(Some(&team.organisation), team.workspace.as_deref()))).collect()
+}
 
 /// One page of the keys that pass the search, and the cursor of the next. A download has all keys.
 fn list(cx: &Context<'_>, used: Option<&KeyUse>) -> Result<(Vec<KeyInfo>, Option<String>)> {
@@ -87,8 +91,7 @@ fn list(cx: &Context<'_>, used: Option<&KeyUse>) -> Result<(Vec<KeyInfo>, Option
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let (catalog, used) = (cx.catalog()?, KeyUse::load(cx, cx.scope.usage_filter()).await);
     let (keys, next_cursor) = list(cx, used.as_ref())?;
-    let teams = catalog.teams.iter().filter(|team| cx.scope.contains(&Scope::of(Some(&team.organisation), team.workspace.as_deref())));
-    let data = Keys { keys, next_cursor, teams: teams.collect() };
+    let data = Keys { keys, next_cursor, teams: teams_in_scope(cx, &catalog) };
     let is_all = cx.rights.has(Right::AllDetails);
     cx.respond(&data, Some(|data| as_csv(&data.keys)), || Page {
         title: "Keys and teams".into(),

@@ -34,44 +34,45 @@ const AMOUNTS: [Choice<()>; 10] = [
 const SHARES: [Choice<bool>; 2] = [choice("shared", "Shared by all", false), choice("user", "Each user has it", true)];
 
 /// The fields of the three common limits, for a new key.
-pub(super) fn common_fields() -> Markup {
-    shared_fields(&[], Managers::default())
+pub(super) fn common_fields(sent: &Params) -> Markup {
+    shared_fields(&[], Managers::default(), sent)
 }
 
-/// One field for each limit of a key's policy or of a team, and those that add one. A limit that a file manages is read-only.
-pub(super) fn fields(spec: &Value, managers: Managers<'_>) -> Markup {
+/// One field for each limit of a key's policy or of a team, and those that add one. A limit that a file manages is read-only. What was
+/// `sent` wins over `spec`.
+pub(super) fn fields(spec: &Value, managers: Managers<'_>, sent: &Params) -> Markup {
     let limits = items(&spec["limits"]);
     html! {
         p.whole.note { "Shared by all users, for all models:" }
-        (shared_fields(limits, managers))
+        (shared_fields(limits, managers, sent))
         @for (at, limit, amount) in others(limits) {
             @let file = managers.file_of(&format!("limits[{}]", limit_name(limit)));
             label.wide {
                 span { (amount.label) (scope(limit, usize::MAX)) }
-                input name={ "limit." (at) } value=(text(&limit[amount.name])) readonly[file.is_some()] inputmode="decimal";
+                input name={ "limit." (at) } value=(sent.typed(&format!("limit.{at}")).map_or_else(|| text(&limit[amount.name]), str::to_owned)) readonly[file.is_some()] inputmode="decimal";
                 span.note { @if let Some(file) = file { "Set by " code { (file) } } @else { "Clear it to remove this limit." } }
             }
         }
-        details.whole {
+        details.whole open[["new.amount", "new.models", "new.warn_at"].iter().any(|name| sent.get(name).is_some())] {
             summary { "Add a limit per user, per model or of another kind" }
             div.change {
-                (ui::field("Amount", html! { input name="new.amount" inputmode="decimal"; }))
-                (ui::field("Unit", html! { select name="new.unit" { @for amount in AMOUNTS { option value=(amount.name) { (amount.label) } } } }))
-                (ui::field("For whom", html! { select name="new.share" { @for share in SHARES { option value=(share.name) { (share.label) } } } }))
-                (ui::field("Models, separated by commas", html! { input name="new.models" placeholder="All models"; }))
-                (ui::field("Warn from, percent", html! { input name="new.warn_at" inputmode="numeric"; }))
+                (ui::field("Amount", html! { input name="new.amount" value=[sent.get("new.amount")] inputmode="decimal"; }))
+                (ui::field("Unit", html! { select name="new.unit" { @for amount in AMOUNTS { option value=(amount.name) selected[sent.get("new.unit") == Some(amount.name)] { (amount.label) } } } }))
+                (ui::field("For whom", html! { select name="new.share" { @for share in SHARES { option value=(share.name) selected[sent.get("new.share") == Some(share.name)] { (share.label) } } } }))
+                (ui::field("Models, separated by commas", html! { input name="new.models" value=[sent.get("new.models")] placeholder="All models"; }))
+                (ui::field("Warn from, percent", html! { input name="new.warn_at" value=[sent.get("new.warn_at")] inputmode="numeric"; }))
             }
         }
     }
 }
 
-fn shared_fields(limits: &[Value], managers: Managers<'_>) -> Markup {
+fn shared_fields(limits: &[Value], managers: Managers<'_>, sent: &Params) -> Markup {
     html! {
         @for (name, label, _) in EDITED {
             @let value = limits.iter().find(|limit| is_edited(limit, name)).map(|limit| text(&limit[name]));
             @let file = value.as_ref().and_then(|_| managers.file_of(&format!("limits[{name}]")));
             (ui::field(label, html! {
-                input name=(name) value=[value] readonly[file.is_some()] inputmode="decimal" placeholder="No limit";
+                input name=(name) value=[sent.typed(name).or(value.as_deref())] readonly[file.is_some()] inputmode="decimal" placeholder="No limit";
                 @if let Some(file) = file { span.note { "Set by " code { (file) } } }
             }))
         }
@@ -113,17 +114,19 @@ fn added(form: &Params) -> Result<Option<Value>> {
     match form.get("new.amount") {
         Some(text) => Ok(Some([(unit.name, amount(unit.name, "Amount", text)?)].into_iter().chain(options).collect())),
         None if options.is_empty() => Ok(None),
-        None => Err(AdminError::bad_request("The new limit has no amount. Go back and fill it in.")),
+        None => Err(AdminError::bad_request("The new limit has no amount. Fill it in.")),
     }
 }
 
-fn amount(name: &str, label: &str, text: &str) -> Result<Value> {
+pub(super) fn amount(name: &str, label: &str, text: &str) -> Result<Value> {
     let value = if name.starts_with("spend_") {
         Money::parse_usd(text).ok().map(|usd| json!(usd.to_string()))
     } else {
         text.parse::<u64>().ok().map(Value::from)
     };
-    value.ok_or_else(|| AdminError::bad_request(format!("{label}: `{text}` is not a number. Write digits, with a point for decimals.")))
+    value.ok_or_else(|| {
+        AdminError::bad_request(format!("{label}: `{text}` is not a number. Write digits, with a point for decimals and no commas."))
+    })
 }
 
 /// Such as ` for a/b per user`. Empty for a limit that counts everything.

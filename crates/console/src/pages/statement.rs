@@ -12,7 +12,6 @@ use serde::Serialize;
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Money, UsageTotals, tags};
 
-pub(super) use self::month::Month;
 use super::spenders::{self, NOBODY, Spenders};
 use crate::context::{Context, Format, Page};
 use crate::csv;
@@ -20,6 +19,7 @@ use crate::data::{Group, Groups, Slice};
 use crate::market::{Growth, exact};
 use crate::params::{Choice, choice};
 use crate::ui::{self, Paging, format};
+pub(super) use self::month::Month;
 
 #[derive(Serialize)]
 struct Statement {

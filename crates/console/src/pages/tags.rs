@@ -7,8 +7,8 @@ use tidegate_admin::{AdminError, Result};
 use super::fields::{plain, remove_at};
 use crate::params::Params;
 
-pub(super) fn field(spec: &Value) -> Markup {
-    html! { label.wide { span { "Cost tags, separated by commas" } input name="tags" value=(text(spec)) placeholder="cost_center=4711, project=atlas"; } }
+pub(super) fn field(spec: &Value, sent: &Params) -> Markup {
+    html! { label.wide { span { "Cost tags, separated by commas" } input name="tags" value=(sent.typed("tags").unwrap_or(&text(spec))) placeholder="cost_center=4711, project=atlas"; } }
 }
 
 /// Such as `cost_center=4711, project=atlas`.

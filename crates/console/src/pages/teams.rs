@@ -94,32 +94,41 @@ fn step(cx: &Context<'_>, path: &str) -> Link {
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let target = target(cx).await?;
     let managers = Managers::of(&target.resource);
-    let form = html! {
-        form.change method="post" action=(step(cx, "/team/plan")) {
-            input type="hidden" name="shown" value=(target.revision());
-            (limits::fields(&target.spec, managers))
-            (tags::field(&target.spec))
-            div.submit { button.primary { "Review the change" } }
-        }
-    };
     let mut settings = target.spec.clone();
     settings.as_object_mut().into_iter().for_each(|fields| fields.retain(|name, _| name != "limits" && name != "organisation"));
     remove_at(&mut settings, &["rules", "tags"]);
     let kind = if target.kind == "workspace" { "Workspace" } else { "Organization" };
-    let about = "They apply to all keys of the team. Each region has the whole amount, unless a limit is `global` in the configuration.";
     cx.respond(&target.spec, None, || Page {
         title: target.name.clone(),
         note: if target.resource.is_null() { format!("New {}", kind.to_lowercase()) } else { kind.to_owned() },
         controls: html! {
             @if cx.may(Right::Operate) && !target.resource.is_null() { a.button href=(cx.link(&format!("/settings/{}s/edit", target.kind)).with("name", &target.name)) { "All settings" } }
         },
-        body: html! { (managers.notice()) (ui::card("Limits and cost tags", about, form)) (managers.settings(&settings)) (warning(cx)) },
+        body: html! { (managers.notice()) (form(cx, &target)) (managers.settings(&settings)) (warning(cx)) },
         ..Page::default()
     })
 }
 
+fn form(cx: &Context<'_>, target: &Target) -> Markup {
+    let form = html! {
+        form.change method="post" action=(step(cx, "/team/plan")) {
+            input type="hidden" name="shown" value=(target.revision());
+            (limits::fields(&target.spec, Managers::of(&target.resource), &cx.form))
+            (tags::field(&target.spec, &cx.form))
+            div.submit { button.primary { "Review the change" } }
+        }
+    };
+    let regions =
+        if cx.is_one_server() { "" } else { " Each region has the whole amount, unless a limit is `global` in the configuration." };
+    ui::card("Limits and cost tags", &format!("They apply to all keys of the team.{regions}"), form)
+}
+
 pub(crate) async fn plan(cx: &Context<'_>) -> Result<Response> {
     let target = target(cx).await?;
+    cx.or_form(review(cx, &target).await, &target.name, || form(cx, &target))
+}
+
+async fn review(cx: &Context<'_>, target: &Target) -> Result<Response> {
     // Fields name limits by their positions.
     if cx.form.number::<u64>("shown")?.is_some_and(|shown| shown != target.revision()) {
         return Err(conflict());

@@ -41,26 +41,31 @@ fn expiries(is_member: bool) -> &'static [Choice<Option<u32>>] {
 pub(super) fn form(cx: &Context<'_>, teams: &[&Team]) -> Markup {
     let teams = teams.iter().map(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref())).take(300);
     let fields = html! {
-        (ui::field("Name", html! { input name="name" required maxlength="100"; }))
+        (ui::field("Name", html! { input name="name" value=[cx.form.get("name")] required maxlength="100"; }))
         (ui::field("Team", html! {
             select name="team" {
                 @if cx.scope.is_mesh() { option value="mesh" { "None" } }
-                @for team in teams { option value=(team.parameter()) { (team.label()) } }
+                @for team in teams { option value=(team.parameter()) selected[cx.form.get("team") == Some(&team.parameter())] { (team.label()) } }
             }
         }))
         (ui::field("Expires", html! {
-            select name="expires" { @for expiry in expiries(!cx.rights.has(Right::ChangeAllKeys)) { option value=(expiry.name) { (expiry.label) } } }
+            select name="expires" { @for expiry in expiries(!cx.rights.has(Right::ChangeAllKeys)) { option value=(expiry.name) selected[cx.form.get("expires") == Some(expiry.name)] { (expiry.label) } } }
         }))
-        (ui::field("Models, separated by commas", html! { input name="models" placeholder="All models"; }))
-        (limits::common_fields())
-        @if cx.rights.has(Right::ChangeAllKeys) { (tags::field(&Value::Null)) }
+        (ui::field("Models, separated by commas", html! { input name="models" value=[cx.form.get("models")] placeholder="All models"; }))
+        (limits::common_fields(&cx.form))
+        @if cx.rights.has(Right::ChangeAllKeys) { (tags::field(&Value::Null, &cx.form)) }
     };
     let is_personal = !cx.rights.has(Right::ChangeAllKeys) && cx.app.source.stores_people();
     let note = if is_personal { "Your keys and tokens share your budgets and your list of models." } else { "" };
-    ui::card("New key", note, ui::change_form(&cx.link("/keys"), fields, html! { button.primary { "Create key" } }))
+    ui::card("New key", note, ui::change_form_again(&cx.link("/keys"), &cx.form, fields, html! { button.primary { "Create key" } }))
 }
 
 pub(crate) async fn create(cx: &Context<'_>) -> Result<Response> {
+    let catalog = cx.catalog()?;
+    cx.or_form(create_key(cx).await, "New key", || form(cx, &super::teams_in_scope(cx, &catalog)))
+}
+
+async fn create_key(cx: &Context<'_>) -> Result<Response> {
     let team = scope_named(&cx.app, cx.form.required("team")?)?.filter(|team| cx.scope.contains(team));
     let team = team.ok_or_else(|| forbidden("This team is not in your scope."))?;
     let rights = cx.viewer.rights(&team);
@@ -116,6 +121,10 @@ pub(crate) async fn revoke(cx: &Context<'_>) -> Result<Response> {
 
 pub(crate) async fn set_limits(cx: &Context<'_>) -> Result<Response> {
     let key = changeable(cx, Right::ChangeAllKeys)?;
+    cx.or_form(change_limits(cx, &key).await, &key.name, || super::detail::limits_form(cx, &key))
+}
+
+async fn change_limits(cx: &Context<'_>, key: &KeyInfo) -> Result<Response> {
     let mut policy = key.policy();
     limits::apply(&mut policy, &cx.form)?;
     tags::apply(&mut policy, &cx.form)?;

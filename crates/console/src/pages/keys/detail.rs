@@ -13,7 +13,7 @@ use crate::context::{Context, Page};
 use crate::pages::key_use::KeyUse;
 use crate::pages::managers::Managers;
 use crate::pages::{budgets, diff, limits, tags};
-use crate::params::{Choice, choice};
+use crate::params::{Choice, Link, choice};
 use crate::source::KeyInfo;
 use crate::ui::{self, format};
 
@@ -69,18 +69,27 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
-fn forms(cx: &Context<'_>, key: &KeyInfo) -> Markup {
-    let action = |name: &str| {
-        let mut link = cx.link_to("/keys", &key.id);
-        link.path = format!("{}/{name}", link.path);
-        link
+fn action(cx: &Context<'_>, key: &KeyInfo, name: &str) -> Link {
+    let mut link = cx.link_to("/keys", &key.id);
+    link.path = format!("{}/{name}", link.path);
+    link
+}
+
+pub(super) fn limits_form(cx: &Context<'_>, key: &KeyInfo) -> Markup {
+    let fields = html! {
+        input type="hidden" name="revision" value=(cx.form.get("revision").unwrap_or(&key.revision.to_string()));
+        (limits::fields(&key.policy(), Managers::default(), &cx.form))
+        (tags::field(&key.policy(), &cx.form))
     };
+    let form = ui::change_form_again(&action(cx, key, "limits"), &cx.form, fields, html! { button.primary { "Save limits" } });
+    ui::card("Its own limits and cost tags", "Limits of the workspace and the organization apply too.", form)
+}
+
+fn forms(cx: &Context<'_>, key: &KeyInfo) -> Markup {
+    let action = |name: &str| action(cx, key, name);
     let overlap = html! { select name="overlap" { @for overlap in OVERLAPS { option value=(overlap.name) { (overlap.label) } } } };
     html! {
-        @if may_change(cx, key, Right::ChangeAllKeys) {
-            @let fields = html! { input type="hidden" name="revision" value=(key.revision); (limits::fields(&key.policy(), Managers::default())) (tags::field(&key.policy())) };
-            (ui::card("Its own limits and cost tags", "Limits of the workspace and the organization apply too.", ui::change_form(&action("limits"), fields, html! { button.primary { "Save limits" } })))
-        }
+        @if may_change(cx, key, Right::ChangeAllKeys) { (limits_form(cx, key)) }
         @if may_change(cx, key, Right::ChangeKeys) {
             @let confirm = html! { label.check { input type="checkbox" name="confirm" required; "Revoke it permanently" } };
             div.columns {

@@ -56,16 +56,7 @@ pub(super) fn view(cx: &Context<'_>, target: &Target, outcome: Markup) -> Page {
 
 /// The form again, with everything that was typed except for a secret.
 pub(super) fn rejected(cx: &Context<'_>, target: &Target, status: StatusCode, problems: &[String]) -> Response {
-    let outcome = html! {
-        div.notice.bad role="alert" {
-            div.text {
-                strong { "Nothing was changed." }
-                ul { @for problem in problems { li { (ui::message(problem)) } } }
-                @if cx.form.get("secret").is_some() { "Enter the secret again: it is never sent back to the browser." }
-            }
-        }
-    };
-    (status, cx.show(&view(cx, target, outcome))).into_response()
+    (status, cx.show(&view(cx, target, ui::rejection(&cx.form, problems)))).into_response()
 }
 
 fn form(cx: &Context<'_>, target: &Target, spec: &Value) -> Markup {
