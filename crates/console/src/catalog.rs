@@ -133,6 +133,12 @@ impl Catalog {
         self.issuers.iter().filter(|issuer| person.is_at(&issuer.issuer)).map(|issuer| person.usage_key(&issuer.name))
     }
 
+    /// The person whose tokens usage has under this id.
+    pub(crate) fn holder_of(&self, usage_id: &str) -> Option<PersonId> {
+        let (name, subject) = PersonId::split_usage_key(usage_id)?;
+        Some(PersonId::new(&self.issuers.iter().find(|issuer| issuer.name == name)?.issuer, subject))
+    }
+
     pub(crate) fn offer(&self, endpoint: &str) -> Option<Offer<'_>> {
         self.by_name.get(endpoint).map(|index| self.offer_at(*index))
     }

@@ -34,7 +34,7 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
             ("Statement", &["/statement"], Right::Read),
             ("Budgets", &["/budgets"], Right::Read),
             ("Keys and teams", &["/keys", "/team"], Right::Details),
-            ("People", &["/people"], Right::ReadMesh),
+            ("People", &["/people"], Right::AllDetails),
         ],
     ),
     (

@@ -1,143 +1,232 @@
-//! People with their keys, use and budgets, and disabling one.
+//! People with their keys, spend and budgets.
 
-use std::collections::BTreeSet;
+pub(crate) mod changes;
+pub(crate) mod person;
+
+use std::collections::BTreeMap;
 
 use axum::response::Response;
-use http::Method;
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tidegate_admin::Result;
 use tidegate_admin::read::Budget;
-use tidegate_admin::{Result, Role};
 use tidegate_identity::PersonId;
 
 use super::budgets;
-use super::fields::{items, text};
 use super::key_use::{KeyUse, Use};
-use crate::access::Right;
+use super::spenders::Spenders;
+use crate::access::{Right, Scope};
 use crate::catalog::Catalog;
-use crate::context::{Context, Page};
+use crate::context::{Context, Format, Page};
 use crate::csv;
-use crate::params::{Link, encode};
+use crate::params::Link;
 use crate::ui::{self, charts, format};
 
-/// A person of the admin API's list, with what the page adds.
+/// A person as the admin API has them.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Person {
+    id: String,
+    name: Option<String>,
+    disabled: bool,
+    erased: bool,
+    workspaces: Vec<String>,
+    keys: Vec<String>,
+    revoked_keys: Vec<String>,
+    team_keys: Vec<NamedKey>,
+    grants: Vec<Grant>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct NamedKey {
+    id: String,
+    name: String,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Grant {
+    workspace: String,
+    period: String,
+    amount_usd: String,
+    expires_at: u64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PeopleList {
+    people: Vec<Person>,
+    more: bool,
+}
+
+#[derive(Serialize)]
 struct Row {
-    person: Value,
-    /// `None` if usage cannot be read.
-    used: Option<Use>,
+    #[serde(flatten)]
+    person: Person,
+    /// Null, like the next, if usage cannot be read.
+    last_used: Option<&'static str>,
+    charged_30d_usd: Option<String>,
     /// The fullest of their own.
     budget: Option<Budget>,
+    #[serde(skip)]
+    used: Option<Use>,
+}
+
+impl Person {
+    fn shown_name(&self) -> &str {
+        let subject = self.id.split_once('#').map_or(&*self.id, |(_, subject)| subject);
+        if self.erased { "(erased)" } else { self.name.as_deref().unwrap_or(subject) }
+    }
+
+    /// Removes what the viewer may not see: other teams, keys that are not visible, and grants that have expired.
+    fn narrow(&mut self, cx: &Context<'_>, catalog: &Catalog) {
+        let is_in_scope = |workspace: &str| cx.scope.contains(&Scope::of(catalog.organisation_of(workspace), Some(workspace)));
+        let is_visible =
+            |id: &str| cx.rights.has(Right::Details) && cx.data.source.key(id).is_some_and(|key| super::keys::is_visible(cx, &key));
+        self.workspaces.retain(|workspace| is_in_scope(workspace));
+        self.grants.retain(|grant| is_in_scope(&grant.workspace) && grant.expires_at > cx.now_ms / 1_000);
+        self.keys.retain(|id| is_visible(id));
+        self.team_keys.retain(|key| is_visible(&key.id));
+        self.revoked_keys.retain(|_| cx.rights.has(Right::ReadMesh));
+    }
+
+    /// The ids of usage that are theirs: keys, revoked ones too, and tokens.
+    fn usage_ids(&self, catalog: &Catalog) -> Vec<String> {
+        let tokens = PersonId::parse(&self.id).map(|id| catalog.token_ids(&id).collect::<Vec<_>>());
+        self.keys.iter().chain(&self.revoked_keys).cloned().chain(tokens.into_iter().flatten()).collect()
+    }
+
+    fn state(&self) -> Markup {
+        if self.disabled { ui::state("off", "Disabled") } else { ui::state("ok", "Active") }
+    }
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let query = |name| cx.query.get(name).unwrap_or_default();
-    let mut list: Value = match cx.data.source.admin() {
-        Some(_) => {
-            cx.read(Link::new("/people".to_owned()).with("search", query("q")).with("after", query("cursor")).with("limit", PAGE)).await?
-        }
-        None => json!({ "people": [], "more": false }),
-    };
-    let next = items(&list["people"]).last().filter(|_| list["more"] == true).map(|last| cx.here().with("cursor", text(&last["id"])));
-    let (catalog, used) = (cx.catalog()?, KeyUse::load(cx, cx.scope.usage_filter()).await);
-    let mut people = items(&list["people"]).to_vec();
-    // They have no place in the order of the others, so they come on the last page.
-    people.extend(used.iter().filter(|_| next.is_none()).flat_map(|used| with_tokens_only(cx, &catalog, used)));
-    let ids_of = |person: &Value| -> Vec<String> {
-        let id = PersonId::parse(text(&person["id"]));
-        items(&person["keys"]).iter().map(|id| text(id).to_owned()).chain(id.iter().flat_map(|id| catalog.token_ids(id))).collect()
-    };
-    // All keys and tokens of a person share their budgets.
-    let limits = budgets::own::load(cx, people.iter().filter_map(|person| ids_of(person).into_iter().next()).collect()).await;
-    let own = budgets::combined(limits.budgets.into_iter().filter(|budget| budget.user.is_some()).collect());
-    let row = |person: Value| {
-        let keys = ids_of(&person);
-        let budgets = own.iter().filter(|budget| budget.for_key.as_ref().is_some_and(|key| keys.contains(key)));
-        Row {
-            used: used.as_ref().map(|used| keys.iter().map(|id| used.of(id)).fold(Use::default(), Use::and)),
-            budget: budgets.max_by(|a, b| budgets::share_of(a).total_cmp(&budgets::share_of(b))).cloned(),
-            person,
-        }
-    };
-    let rows: Vec<Row> = people.into_iter().map(row).collect();
-    list["people"] = rows.iter().map(Row::as_json).collect();
-    cx.respond(&list, Some(as_csv), || Page {
+    let catalog = cx.catalog()?;
+    let used = KeyUse::load(cx, cx.scope.usage_filter()).await;
+    let mut rows = load(cx, &catalog, used.as_ref()).await?;
+    let mut next = None;
+    if cx.format()? != Format::Csv {
+        rows.retain(|row| cx.query.get("cursor").is_none_or(|after| *row.person.id > *after));
+        next = (rows.len() > PAGE).then(|| cx.here().with("cursor", &rows[PAGE - 1].person.id));
+        rows.truncate(PAGE);
+        add_budgets(cx, &catalog, &mut rows).await;
+    }
+    if cx.format()? == Format::Json {
+        return cx.respond(&json!({ "people": rows, "more": next.is_some() }), None, Page::default);
+    }
+    cx.respond(&rows, Some(|rows| as_csv(rows)), || Page {
         title: "People".into(),
+        controls: html! { a.button href=(cx.link("/usage").with("by", "person")) { "Spend by person" } },
         body: html! {
             @if cx.data.source.admin().is_none() {
                 p.notice.none { (ui::message("This edge is configured by its file. To disable a person, add them to `disabled_subjects` of their issuer.")) }
             }
             (ui::card("People", "Everyone who has signed in to the console, has used a token within 30 days, or is disabled.", table(cx, &rows, next)))
-            @if cx.may(Right::ChangePeople) { (form(cx)) }
+            @if cx.may(Right::ChangePeople) { (changes::disable_anybody(cx)) }
         },
         command: "tidegate people list".into(),
         ..Page::default()
     })
 }
 
-/// Those who have used a token and never signed in, the highest spend first.
-fn with_tokens_only(cx: &Context<'_>, catalog: &Catalog, used: &KeyUse) -> Vec<Value> {
-    let search = cx.query.get("q").unwrap_or_default().to_lowercase();
-    let person = |key: &str| {
-        let (name, subject) = PersonId::split_usage_key(key)?;
-        let id = PersonId::new(&catalog.issuers.iter().find(|issuer| issuer.name == name)?.issuer, subject);
-        (id.as_str().to_lowercase().contains(&search) && cx.data.source.person(&id).is_none()).then_some(id)
-    };
-    let mut found: Vec<(PersonId, Use)> = used.0.iter().filter_map(|(key, used)| Some((person(key)?, *used))).collect();
-    found.sort_by(|a, b| b.1.month.cmp(&a.1.month).then_with(|| a.0.as_str().cmp(b.0.as_str())));
-    let mut seen = BTreeSet::new();
-    found.retain(|(id, _)| seen.insert(id.to_string()));
-    if found.len() > PAGE {
-        cx.lacks(format!(
-            "Of {} people who only use tokens, the {PAGE} with the highest spend are listed. Search for others.",
-            found.len()
-        ));
+/// All people of the scope who pass the search, by id.
+async fn load(cx: &Context<'_>, catalog: &Catalog, used: Option<&KeyUse>) -> Result<Vec<Row>> {
+    let search = cx.query.get("q").unwrap_or_default();
+    let mut people = BTreeMap::<String, Person>::new();
+    let mut has_more = cx.data.source.admin().is_some();
+    while has_more {
+        let after = people.keys().next_back().cloned().unwrap_or_default();
+        let list: PeopleList =
+            cx.read(Link::new("/people".to_owned()).with("search", search).with("after", after).with("limit", 10_000)).await?;
+        has_more = list.more;
+        people.extend(list.people.into_iter().map(|person| (person.id.clone(), person)));
     }
-    found
-        .iter()
-        .take(PAGE)
-        .map(|(id, _)| json!({ "id": id.as_str(), "name": null, "disabled": false, "workspaces": [], "keys": [] }))
-        .collect()
+    let by_key = || used.into_iter().flat_map(|used| &used.0);
+    let spenders = Spenders::load(cx, by_key().map(|(key, _)| &**key));
+    let erased_keys = people
+        .values()
+        .filter(|person| person.erased)
+        .flat_map(|person| person.usage_ids(catalog).into_iter().map(|key| (key, person.id.clone())));
+    let erased_keys: BTreeMap<String, String> = erased_keys.collect();
+    let mut by_person = BTreeMap::<String, Use>::new();
+    for (key, of_key) in by_key() {
+        let id = PersonId::parse(spenders.person_id(key)).or_else(|| catalog.holder_of(key).filter(|_| spenders.person_id(key) == &**key));
+        if let Some(id) = id.map(|id| id.to_string()).or_else(|| erased_keys.get(&**key).cloned()) {
+            let sum = by_person.entry(id).or_default();
+            *sum = sum.and(*of_key);
+        }
+    }
+    // Those who only use tokens have no record.
+    for id in by_person.keys().filter(|id| id.to_lowercase().contains(&search.to_lowercase())) {
+        people.entry(id.clone()).or_insert_with(|| Person { id: id.clone(), ..Person::default() });
+    }
+    let row = |mut person: Person| {
+        person.narrow(cx, catalog);
+        let own = by_person.get(&person.id).copied();
+        let used = used.map(|_| own.unwrap_or_default());
+        (cx.scope.is_mesh() || own.is_some() || !person.workspaces.is_empty()).then(|| Row {
+            person,
+            last_used: used.map(Use::last),
+            charged_30d_usd: used.map(|used| used.month.to_string()),
+            budget: None,
+            used,
+        })
+    };
+    Ok(people.into_values().filter_map(row).collect())
 }
 
-impl Row {
-    fn as_json(&self) -> Value {
-        let mut person = self.person.clone();
-        person["last_used"] = json!(self.used.map(Use::last));
-        person["charged_30d_usd"] = json!(self.used.map(|used| used.month.to_string()));
-        person["budget"] = json!(self.budget);
-        person
+/// All keys and tokens of a person share their budgets, so one of them is asked for.
+async fn add_budgets(cx: &Context<'_>, catalog: &Catalog, rows: &mut [Row]) {
+    let key_of = |row: &Row| {
+        let token = || {
+            catalog.token_ids(&PersonId::parse(&row.person.id)?).next().filter(|_| cx.scope.is_mesh() || row.person.workspaces.is_empty())
+        };
+        row.person.keys.first().cloned().or_else(token)
+    };
+    let limits = budgets::own::load(cx, rows.iter().filter_map(key_of).collect()).await;
+    let own = budgets::combined(limits.budgets.into_iter().filter(|budget| budget.user.is_some()).collect());
+    for row in rows {
+        let key = key_of(row);
+        let budgets = own.iter().filter(|budget| key.is_some() && budget.for_key == key);
+        row.budget = budgets.max_by(|a, b| budgets::share_of(a).total_cmp(&budgets::share_of(b))).cloned();
     }
 }
 
-fn as_csv(list: &Value) -> String {
-    let line = |person: &Value| {
-        let [id, name, last_used, charged] = ["id", "name", "last_used", "charged_30d_usd"].map(|field| text(&person[field]).to_owned());
-        let [workspaces, keys] = ["workspaces", "keys"].map(|field| items(&person[field]).iter().map(text).collect::<Vec<_>>().join(" "));
-        [id, name, person["disabled"].to_string(), workspaces, keys, last_used, charged]
+fn as_csv(rows: &[Row]) -> String {
+    let line = |Row { person, last_used, charged_30d_usd, .. }: &Row| {
+        let [name, charged] = [&person.name, charged_30d_usd].map(|text| text.clone().unwrap_or_default());
+        [
+            person.id.clone(),
+            name,
+            person.disabled.to_string(),
+            person.workspaces.join(" "),
+            person.keys.join(" "),
+            csv::optional(*last_used),
+            charged,
+        ]
     };
-    csv::table(["id", "name", "disabled", "workspaces", "keys", "last_used", "charged_30d_usd"], items(&list["people"]).iter().map(line))
+    csv::table(["id", "name", "disabled", "workspaces", "keys", "last_used", "charged_30d_usd"], rows.iter().map(line))
 }
 
 fn table(cx: &Context<'_>, all: &[Row], next: Option<Link>) -> Markup {
     let rows = html! {
-        (ui::head(&["Name", "State", "Member of", "Personal keys", "Last use", "Own budget", "#Charged, 30 days", "(Actions)"]))
+        (ui::head(&["Name", "State", "Member of", "Keys", "Last use", "Own budget", "#Charged, 30 days"]))
         tbody {
-            @for Row { person, used, budget } in all {
-                @let (id, is_disabled) = (text(&person["id"]), person["disabled"] == true);
-                @let subject = id.rsplit_once('#').map_or(id, |(_, subject)| subject);
-                @let (name, workspaces) = (person["name"].as_str().unwrap_or(subject), items(&person["workspaces"]).iter().map(text).collect::<Vec<_>>());
+            @for Row { person, used, budget, .. } in all {
+                @let own: Vec<_> = person.keys.iter().filter_map(|id| cx.data.source.key(id)).map(|key| key.name).collect();
+                @let of_teams: Vec<&str> = person.team_keys.iter().map(|key| &*key.name).collect();
                 tr {
-                    th.clip title=(id) { a href=(cx.link("/requests").with("person", subject)) { (name) } small { (id) } }
-                    td { @if is_disabled { (ui::state("off", "Disabled")) } @else { (ui::state("ok", "Active")) } }
-                    td { @if workspaces.is_empty() { (format::DASH) } @else { (format::list(&workspaces, 2)) } }
-                    td { (keys(cx, items(&person["keys"]))) }
+                    th.wrap title=(person.id) { a.action href=(cx.link_to("/people", &person.id)) { (person.shown_name()) } }
+                    td { (person.state()) }
+                    td.wrap.slim { @if person.workspaces.is_empty() { (format::DASH) } @else { (format::list(&person.workspaces, 2)) } }
+                    td.wrap.slim {
+                        @if own.is_empty() && of_teams.is_empty() { (format::DASH) } @else { (format::list(&own, 3)) }
+                        @if !of_teams.is_empty() { small { "For teams: " (format::list(&of_teams, 3)) } }
+                    }
                     td { (used.map_or(format::DASH, Use::last)) }
                     td { @if let Some(budget) = budget { (own_budget(budget)) } @else { (format::DASH) } }
                     td.num { @if let Some(used) = used { (ui::money(used.month)) } @else { (format::DASH) } }
-                    td { @if cx.may(Right::ChangePeople) {
-                        @let (label, path) = if is_disabled { ("Enable", "/people/enable") } else { ("Disable", "/people/disable") };
-                        (ui::inline_form(&cx.link(path), &[("person", id)], &format!("Reason to {} {name}", label.to_lowercase()), html! { button.danger[!is_disabled] { (label) } }))
-                    } }
                 }
             }
         }
@@ -149,44 +238,12 @@ fn table(cx: &Context<'_>, all: &[Row], next: Option<Link>) -> Markup {
     }
 }
 
-fn keys(cx: &Context<'_>, ids: &[Value]) -> Markup {
-    html! {
-        @for key in ids.iter().filter_map(|id| cx.data.source.key(text(id))) { a.action.clip.short.block href=(cx.link_to("/keys", &key.id)) { (key.name) } }
-        @if ids.is_empty() { (format::DASH) }
-    }
-}
-
 fn own_budget(budget: &Budget) -> Markup {
     let share = budgets::share_of(budget);
     html! {
         (charts::meter(share, if share >= 1.0 { "bad" } else { "ok" }))
         small { (ui::money(budgets::usd(budget.used_micro_usd))) " of " (ui::money(budgets::usd(budget.amount_micro_usd))) ", " (budgets::period(budget)) }
     }
-}
-
-fn form(cx: &Context<'_>) -> Markup {
-    let fields = html! {
-        (ui::field("Person", html! { input name="person" required value=[cx.query.get("person")] placeholder="jwt:NAME:SUBJECT"; }))
-        label.check { input type="checkbox" name="kill_streams"; "Also cut their running streams" }
-        label.check { input type="checkbox" name="keep_team_keys"; "Keep the keys that they created for teams" }
-    };
-    let form = ui::change_form(&cx.link("/people/disable"), fields, html! { button.danger { "Disable" } });
-    let note = "Disabling ends a person's sessions. Edges reject their tokens, and all keys that they created, within seconds.";
-    html! { div #disable { (ui::card("Disable anybody, with options", note, form)) } }
-}
-
-pub(crate) async fn disable(cx: &Context<'_>) -> Result<Response> {
-    let is_set = |name| cx.form.get(name).is_some();
-    change(cx, "disable", json!({ "kill_streams": is_set("kill_streams"), "keep_team_keys": is_set("keep_team_keys") })).await
-}
-
-pub(crate) async fn enable(cx: &Context<'_>) -> Result<Response> {
-    change(cx, "enable", json!({})).await
-}
-
-async fn change(cx: &Context<'_>, action: &str, body: Value) -> Result<Response> {
-    cx.change(Role::KeyAdmin, Method::POST, &format!("/people/{}/{action}", encode(cx.form.required("person")?)), body).await?;
-    Ok(cx.redirect(&cx.link("/people")))
 }
 
 const PAGE: usize = 100;

@@ -137,6 +137,11 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     async fn read(caller: Caller) -> Json<Value> {
         let organisation = if caller.path.contains("globex") { "globex" } else { "acme" };
         let spec = if caller.path.contains("/workspace/") { json!({ "organisation": organisation }) } else { json!({}) };
+        for (subject, workspace, key) in [("member", "search", "own-key"), ("claims", "globex-claims", "globex-key")] {
+            if caller.path.ends_with(&format!("%23{subject}")) {
+                return Json(json!({ "id": format!("https://idp.test#{subject}"), "workspaces": [workspace], "keys": [key] }));
+            }
+        }
         if caller.path.ends_with("/provider/a") {
             return Json(json!({ "revision": 1, "spec": { "credentials": [{ "name": "main", "secret": "sealed" }] } }));
         }
@@ -164,6 +169,8 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     let routes = reads.into_iter().fold(Routes::new(), |routes, path| routes.get(path, read, Read.to("", "")));
     let routes = routes
         .get("/people", read, Read.to("", ""))
+        .get("/people/{id}", read, Read.to("", ""))
+        .put("/people/{id}/{action}", change, keys)
         .get("/offers", read, Read.to("", ""))
         .get("/resources/{kind}", read, Read.to("", ""))
         .post("/providers/{slug}/test", change, operator)

@@ -100,7 +100,7 @@ fn forms(cx: &Context<'_>, key: &KeyInfo) -> Markup {
     }
 }
 
-pub(super) fn state(key: &KeyInfo, now_ms: u64) -> Markup {
+pub(in crate::pages) fn state(key: &KeyInfo, now_ms: u64) -> Markup {
     match (key.disabled, key.is_expired(now_ms)) {
         (true, _) => ui::state("off", "Disabled"),
         (_, true) => ui::state("off", "Expired"),

@@ -1,0 +1,160 @@
+//! Disabling, enabling and erasing a person, and their grants.
+
+use axum::response::Response;
+use http::Method;
+use maud::{Markup, html};
+use serde_json::{Value, json};
+use tidegate_admin::{AdminError, Result, Role};
+use tidegate_ledger::Money;
+
+use super::Person;
+use super::person::{self, Profile};
+use crate::access::{Right, Scope};
+use crate::context::{Context, Page, forbidden};
+use crate::pages::fields::{items, text};
+use crate::params::{Link, encode};
+use crate::ui::{self, format};
+
+pub(super) fn disable_anybody(cx: &Context<'_>) -> Markup {
+    let person = cx.form.get("person").or(cx.query.get("person"));
+    let fields =
+        ui::field("E-mail address, name or ID", html! { input name="person" required value=[person] placeholder="ann@example.org"; });
+    let form = ui::change_form_again(&cx.link("/people/disable"), &cx.form, fields, html! { button.danger { "Disable…" } });
+    let note = "`ISSUER#SUBJECT` disables somebody who has not signed in yet. If they have keys, the next page names them.";
+    html! { div #disable { (ui::card("Disable a person", note, form)) } }
+}
+
+/// On the person's page, and as the confirmation of [`disable_anybody`].
+pub(super) fn access_forms(cx: &Context<'_>, person: &Person) -> Markup {
+    let id = html! { input type="hidden" name="person" value=(person.id); };
+    let form = |path: &str, fields: Markup, button: Markup| ui::change_form_again(&cx.link(path), &cx.form, fields, button);
+    if person.disabled && cx.path != "/people/disable" {
+        let erase = "Their name and claims are deleted, and their spend stays under a pseudonym. Entries of the audit log keep the name.";
+        return html! {
+            div.columns {
+                (ui::card("Enable", "The keys that were disabled with them work again.", form("/people/enable", id.clone(), html! { button { "Enable" } })))
+                @if !person.erased { (ui::card("Erase their name", erase, form("/people/erase", id, html! { button.danger { "Erase" } }))) }
+            }
+        };
+    }
+    let own: Vec<String> = person.keys.iter().filter_map(|id| cx.data.source.key(id)).map(|key| key.name).collect();
+    let of_teams: Vec<&str> = person.team_keys.iter().map(|key| &*key.name).collect();
+    let fields = html! {
+        (id)
+        input type="hidden" name="confirmed" value="on";
+        @if !own.is_empty() { p.whole { "These personal keys stop: " strong { (own.join(", ")) } "." } }
+        @if !of_teams.is_empty() {
+            p.whole { "They created these keys for teams, and services may depend on them: " strong { (of_teams.join(", ")) } "." }
+            label.check { input type="checkbox" name="keep_team_keys" checked; "Keep the keys for teams working. Rotate them if the person knows their secrets" }
+        }
+        label.check { input type="checkbox" name="kill_streams" checked[cx.form.get("kill_streams").is_some()]; "Also cut their running streams" }
+    };
+    let note = "Their sessions end, and their tokens and keys are rejected within seconds.";
+    html! { div #disable { (ui::card("Disable", note, form("/people/disable", fields, html! { button.danger { "Disable" } }))) } }
+}
+
+pub(crate) async fn disable(cx: &Context<'_>) -> Result<Response> {
+    let is_set = |name| cx.form.get(name).is_some();
+    let disable = async {
+        if !is_set("confirmed") {
+            // The change reports somebody who cannot be found.
+            let known = cx.read::<Person>(Link::new(format!("/people/{}", encode(cx.form.required("person")?)))).await.unwrap_or_default();
+            if !known.keys.is_empty() || !known.team_keys.is_empty() {
+                return Ok(cx.show(&Page { title: known.shown_name().to_owned(), body: access_forms(cx, &known), ..Page::default() }));
+            }
+        }
+        change(cx, "disable", json!({ "kill_streams": is_set("kill_streams"), "keep_team_keys": is_set("keep_team_keys") })).await
+    };
+    cx.or_form(disable.await, "People", || disable_anybody(cx))
+}
+
+pub(crate) async fn enable(cx: &Context<'_>) -> Result<Response> {
+    change(cx, "enable", json!({})).await
+}
+
+pub(crate) async fn erase(cx: &Context<'_>) -> Result<Response> {
+    change(cx, "erase", json!({})).await
+}
+
+async fn change(cx: &Context<'_>, action: &str, body: Value) -> Result<Response> {
+    cx.change(Role::KeyAdmin, Method::POST, &format!("/people/{}/{action}", encode(cx.form.required("person")?)), body).await?;
+    Ok(cx.redirect(&cx.link("/people")))
+}
+
+/// Those in force.
+pub(super) fn grants(cx: &Context<'_>, person: &Person) -> Markup {
+    let rows = html! {
+        (ui::head(&["Team", "On top of their budget", "Ends", "(Actions)"]))
+        tbody {
+            @for grant in &person.grants {
+                tr {
+                    td { (grant.workspace) }
+                    td { (ui::money(Money::parse_usd(&grant.amount_usd).unwrap_or_default())) " " (per(&grant.period)) }
+                    td { (format::utc(grant.expires_at.saturating_mul(1_000), "%Y-%m-%d %H:%M")) }
+                    td { @if may_grant(cx, &grant.workspace) {
+                        @let budget = format!("{} {}", grant.period, grant.workspace);
+                        @let fields = [("person", &*person.id), ("budget", &budget), ("amount", "0")];
+                        (ui::inline_form(&cx.link("/people/grant"), &fields, &format!("Reason to end the grant in {}", grant.workspace), html! { button { "End" } }))
+                    } }
+                }
+            }
+        }
+    };
+    html! { @if !person.grants.is_empty() { (ui::card("Grants", "", ui::table("Grants", rows))) } }
+}
+
+pub(super) fn grant_form(cx: &Context<'_>, profile: &Profile) -> Markup {
+    let Ok(catalog) = cx.catalog() else { return Markup::default() };
+    let teams = catalog.teams.iter().filter_map(|team| Some((team.workspace.as_ref()?, &team.limits)));
+    let teams: Vec<_> = teams.filter(|(workspace, _)| profile.teams.contains(*workspace) && may_grant(cx, workspace)).collect();
+    if teams.is_empty() || profile.person.disabled || cx.viewer.is_person(&profile.person.id) {
+        return Markup::default();
+    }
+    let mut budgets = Vec::new();
+    for (workspace, limit) in teams.iter().flat_map(|(workspace, limits)| items(limits).iter().map(move |limit| (workspace, limit))) {
+        let period = limit.as_object().into_iter().flatten().find_map(|(name, _)| name.strip_prefix("spend_")?.rsplit('_').next());
+        if let (Some(period), Ok(most)) = (period, Money::parse_usd(text(&limit["max_grant"]))) {
+            budgets.push((format!("{period} {workspace}"), format!("{workspace}: up to {} more {}", format::money(most), per(period))));
+        }
+    }
+    if budgets.is_empty() {
+        let advice = "An operator can allow that with `max_grant` on the team's budget per person.";
+        return ui::card("Grant more", "", ui::empty("Their team allows no grants", advice));
+    }
+    let sent = &cx.form;
+    let fields = html! {
+        input type="hidden" name="person" value=(profile.person.id);
+        label.wide {
+            span { "Budget" }
+            select name="budget" { @for (value, label) in &budgets { option value=(value) selected[sent.get("budget") == Some(value)] { (label) } } }
+        }
+        (ui::field("Amount on top, USD", html! { input name="amount" value=[sent.get("amount")] required inputmode="decimal"; }))
+        (ui::field("Last day, UTC", html! { input type="date" name="until" value=[sent.get("until")] required min=(format::date(cx.now_ms)); }))
+    };
+    let note = "It raises only this person's own budget. Those of the team and the organization still apply.";
+    ui::card("Grant more", note, ui::change_form_again(&cx.link("/people/grant"), sent, fields, html! { button.primary { "Grant" } }))
+}
+
+pub(crate) async fn grant(cx: &Context<'_>) -> Result<Response> {
+    let budget = cx.form.required("budget")?.split_once(' ');
+    let (period, workspace) = budget.ok_or_else(|| AdminError::bad_request("Choose a budget."))?;
+    if !may_grant(cx, workspace) {
+        return Err(forbidden("A grant needs `owner` of the team, or `key-admin`."));
+    }
+    let profile = person::load(cx, cx.form.required("person")?).await?;
+    let id = &profile.person.id;
+    let body =
+        json!({ "workspace": workspace, "period": period, "amount_usd": cx.form.required("amount")?, "until": cx.form.get("until") });
+    let granted = cx.change(Role::KeyAdmin, Method::PUT, &format!("/people/{}/grant", encode(id)), body).await;
+    cx.or_form(granted.map(|_| cx.redirect(&cx.link_to("/people", id))), profile.person.shown_name(), || grant_form(cx, &profile))
+}
+
+fn may_grant(cx: &Context<'_>, workspace: &str) -> bool {
+    let Ok(catalog) = cx.catalog() else { return false };
+    let scope = Scope::of(catalog.organisation_of(workspace), Some(workspace));
+    cx.data.source.admin().is_some() && cx.viewer.rights(&scope).has(Right::ChangeAllKeys)
+}
+
+fn per(period: &str) -> String {
+    if period == "total" { "in total".to_owned() } else { format!("a {period}") }
+}
