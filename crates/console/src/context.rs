@@ -223,10 +223,15 @@ impl<'a> Context<'a> {
     }
 
     /// The same for a change that needs several roles.
-    pub(crate) async fn change_with(&self, roles: &[AdminRole], method: Method, path: &str, mut body: Value) -> Result<Value> {
+    pub(crate) async fn change_with(&self, roles: &[AdminRole], method: Method, path: &str, body: Value) -> Result<Value> {
+        self.change_part(roles, "", method, path, body).await
+    }
+
+    /// The same for one of several changes of a form. `part` tells their idempotency keys apart.
+    pub(crate) async fn change_part(&self, roles: &[AdminRole], part: &str, method: Method, path: &str, mut body: Value) -> Result<Value> {
+        let key = format!("{}{part}", self.form.required("nonce")?);
         body["reason"] = self.form.required("reason")?.into();
-        let request =
-            Request::builder().method(method).uri(format!("{PREFIX}{path}")).header("idempotency-key", self.form.required("nonce")?);
+        let request = Request::builder().method(method).uri(format!("{PREFIX}{path}")).header("idempotency-key", key);
         let response = self.call_with(roles, request, body.to_string().into()).await?;
         // A linearizable read, after which this node has the change. If it fails, the next page may be a moment behind.
         let _ = self.call::<Value>(AdminRole::Viewer, Request::get(format!("{PREFIX}/overrides")), Bytes::new()).await;

@@ -44,7 +44,7 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
             ("Batches", &["/batches"], Right::AllDetails),
             ("Files", &["/files"], Right::ReadMesh),
             ("Policies and tools", &["/policies"], Right::Read),
-            ("Settings", &["/settings"], Right::ReadMesh),
+            ("Settings", &["/settings", "/add"], Right::ReadMesh),
             ("Cluster", &["/cluster"], Right::ReadMesh),
             ("Changes", &["/changes"], Right::ReadMesh),
             ("Set up", &["/setup"], Right::Operate),

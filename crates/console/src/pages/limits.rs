@@ -118,7 +118,7 @@ fn added(form: &Params) -> Result<Option<Value>> {
     }
 }
 
-pub(super) fn amount(name: &str, label: &str, text: &str) -> Result<Value> {
+fn amount(name: &str, label: &str, text: &str) -> Result<Value> {
     let value = if name.starts_with("spend_") {
         Money::parse_usd(text).ok().map(|usd| json!(usd.to_string()))
     } else {
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn each_limit_has_a_field_of_its_own_that_names_its_scope() {
         let mut team = json!({ "limits": [{ "spend_per_day": 1, "per_user": true }, { "spend_per_week": 2, "models": ["a/b"] }] });
-        let form = fields(&team, Managers::default()).into_string();
+        let form = fields(&team, Managers::default(), &Params::default()).into_string();
         assert!(
             form.contains("USD a day per user") && form.contains("USD a week for a/b") && !form.contains(r#"name="spend_per_day" value"#)
         );

@@ -8,6 +8,7 @@ pub(crate) mod credentials;
 pub(crate) mod editor;
 pub(crate) mod list;
 mod sections;
+pub(crate) mod tasks;
 pub(crate) mod trial;
 
 use axum::response::Response;
@@ -18,6 +19,7 @@ use tidegate_admin::{AdminError, Result};
 use tidegate_spec::document::emit;
 
 use self::sections::{SECTIONS, Section};
+use crate::access::Right;
 use crate::context::{Context, Page};
 use crate::params::{Link, encode};
 use crate::ui;
@@ -39,6 +41,7 @@ pub(crate) async fn index(cx: &Context<'_>) -> Result<Response> {
             html! { section.card { (ui::empty("This edge is configured by its file", "Edit the file; the edge reloads it. `tidegate serve` and control nodes have forms here.")) } }
         } else {
             html! {
+                @if cx.may(Right::Operate) { (tasks::card(cx)) h2 { "All settings" } }
                 div.columns {
                     @for section in SECTIONS { section.card { h2 { a href=(section.link(cx, "")) { (section.title) } } p.muted { (ui::message(section.about)) } } }
                 }

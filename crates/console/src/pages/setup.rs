@@ -148,8 +148,8 @@ fn provider_step(cx: &Context<'_>, data: &Setup) -> Markup {
         @if !is_first { p { (ui::state("ok", "Added")) " " (data.providers.join(", ")) ". " a href=(cx.link("/models")) { "Models and prices" } } }
         @if open.is_empty() {
             p.links {
-                a.button.primary[is_first] href=(cx.link("/settings/providers/edit")) { "Add a provider" }
-                a href=(cx.link("/settings/servers/edit")) { "Add your own model server" }
+                a.button.primary[is_first] href=(cx.link("/add/provider")) { "Add a provider" }
+                a href=(cx.link("/add/server")) { "Add your own model server" }
             }
         } @else if !may_add(cx) {
             p.note { (ui::message("Adding a provider also needs the role `secret-admin`.")) }
@@ -178,7 +178,7 @@ fn credential_form(cx: &Context<'_>, offers: &[&Offer], is_next: bool) -> Markup
     };
     html! {
         (form(cx, "/setup/provider", "Added a provider in the console", fields))
-        p.note { "The credential is stored encrypted. Clouds and your own model servers have their forms under " a href=(cx.link("/settings")) { "Settings" } "." }
+        p.note { "The credential is stored encrypted. You can also add " a href=(cx.link("/add/server")) { "your own model server" } ", or a cloud under " a href=(cx.link("/settings")) { "Settings" } "." }
     }
 }
 

@@ -98,6 +98,8 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     // These need a second role.
     ("/setup/provider", "/setup/provider", Some("provider=openai&secret=s"), ""),
     ("/setup/key", "/setup/key", Some("name=n"), ""),
+    ("/add/{task}", "/add/team", None, "o"),
+    ("/add/{task}", "/add/server", Some("name=gpu&engine=vllm&base_url=http://b.test"), "o"),
     ("/settings", "/settings", None, "voks"),
     ("/settings/{section}", "/settings/issuers", None, "voks"),
     ("/settings/{section}/edit", "/settings/providers/edit?name=a", None, "voks"),

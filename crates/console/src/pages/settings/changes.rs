@@ -22,17 +22,17 @@ use crate::ui::{self, format};
 
 /// What was reviewed. It goes through the browser sealed, so exactly this is applied, and no page has a secret in the clear.
 #[derive(Serialize, Deserialize)]
-struct Plan {
+pub(super) struct Plan {
     /// Only this viewer can apply it, in this section.
-    viewer: String,
-    section: String,
-    name: String,
+    pub(super) viewer: String,
+    pub(super) section: String,
+    pub(super) name: String,
     /// 0 for a new resource.
-    revision: u64,
+    pub(super) revision: u64,
     /// `None` deletes the resource.
-    spec: Option<Value>,
+    pub(super) spec: Option<Value>,
     /// By the names of their credentials.
-    secrets: BTreeMap<String, String>,
+    pub(super) secrets: BTreeMap<String, String>,
 }
 
 pub(crate) async fn plan(cx: &Context<'_>) -> Result<Response> {
@@ -97,7 +97,7 @@ impl Plan {
 
     /// Rejects what would send a secret that is there already to a new destination, whatever the viewer's roles: the session key is on every
     /// control node, and must not be worth the provider credentials.
-    async fn dry_run(&self, cx: &Context<'_>, section: &Section) -> Result<Value> {
+    pub(super) async fn dry_run(&self, cx: &Context<'_>, section: &Section) -> Result<Value> {
         let (method, path, body) = self.request(section);
         let request = Request::builder().method(method).uri(format!("{PREFIX}{path}&dry_run=true"));
         let result: Value = cx.call_with(&cx.rights.admin_roles(), request, body.to_string().into()).await?;
@@ -115,7 +115,7 @@ impl Plan {
     }
 
     /// For the admin API. The path has a query.
-    fn request(&self, section: &Section) -> (Method, String, Value) {
+    pub(super) fn request(&self, section: &Section) -> (Method, String, Value) {
         let path = format!("{}?manager=console", section.path_of(&self.name));
         match &self.spec {
             Some(spec) => (Method::PUT, path, json!({ "spec": spec, "revision": self.revision, "secrets": self.secrets })),
@@ -123,7 +123,7 @@ impl Plan {
         }
     }
 
-    fn problems(&self, error: AdminError) -> Vec<String> {
+    pub(super) fn problems(&self, error: AdminError) -> Vec<String> {
         if error.code == "precondition_failed" && self.revision == 0 {
             return vec![format!("`{}` exists already. Choose another name, or open it from the list.", self.name)];
         }
@@ -153,7 +153,7 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &Value) -> P
         && matches!(section.provider, Some(ProviderKind::Service(kinds)) if kinds != ["mcp"] && kinds != ["pass-through"]);
     let fields = html! {
         input type="hidden" name="plan" value=(cx.app.sealer.seal(Purpose::Plan, plan, cx.now_ms + REVIEW_MS));
-        label.check { input type="checkbox" name="immediate" checked[is_unused]; "Send it to all edges at once, without a staged rollout" }
+        @if !cx.is_one_server() { label.check { input type="checkbox" name="immediate" checked[is_unused]; "Send it to all edges at once, without a staged rollout" } }
     };
     let body = html! {
         @for change in own { (diff::cards(std::slice::from_ref(change))) }

@@ -6,6 +6,7 @@ use serde_json::Value;
 use tidegate_admin::Result;
 
 use super::Section;
+use super::tasks::TASKS;
 use crate::access::Right;
 use crate::context::{Context, Format, Page};
 use crate::pages::fields::{items, plain, text};
@@ -26,7 +27,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let shown = if cx.format()? == Format::Html { paging.of(&found) } else { &found };
     cx.respond(&shown, None, || Page {
         title: section.title.into(),
-        controls: html! { @if cx.may(Right::Operate) { a.button.primary href=(section.link(cx, "/edit")) { "New " (section.noun) } } },
+        controls: html! {
+            @if cx.may(Right::Operate) {
+                @let task = TASKS.iter().find(|task| task.value.sections().contains(&section.name));
+                @if let Some(task) = task { a.button.primary href=(cx.link_to("/add", task.name)) { (task.label) } }
+                a.button.primary[task.is_none()] href=(section.link(cx, "/edit")) { "New " (section.noun) @if task.is_some() { ", advanced" } }
+            }
+        },
         body: html! {
             section.card {
                 p.muted { (ui::message(section.about)) }
@@ -36,6 +43,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 @if found.is_empty() { (ui::empty(if search.is_empty() { "There are none yet" } else { "None found" }, "An operator can add one.")) }
                 @else { (table(cx, section, shown)) (paging.links(&cx.here())) }
             }
+            @if section.kind == "role_binding" { (own_bindings(cx)) }
         },
         command: "tidegate export".into(),
         ..Page::default()
@@ -57,6 +65,28 @@ fn table(cx: &Context<'_>, section: &Section, resources: &[&Value]) -> Markup {
         }
     };
     ui::table(section.title, rows)
+}
+
+/// Those of `console.bindings`, which are no resources.
+fn own_bindings(cx: &Context<'_>) -> Markup {
+    let bindings = &cx.app.config.bindings;
+    let names = |names: &[String]| if names.is_empty() { format::DASH.to_owned() } else { names.join(", ") };
+    let rows = html! {
+        (ui::head(&["Role", "Groups", "Subjects", "Only in"]))
+        tbody.dense {
+            @for binding in bindings {
+                tr {
+                    td { (binding.role.as_str()) }
+                    td.wrap { (names(&binding.groups)) }
+                    td.wrap { (names(&binding.subjects)) }
+                    td { (binding.workspace.as_deref().or(binding.organisation.as_deref()).unwrap_or(format::DASH)) }
+                }
+            }
+        }
+    };
+    let note =
+        "From `console.bindings`. They change with a restart, and are in no backup. Those under `role_bindings` have neither drawback.";
+    html! { @if !bindings.is_empty() { (ui::card("In the file of this process", note, ui::table("Bindings of the file", rows))) } }
 }
 
 fn short(value: &Value) -> String {

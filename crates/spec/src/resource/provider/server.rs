@@ -78,13 +78,13 @@ impl ServerOutput {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct ServerPrices {
-    /// Price of prompt tokens.
+    /// US dollars per million prompt tokens.
     #[serde(with = "As::<PerMillion>")]
     prompt: Rate,
-    /// Price of completion tokens.
+    /// US dollars per million completion tokens.
     #[serde(with = "As::<PerMillion>")]
     completion: Rate,
-    /// Price of prompt tokens read from the server's cache. Default: `prompt`.
+    /// US dollars per million prompt tokens read from the server's cache. Default: `prompt`.
     #[serde(default, with = "As::<Option<PerMillion>>")]
     cache_read: Option<Rate>,
 }

@@ -1,0 +1,59 @@
+//! The task that adds a workspace with its budgets, and its organization if that is new.
+
+use maud::{Markup, html};
+use serde_json::{Value, json};
+use tidegate_admin::{AdminError, Result};
+
+use super::fields::{Input, Name, dollars, required, whole_number};
+use super::{Changes, Step};
+use crate::context::Context;
+
+const NAME: Name = ("name", "Name of the team");
+const ORGANISATION: Name = ("organisation", "Organization");
+const MONTHLY: Name = ("spend_per_month", "Budget of the team");
+const WARN_AT: Name = ("warn_at", "Warn from");
+const PER_PERSON: Name = ("per_person", "Budget of each person");
+const MAX_GRANT: Name = ("max_grant", "Owners may grant a person up to");
+const CONTACT: Name = ("budget_contact", "Contact");
+
+pub(super) fn fields(cx: &Context<'_>) -> Result<Markup> {
+    let catalog = cx.catalog()?;
+    let organisations: Vec<&str> = catalog.teams.iter().filter(|team| team.workspace.is_none()).map(|team| &*team.organisation).collect();
+    let only = if let [only] = organisations[..] { only } else { "" };
+    Ok(html! {
+        (Input::of(cx, NAME).required().example("engineering").about("It becomes a workspace. The name cannot be changed later."))
+        (Input::of(cx, ORGANISATION).required().or(only).example("acme").suggesting(organisations.iter().map(|name| (*name).to_owned())).about("Who pays. A new name creates one."))
+        (Input::of(cx, MONTHLY).unit("USD a month").example("No limit").about("All keys of the team share it."))
+        (Input::of(cx, WARN_AT).unit("percent").example("No warning").about("Of the team's budget."))
+        (Input::of(cx, PER_PERSON).unit("USD a day").example("No limit").about("Each key that is not personal has it too."))
+        (Input::of(cx, MAX_GRANT).unit("USD a day more").example("No grants"))
+        (Input::of(cx, CONTACT).example("lead@example.org").about("The error of a spent budget names it."))
+    })
+}
+
+pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
+    let form = &cx.form;
+    let organisation = required(form, ORGANISATION)?;
+    let mut spec = json!({ "organisation": organisation });
+    let of_team = budget(("spend_per_month", dollars(form, MONTHLY)?), (WARN_AT, whole_number(form, WARN_AT)?.map(Value::from)), MONTHLY)?;
+    let mut of_person =
+        budget(("spend_per_day", dollars(form, PER_PERSON)?), (MAX_GRANT, dollars(form, MAX_GRANT)?.map(Value::from)), PER_PERSON)?;
+    of_person.iter_mut().for_each(|limit| limit["per_user"] = true.into());
+    if of_team.is_some() || of_person.is_some() {
+        spec["limits"] = of_team.into_iter().chain(of_person).collect();
+    }
+    form.get(CONTACT.0).into_iter().for_each(|contact| spec["rules"][CONTACT.0] = contact.into());
+    let new_organisation = Some(Step::of_present(cx, "organisations", organisation).await?).filter(|step| step.before.is_null());
+    let steps = new_organisation.into_iter().chain([Step::create("workspaces", required(form, NAME)?, spec)]);
+    Ok(Changes { steps: steps.collect(), next: cx.link("/budgets") })
+}
+
+/// A limit with one option, which means nothing without the amount of the field `of`.
+fn budget((unit, amount): (&str, Option<String>), (option, value): (Name, Option<Value>), of: Name) -> Result<Option<Value>> {
+    match (amount, value) {
+        (Some(amount), Some(value)) => Ok(Some(json!({ unit: amount, option.0: value }))),
+        (Some(amount), None) => Ok(Some(json!({ unit: amount }))),
+        (None, Some(_)) => Err(AdminError::bad_request(format!("\"{}\" needs \"{}\". Fill in both, or neither.", option.1, of.1))),
+        (None, None) => Ok(None),
+    }
+}
