@@ -1,6 +1,8 @@
 //! The state of a running console, and the authentication of its requests.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
@@ -33,6 +35,8 @@ pub(crate) struct App {
     pub(crate) clock: Clock,
     /// Held between checking that a sign-in link is unused and recording its use.
     pub(crate) links: Semaphore,
+    /// Whether files or batches were seen since the start. Only the edges know, and no page waits for them to draw its navigation.
+    pub(crate) has_files: AtomicBool,
     tokens: Vec<Token>,
 }
 
@@ -52,8 +56,18 @@ impl App {
             source,
             clock,
             links: Semaphore::new(1),
+            has_files: AtomicBool::new(false),
             tokens,
         })
+    }
+
+    /// Looks for files and batches now and then, until there are any.
+    pub(crate) async fn look_for_files(&self) {
+        tokio::time::sleep(FIRST_LOOK_AFTER).await;
+        while !self.source.files().await.is_ok_and(|list| !list.workspaces.is_empty()) {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        self.has_files.store(true, Ordering::Relaxed);
     }
 
     /// The data with the demo history, if that is on and no real provider is configured.
@@ -159,3 +173,6 @@ impl App {
 
 /// The action in the audit log that ends all earlier sessions of its actor.
 pub(crate) const SIGN_OUT: &str = "sign out of the console";
+/// Edges connect first.
+const FIRST_LOOK_AFTER: Duration = Duration::from_secs(10);
+const LOOK_EVERY: Duration = Duration::from_secs(300);

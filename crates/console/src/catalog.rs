@@ -51,6 +51,10 @@ pub struct Policies {
     pub classes: Vec<(String, Vec<String>)>,
     /// The webhooks that get the alerts of all teams.
     pub alerts: Vec<String>,
+    /// Whether any experiment is configured.
+    pub has_experiments: bool,
+    /// Whether any pool is.
+    pub has_pools: bool,
 }
 
 /// What routing does not know of a model.

@@ -98,6 +98,22 @@ impl Visit {
         self.app.source.is_one_server()
     }
 
+    /// `of_server` on one server, and `of_mesh` elsewhere.
+    pub(crate) fn say<'t>(&self, of_server: &'t str, of_mesh: &'t str) -> &'t str {
+        if self.is_one_server() { of_server } else { of_mesh }
+    }
+
+    /// The head of a table. One server has no columns of regions and edges.
+    pub(crate) fn head(&self, labels: &[&str]) -> Markup {
+        let is_shown = |label: &&str| !self.is_one_server() || !["Region", "Edge", "#Edges"].contains(label);
+        crate::ui::head(&labels.iter().copied().filter(is_shown).collect::<Vec<_>>())
+    }
+
+    /// The cell of a column that [`Self::head`] may leave out.
+    pub(crate) fn mesh_cell(&self, text: &str) -> Markup {
+        maud::html! { @if !self.is_one_server() { td { (text) } } }
+    }
+
     pub(crate) fn today(&self) -> u32 {
         Period::day_of(self.now_ms).number()
     }

@@ -83,7 +83,7 @@ impl Console {
             None => Arc::new(plain),
         };
         tasks.spawn("console-accept", tidegate_admin::serve(router(&app), listener, Limits::CONSOLE, tasks.clone()));
-        tasks.spawn("console-failure-log", follow_failures(Arc::clone(&app), tasks.clone()));
+        tasks.spawn("console-failure-log", follow_edges(Arc::clone(&app), tasks.clone()));
         tasks.spawn("console-warm-up", warm_up(app, tasks.clone()));
         Ok(console)
     }
@@ -143,12 +143,16 @@ async fn warm_up(app: Arc<App>, tasks: Tasks) {
     }
 }
 
-async fn follow_failures(app: Arc<App>, tasks: Tasks) {
-    let Some(log) = app.failure_log.clone() else { return };
+async fn follow_edges(app: Arc<App>, tasks: Tasks) {
+    let failures = async {
+        if let Some(log) = &app.failure_log {
+            failure_log::follow(&app, log).await;
+        }
+    };
     // Dropping either branch is safe: files are written on another thread, which goes on.
     tokio::select! {
         () = tasks.shutdown().requested() => {}
-        () = failure_log::follow(&app, &log) => {}
+        _ = async { tokio::join!(failures, app.look_for_files()) } => {}
     }
 }
 

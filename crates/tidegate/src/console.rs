@@ -83,6 +83,8 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         guardrails: mesh.policies.guardrails.iter().map(|one| (one.name.to_string(), one.action.as_str().to_owned())).collect(),
         classes: mesh.policies.classes.clone(),
         alerts: mesh.defaults.rules.alerts.clone(),
+        has_experiments: !mesh.policies.experiments.is_empty(),
+        has_pools: !mesh.policies.pools.is_empty(),
     };
     Ok(catalog.with_issuers(issuers.collect()).with_role_bindings(mesh.role_bindings.clone()).with_policies(policies))
 }

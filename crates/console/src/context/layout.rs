@@ -1,5 +1,7 @@
 //! The frame around every page: head, navigation, freshness and downloads.
 
+use std::sync::atomic::Ordering;
+
 use axum::response::Html;
 use maud::{DOCTYPE, Markup, html};
 use tidegate_admin::AdminError;
@@ -113,6 +115,15 @@ fn side(cx: &Context<'_>) -> Markup {
     let section =
         NAVIGATION.iter().flat_map(|(_, entries)| *entries).find(|(_, paths, _)| is_here(paths)).map_or("/", |(_, paths, _)| paths[0]);
     let scopes = scopes(cx);
+    let unused = unused(cx);
+    let is_allowed = |(_, _, right): &Entry| cx.rights.has(*right);
+    let is_folded = |(_, paths, _): &Entry| unused.contains(&paths[0]) && !is_here(paths);
+    let folded: Vec<&Entry> =
+        NAVIGATION.iter().flat_map(|(_, entries)| *entries).filter(|entry| is_allowed(entry) && is_folded(entry)).collect();
+    let link = |(label, paths, _): &Entry| {
+        let label = if paths[0] == "/cluster" { cx.say("Server", label) } else { label };
+        html! { a href=(cx.link(paths[0])) aria-current=[is_here(paths).then_some("page")] { (label) } }
+    };
     html! {
         a.brand href=(cx.link("/")) { (logo()) "Tidegate" }
         @if scopes.len() > 1 {
@@ -128,11 +139,10 @@ fn side(cx: &Context<'_>) -> Markup {
         }
         nav aria-label="Pages" {
             @for (heading, entries) in NAVIGATION {
-                @if !heading.is_empty() && entries.iter().any(|(_, _, right)| cx.rights.has(*right)) { p { (heading) } }
-                @for (label, paths, _) in entries.iter().filter(|(_, _, right)| cx.rights.has(*right)) {
-                    a href=(cx.link(paths[0])) aria-current=[is_here(paths).then_some("page")] { (label) }
-                }
+                @if !heading.is_empty() && entries.iter().any(|entry| is_allowed(entry) && !is_folded(entry)) { p { (heading) } }
+                @for entry in entries.iter().filter(|entry| is_allowed(entry) && !is_folded(entry)) { (link(entry)) }
             }
+            @if !folded.is_empty() { details { summary { "Not in use" } @for entry in folded { (link(entry)) } } }
         }
         div.account {
             p { strong { (cx.viewer.name) } span { (cx.rights.names()) } }
@@ -142,6 +152,23 @@ fn side(cx: &Context<'_>) -> Markup {
             }
         }
     }
+}
+
+/// The pages of features that nothing uses.
+fn unused(cx: &Context<'_>) -> Vec<&'static str> {
+    let Ok(catalog) = cx.catalog() else { return Vec::new() };
+    let policies = &catalog.policies;
+    let has_tools = catalog.models.keys().any(|model| catalog.is_tool_server(model));
+    let has_files = cx.app.has_files.load(Ordering::Relaxed);
+    let pages = [
+        ("/experiments", policies.has_experiments),
+        ("/people", cx.app.oidc.is_some() || !catalog.issuers.is_empty()),
+        ("/capacity", policies.has_pools),
+        ("/batches", has_files),
+        ("/files", has_files),
+        ("/policies", has_tools || !policies.guardrails.is_empty() || !policies.classes.is_empty()),
+    ];
+    pages.into_iter().filter(|(_, is_used)| !is_used).map(|(path, _)| path).collect()
 }
 
 /// The scopes in which the viewer has a role. A very long list is cut; any scope still works in a URL.

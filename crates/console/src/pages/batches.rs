@@ -1,5 +1,7 @@
 //! The Batches page: the progress and cost of the newest batches.
 
+use std::sync::atomic::Ordering;
+
 use axum::response::Response;
 use http::Method;
 use maud::{Markup, html};
@@ -8,15 +10,23 @@ use tidegate_admin::read::{BatchList, BatchSummary};
 use tidegate_admin::{Result, Role};
 
 use crate::access::{Right, Scope};
-use crate::context::{Context, Page};
+use crate::context::{Context, Format, Page};
 use crate::csv;
 use crate::params::encode;
 use crate::ui::{self, charts, format};
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let mut data = cx.data.source.batches().await?;
+    cx.app.has_files.fetch_or(!data.batches.is_empty(), Ordering::Relaxed);
+    if cx.format()? == Format::Csv && data.batches.len() >= 200 {
+        cx.lacks("Older batches are missing.".to_owned());
+    }
     data.batches.retain(|batch| cx.scope.contains(&Scope::of(batch.organisation.as_deref(), batch.workspace.as_deref())));
-    let advice = "Clients create them with OpenAI's or Anthropic's SDK. The edges of a mesh need `files.objects` for that.";
+    let advice = format!(
+        "Clients create them with OpenAI's or Anthropic's SDK.{}",
+        cx.say("", " The edges of a mesh need `files.objects` for that.")
+    );
+    let advice = advice.as_str();
     let rows = || {
         html! {
             (ui::head(&["Batch", "Key", "Created", "Status", "(Progress)", "#Completed", "#Failed", "#Lines", "#Discounted", "#Cost"]))
@@ -25,7 +35,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     };
     cx.respond(&data, Some(as_csv), || Page {
         title: "Batches".into(),
-        note: "Up to 200 of each region, open ones first".into(),
+        note: cx.say("Up to 200, open ones first", "Up to 200 of each region, open ones first").into(),
         controls: html! {},
         body: html! {
             section.card #live data-live {
@@ -51,7 +61,7 @@ fn row(cx: &Context<'_>, batch: &BatchSummary) -> Markup {
     html! {
         tr {
             th {
-                (batch.id) small { (batch.endpoint) ", " (batch.region) }
+                (batch.id) small { (batch.endpoint) @if !cx.is_one_server() { ", " (batch.region) } }
                 @if cx.may(Right::Operate) && matches!(batch.status.as_str(), "validating" | "in_progress") {
                     (ui::inline_form(&cx.link("/batches/cancel"), &[("batch", &batch.id)], "Reason for cancelling it", html! { button { "Cancel" } }))
                 }

@@ -13,10 +13,10 @@ use crate::ui::{self, charts, format};
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let data = cx.data.source.capacity().await;
     let advice = "Declare the rate limit of a vendor account, so that teams and regions share it fairly and stay within it. Without a pool, \
-                  each edge slows its heaviest users once the provider throttles.";
+                  the heaviest users are slowed once the provider throttles.";
     cx.respond(&data, Some(as_csv), || Page {
         title: "Capacity".into(),
-        note: "Use over the last 15 seconds. Counts begin when an edge starts.".into(),
+        note: format!("Use over the last 15 seconds. Counts begin when {} starts.", cx.say("the server", "an edge")),
         controls: html! { @if cx.may(Right::Operate) { a.button href=(cx.link(EDITOR)) { "New pool" } } },
         body: html! {
             div.stack #live data-live {
@@ -32,17 +32,17 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 fn card(cx: &Context<'_>, pool: &PoolUse) -> Markup {
     let used = |share: f64| html! { td.wide-cell { (charts::meter(share.min(1.0), "c0")) } td.num { (format::percent(share)) } };
     let regions = html! {
-        (ui::head(&["Region", "(Use)", "#Used", "#Leased", "#Left by the vendor"]))
+        (ui::head(&[cx.say("Counted by", "Region"), "(Use)", "#Used", "#Leased", "#Left by the vendor"]))
         tbody { @for one in &pool.regions { tr {
-            th { (one.region) @if one.edges_without_lease > 0 { small { (format::count(one.edges_without_lease as usize, "edge")) " without a lease" } } }
+            th { (cx.say("This server", &one.region)) @if one.edges_without_lease > 0 { small { (format::count(one.edges_without_lease as usize, "edge")) " without a lease" } } }
             (used(one.used)) td.num { (format::percent(one.leased)) } td.num { (format::percent(one.available)) }
         } } }
     };
     let workspaces = html! {
-        (ui::head(&["Workspace", "Region", "(Use)", "#Used", "#Guaranteed in all regions"]))
+        (cx.head(&["Workspace", "Region", "(Use)", "#Used", cx.say("#Guaranteed", "#Guaranteed in all regions")]))
         tbody { @for one in &pool.workspaces { tr {
             th { @if one.workspace.is_empty() { "Keys without a workspace" } @else { (one.workspace) } }
-            td { (one.region) } (used(one.used)) td.num { (format::or_dash(one.guaranteed, format::percent)) }
+            (cx.mesh_cell(&one.region)) (used(one.used)) td.num { (format::or_dash(one.guaranteed, format::percent)) }
         } } }
     };
     let classes = html! {

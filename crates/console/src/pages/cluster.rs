@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tidegate_admin::{Result, Role};
 
+use super::failures;
 use super::fields::{items, text};
 use crate::access::Right;
 use crate::context::{Context, Page};
@@ -74,6 +75,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         return cx.respond(&Value::Null, None, || Page { title: "Cluster".into(), body, ..Page::default() });
     }
     let data = load(cx).await?;
+    let of_processes = failures::of_processes(cx, &*cx.recent().await);
+    if cx.is_one_server() {
+        return cx.respond(&data, None, || server(&data, &of_processes));
+    }
     let mut edges: Vec<(&Value, bool)> = items(&data.edges["lost"]).iter().map(|edge| (edge, true)).collect();
     edges.extend(items(&data.edges["edges"]).iter().map(|edge| (edge, false)));
     edges.sort_by_key(|(edge, is_lost)| (!is_lost && edge["refused"].is_null(), text(&edge["region"])));
@@ -86,7 +91,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         note: text(&data.status["cluster_id"]).to_owned(),
         body: html! {
             div.stack #live data-live {
-                @for problem in data.problems() { p.notice.warn { (problem) } }
+                @for problem in data.problems().iter().chain(&of_processes) { p.notice.warn { (ui::message(problem)) } }
                 div.tiles {
                     (ui::tile("Leader", leader, &format!("term {}", data.status["term"]), &[]))
                     (ui::tile("Control nodes", members.len(), &voters, &[]))
@@ -105,6 +110,21 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         command: "tidegate control status; tidegate edges".into(),
         ..Page::default()
     })
+}
+
+/// The page of `tidegate serve`, which is its own cluster.
+fn server(data: &Cluster, problems: &[String]) -> Page {
+    let rejections = items(&data.edges["edges"]).iter().filter_map(|edge| edge["refused"]["reason"].as_str());
+    let version = items(&data.cluster["members"]).first().map_or("", |member| text(&member["build"]));
+    let body = html! {
+        @for problem in problems { p.notice.warn { (ui::message(problem)) } }
+        @for reason in rejections { p.notice.warn { "The newest configuration is rejected: " (ui::message(reason)) } }
+        div.tiles {
+            (ui::tile("Version", version, "", &[]))
+            (ui::tile("Revision", data.status["revision"].to_string(), &format!("{} resources", data.status["resources"]), &[]))
+        }
+    };
+    Page { title: "Server".into(), body, command: "tidegate status".into(), ..Page::default() }
 }
 
 pub(crate) async fn revert(cx: &Context<'_>) -> Result<Response> {

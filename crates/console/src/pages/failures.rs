@@ -70,8 +70,8 @@ pub(super) fn banners(cx: &Context<'_>, problems: &[FailingRequests], recent: &F
 }
 
 /// The last hour: all requests and their latency, unless they include those of other tenants, and the failed ones by cause.
-pub(super) fn cards(list: &FailureList, marks: &[Mark], now_ms: u64) -> Markup {
-    let starts_ms: Vec<u64> = (0..60).rev().map(|back| (now_ms / MINUTE_MS).saturating_sub(back) * MINUTE_MS).collect();
+pub(super) fn cards(cx: &Context<'_>, list: &FailureList, marks: &[Mark]) -> Markup {
+    let starts_ms: Vec<u64> = (0..60).rev().map(|back| (cx.now_ms / MINUTE_MS).saturating_sub(back) * MINUTE_MS).collect();
     let series = |name: &str, value: &dyn Fn(&Minute) -> Option<f64>| {
         let at = |start_ms: &u64| list.minutes.iter().find(|minute| minute.start_ms == *start_ms).and_then(value);
         Series { name: name.to_owned(), values: starts_ms.iter().map(at).collect() }
@@ -88,7 +88,7 @@ pub(super) fn cards(list: &FailureList, marks: &[Mark], now_ms: u64) -> Markup {
     let latency = [("p50", 0.5), ("p95", 0.95)]
         .map(|(name, share)| series(name, &|minute| quantile(share, &minute.first_token, &list.first_token_bounds_ms)));
     let (axis, has_all) = (Axis::of(&starts_ms).with_marks(marks), list.minutes.iter().any(|minute| minute.requests.is_some()));
-    let note = "From the memory of the edges, since their start.";
+    let note = cx.say("Since the start of the server.", "From the memory of the edges, since their start.");
     html! {
         div.columns {
             @if has_all { (ui::card("Requests per minute", note, html! { (charts::legend(&all)) (charts::stacked("Requests per minute", &axis, &all, format::compact)) })) }

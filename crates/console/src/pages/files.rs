@@ -16,8 +16,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let data: FileList = cx.data.source.files().await?;
     let workspaces = || {
         html! {
-            (ui::head(&["Workspace", "Region", "(Share of its limit)", "#Files", "#Size", "#Limit"]))
-            tbody { @for one in &data.workspaces { (workspace_row(one)) } }
+            (cx.head(&["Workspace", "Region", "(Share of its limit)", "#Files", "#Size", "#Limit"]))
+            tbody { @for one in &data.workspaces { (workspace_row(cx, one)) } }
         }
     };
     let files = || {
@@ -36,7 +36,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 section.card { (ui::empty("There are no files", "Clients upload them with OpenAI's SDK.")) }
             } @else {
                 (ui::card("By workspace", "", ui::table("Storage by workspace", workspaces())))
-                (ui::card("Largest files", "Up to 200 of each region", ui::table("Files", files())))
+                (ui::card("Largest files", cx.say("Up to 200", "Up to 200 of each region"), ui::table("Files", files())))
             }
         },
         command: "tidegate files".into(),
@@ -48,11 +48,11 @@ pub(crate) async fn delete(cx: &Context<'_>) -> Result<Response> {
     Ok(cx.redirect(&cx.link("/files")))
 }
 
-fn workspace_row(one: &WorkspaceStorage) -> Markup {
+fn workspace_row(cx: &Context<'_>, one: &WorkspaceStorage) -> Markup {
     html! {
         tr {
             th { (one.workspace.as_deref().unwrap_or(NO_WORKSPACE)) }
-            td { (one.region) }
+            (cx.mesh_cell(&one.region))
             td.wide-cell { (charts::meter((one.bytes as f64 / one.limit_bytes.max(1) as f64).min(1.0), "c0")) }
             td.num { (format::grouped(one.files)) }
             @for bytes in [one.bytes, one.limit_bytes] { td.num { (format::bytes(bytes)) } }
@@ -63,7 +63,7 @@ fn workspace_row(one: &WorkspaceStorage) -> Markup {
 fn file_row(cx: &Context<'_>, file: &FileSummary) -> Markup {
     html! {
         tr {
-            th { (file.id) small { (file.region) } }
+            th { (file.id) small { (cx.say("", &file.region)) } }
             td { (file.workspace.as_deref().unwrap_or(NO_WORKSPACE)) }
             td { (format::time(file.created_at * 1_000)) }
             td.num { (format::bytes(file.bytes)) }

@@ -82,7 +82,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 (troubles::banners(cx, &data.impaired, &recent))
                 (quality::banners(cx, &catalog, &data.quality_incidents))
                 @if let Some(tiles) = &tiles { (tiles) }
-                (ui::card("Uptime by provider and region", &matrix::legend(span.value), table(cx, &data, &regions, &history)))
+                (ui::card(&matrix::title("provider", &regions), &matrix::legend(span.value), table(cx, &data, &regions, &history)))
                 (incidents::card(cx, &catalog, &data.incidents, span.value))
                 (quality::incidents(cx, &catalog, &data.quality_incidents))
             }
@@ -111,7 +111,7 @@ fn table(cx: &Context<'_>, data: &Providers, regions: &[String], history: &Uptim
             }
         }
     };
-    ui::table("Uptime by provider and region", rows)
+    html! { div.matrix { (ui::table(&matrix::title("provider", regions), rows)) } }
 }
 
 fn as_csv(data: &Providers) -> String {

@@ -6,7 +6,7 @@ use foldhash::HashMap;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::OverrideView;
-use tidegate_admin::read::{FailureList, Health, HealthRow, ProviderState, Unusable};
+use tidegate_admin::read::{FailureList, Health, HealthRow, ProviderState, UNNAMED_REGION, Unusable};
 use tidegate_routing::{ObservedState, StateReason};
 
 use super::impact::Impact;
@@ -150,7 +150,7 @@ impl Cell {
     /// A cell of a table.
     pub(super) fn render(&self, history: &Uptime) -> Markup {
         html! {
-            td.cell {
+            td.cell data-region=[(self.region != UNNAMED_REGION).then_some(&self.region)] {
                 (self.strip(history))
                 p {
                     (self.label())
@@ -168,7 +168,17 @@ impl Cell {
 pub(super) fn heads(regions: &[String], history: &Uptime) -> Markup {
     let (span, pattern) = (history.span, if history.span.resolution == Resolution::Minute { "%H:%M" } else { "%b %-d" });
     let ticks = [0, span.bars / 2].map(|bar| format::utc(history.start_ms + bar as u64 * span.bar_ms(), pattern));
-    html! { @for region in regions { th.cell { (region) p aria-hidden="true" { @for tick in &ticks { span { (tick) } } span { "now" } } } } }
+    html! { @for region in regions { th.cell { (heading(region, "Uptime")) p aria-hidden="true" { @for tick in &ticks { span { (tick) } } span { "now" } } } } }
+}
+
+/// The head of a region's column. A region that nobody has named has `what` the column shows.
+pub(super) fn heading<'a>(region: &'a str, what: &'a str) -> &'a str {
+    if region == UNNAMED_REGION { what } else { region }
+}
+
+/// `Uptime by provider`, with `and region` if there are several.
+pub(super) fn title(by: &str, regions: &[String]) -> String {
+    format!("Uptime by {by}{}", if regions.len() > 1 { " and region" } else { "" })
 }
 
 /// How to read the bars.

@@ -58,7 +58,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         gateway_problems.extend(health.table.credentials_out.iter().map(rejected_credential));
     }
     let recent = cx.recent().await;
-    gateway_problems.extend(quota_store_problem(&recent));
+    gateway_problems.extend(quota_store_problem(cx, &recent));
     gateway_problems.extend(failures::of_processes(cx, &recent));
     let present = Present::of(&health).with(&recent);
     let (outages, impaired) =
@@ -92,7 +92,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 (setup::notice(cx, traffic.as_ref().is_some_and(|traffic| traffic.total.requests == 0)))
                 (verdict(cx, &catalog, &data, &recent))
                 @if let Some(traffic) = &traffic { (traffic.tiles()) }
-                @if data.reporting_edges > 0 { (failures::cards(&recent, &data.marks, cx.now_ms)) }
+                @if data.reporting_edges > 0 { (failures::cards(cx, &recent, &data.marks)) }
                 (ui::card("Requests per hour", "By the provider that served them. The last hour is not over.", hourly(&data)))
                 div.columns {
                     (ui::card("Providers", "", provider_table(cx, &data, &regions)))
@@ -162,7 +162,7 @@ fn verdict(cx: &Context<'_>, catalog: &Catalog, data: &Overview, recent: &Failur
                 p.text {
                     strong { @if failed == 0 { "No requests are failing, and no provider is down." } @else { "Requests are served, and no provider is down." } }
                     @if failed > 0 { " " (format::count(failed as usize, "request")) " failed in the last 2 minutes." }
-                    @if cx.may(Right::ReadMesh) { " The control plane has a leader, and all edges follow it." }
+                    @if cx.may(Right::ReadMesh) && !cx.is_one_server() { " The control plane has a leader, and all edges follow it." }
                 }
                 @if failed > 0 && cx.rights.has(Right::Details) { a.button href=(cx.link("/requests").with("outcome", "unserved")) { "Show requests" } }
             }
@@ -171,10 +171,11 @@ fn verdict(cx: &Context<'_>, catalog: &Catalog, data: &Overview, recent: &Failur
     }
 }
 
-fn quota_store_problem(recent: &FailureList) -> Option<String> {
+fn quota_store_problem(cx: &Context<'_>, recent: &FailureList) -> Option<String> {
     let edges = format!("{} of {}", recent.edges_without_quota_store, format::count(recent.edges as usize, "edge"));
     let problem = format!("Redis does not respond at {edges}. They count limits by themselves, and reject API keys that fail closed.");
-    (recent.edges_without_quota_store > 0).then_some(problem)
+    let of_server = "Redis does not respond. The server counts limits by itself, and rejects API keys that fail closed.";
+    (recent.edges_without_quota_store > 0).then(|| cx.say(of_server, &problem).to_owned())
 }
 
 fn hourly(data: &Overview) -> Markup {
@@ -190,7 +191,7 @@ fn hourly(data: &Overview) -> Markup {
 
 fn provider_table(cx: &Context<'_>, data: &Overview, regions: &[String]) -> Markup {
     let rows = html! {
-        thead { tr { th { "Provider" } @for region in regions { th { (region) } } th.num { "Uptime, 24 h" } } }
+        thead { tr { th { "Provider" } @for region in regions { th { (matrix::heading(region, "State")) } } th.num { "Uptime, 24 h" } } }
         tbody {
             @for row in &data.providers {
                 @let bars: Vec<_> = row.regions.iter().flat_map(|cell| cell.bars.iter().copied()).collect();

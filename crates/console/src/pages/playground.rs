@@ -53,7 +53,7 @@ fn prompt(models: &[&str], key: Option<&str>) -> Markup {
     html! {
         section.card {
             noscript { p.notice.warn { "The playground needs JavaScript." } }
-            (ui::field("API key. It goes from this page to the edge, and is not stored. Requests are charged to it.", html! { input #key type="password" value=[key] required autocomplete="off"; }))
+            (ui::field("API key. It goes from this page to the API, and is not stored. Requests are charged to it.", html! { input #key type="password" value=[key] required autocomplete="off"; }))
             (ui::field("Prompt", html! { textarea #prompt rows="3" required { "Explain in three sentences why there are two tides a day." } }))
             details {
                 summary { "System prompt and parameters" }

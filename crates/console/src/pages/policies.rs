@@ -48,7 +48,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let requests = |name: &str, value: &str, label: &str| {
         html! { @if cx.rights.has(Right::Details) { p { a href=(cx.link("/requests").with(name, value)) { (label) } } } }
     };
-    let counted = if data.activity.is_some() { "Counts are since the edges started." } else { "" };
+    let counted =
+        if data.activity.is_some() { cx.say("Counts are since the server started.", "Counts are since the edges started.") } else { "" };
     cx.respond(&data, None, || Page {
         title: "Policies and tools".into(),
         body: html! {

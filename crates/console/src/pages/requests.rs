@@ -55,10 +55,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let people = list.requests.iter().filter_map(|request| Some((request.key.clone(), spenders.of(&request.key)?.clone()))).collect();
     let data = Requests { key_names: cx.key_names(list.requests.iter().map(|request| request.key.clone()).collect()).await, people, list };
     let stored = if cx.app.failure_log.is_some() { " Failed requests are also kept on disk for a week." } else { "" };
+    let memory = cx.say("From the server's memory", "From the memory of the edges");
     let reach = match (source.value, data.list.oldest_ms) {
         (true, _) => "From ClickHouse. Rejected requests are not exported.".to_owned(),
-        (false, Some(oldest)) => format!("From the memory of the edges, back to {} at most.{stored}", format::time(oldest)),
-        (false, None) => format!("From the memory of the edges.{stored}"),
+        (false, Some(oldest)) => format!("{memory}, back to {} at most.{stored}", format::time(oldest)),
+        (false, None) => format!("{memory}.{stored}"),
     };
     cx.respond(&data, Some(as_csv), || Page {
         title: "Requests".into(),

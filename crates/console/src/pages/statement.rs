@@ -12,6 +12,7 @@ use serde::Serialize;
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Money, UsageTotals, tags};
 
+pub(super) use self::month::Month;
 use super::spenders::{self, NOBODY, Spenders};
 use crate::context::{Context, Format, Page};
 use crate::csv;
@@ -19,7 +20,6 @@ use crate::data::{Group, Groups, Slice};
 use crate::market::{Growth, exact};
 use crate::params::{Choice, choice};
 use crate::ui::{self, Paging, format};
-pub(super) use self::month::Month;
 
 #[derive(Serialize)]
 struct Statement {
@@ -270,7 +270,7 @@ fn filters(cx: &Context<'_>, month: Month, by: &[Dimension], mut tag_names: BTre
     let fields = html! {
         select.set name="month" aria-label="Month" data-submits { @for one in months { option value=(one) selected[one == month] { (one.label()) } } }
         @for (at, label) in ["By", "Then by", "Last by"].into_iter().enumerate() {
-            @let options = FACETS.iter().map(|facet| (facet.name, facet.label)).chain(tag_names.iter().map(|name| (&**name, &**name)));
+            @let options = FACETS.iter().filter(|facet| facet.name != "region" || !cx.is_one_server()).map(|facet| (facet.name, facet.label)).chain(tag_names.iter().map(|name| (&**name, &**name)));
             (ui::select("by", label, options, by.get(at).map(|dimension| &*dimension.name)))
         }
     };

@@ -136,18 +136,18 @@ async fn load(visit: &Visit) -> Result<Response> {
     let body = html! {
         div class={ "notice " (class) } { (ui::state(class, "")) p.text { strong { (sentence) } } }
         p.note { "Updated " (format::time(visit.now_ms)) " UTC " @if data.is_demo() { span.tag.demo { "Demo data" } } }
-        (ui::card("Uptime over 90 days", &matrix::legend(Span::QUARTER), ui::table("Uptime by provider and region", rows)))
-        (ui::card("Incidents of the last week", "", incident_table(&catalog, &incidents)))
+        (ui::card("Uptime over 90 days", &matrix::legend(Span::QUARTER), html! { div.matrix { (ui::table(&matrix::title("provider", &regions), rows)) } }))
+        (ui::card("Incidents of the last week", "", incident_table(visit, &catalog, &incidents)))
     };
     Ok(visit.bare_page("Provider status", body).into_response())
 }
 
-fn incident_table(catalog: &Catalog, all: &[IncidentRow]) -> Markup {
+fn incident_table(visit: &Visit, catalog: &Catalog, all: &[IncidentRow]) -> Markup {
     let rows = html! {
-        (ui::head(&["Started", "Provider", "Region", "Duration", "What"]))
+        (visit.head(&["Started", "Provider", "Region", "Duration", "What"]))
         tbody {
             @for row in all {
-                tr { td { (format::time(row.incident.outage.start_ms)) } td { (catalog.provider_name(&row.provider)) } td { (row.region) } (incidents::cells(row)) }
+                tr { td { (format::time(row.incident.outage.start_ms)) } td { (catalog.provider_name(&row.provider)) } (visit.mesh_cell(&row.region)) (incidents::cells(row)) }
             }
         }
     };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_admin::read::{FailureList, ProviderState};
+use tidegate_admin::read::{FailureList, ProviderState, in_region};
 use tidegate_routing::StateReason;
 
 use super::impact::Impact;
@@ -103,7 +103,7 @@ fn sentence(name: &str, region: &str, state: ProviderState, reason: Option<&str>
         (_, Some(_)) => (state.label(), ": requests to it fail"),
         (_, None) => (state.label(), ""),
     };
-    format!("{name} is {what} in {region}{since}{why}.")
+    format!("{name} is {what}{}{since}{why}.", in_region(region))
 }
 
 pub(super) fn banners(cx: &Context<'_>, troubles: &[Trouble], recent: &FailureList) -> Markup {
@@ -117,7 +117,7 @@ pub(super) fn banners(cx: &Context<'_>, troubles: &[Trouble], recent: &FailureLi
                     @if !trouble.served_by.is_empty() { "Traffic goes to " (format::list(&trouble.served_by, 3)) ". " }
                     @if !trouble.unserved_models.is_empty() { "No other provider can serve " (format::list(&trouble.unserved_models, 3)) "." }
                     small {
-                        @if trouble.edges > 0 { "Seen by " (trouble.edges) " of " (format::count(recent.edges_in(&trouble.region) as usize, "edge")) " there. " }
+                        @if trouble.edges > 0 && !cx.is_one_server() { "Seen by " (trouble.edges) " of " (format::count(recent.edges_in(&trouble.region) as usize, "edge")) " there. " }
                         @if let Some(impact) = &trouble.impact { (impact.sentences()) }
                     }
                     small.optional { (format::count(trouble.endpoints.len(), "endpoint")) ": " (format::list(&trouble.endpoints, 2)) }
@@ -171,7 +171,7 @@ pub(super) fn drain_notices(cx: &Context<'_>, drains: &[Drain]) -> Markup {
             div class={ "notice " (class) } {
                 (ui::state(class, ""))
                 p.text {
-                    strong { "Endpoints of " (drain.name) " are drained in " (format::list(&drain.regions, 3)) ". " }
+                    strong { "Endpoints of " (drain.name) " are drained" (in_region(&format::list(&drain.regions, 3))) ". " }
                     @if !drain.unserved_models.is_empty() { "No other provider can serve " (format::list(&drain.unserved_models, 3)) "." }
                 }
                 a.button href=(cx.link_to("/health", &drain.provider)) { "Show the provider" }

@@ -103,12 +103,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let total = breakdown::sum(used.iter().flat_map(|groups| groups.iter()));
     let data =
         Usage { by: by.name, from, to, total, response_cache: cached, rows, periods_ms: breakdown::starts_ms(&periods), charged_usd };
+    let groupings: Vec<_> = BY.into_iter().filter(|by| by.name != "region" || !cx.is_one_server()).collect();
     let preset = RANGES.iter().find(|range| days == (cx.today() + 1 - range.value..cx.today() + 1)).map_or("", |range| range.name);
     cx.respond(&data, Some(as_csv), || Page {
         title: "Usage".into(),
         controls: html! { (ui::tabs("Time range", &cx.here().without("from").without("to"), "days", &RANGES, preset)) (months(cx, &days)) },
         body: html! {
-            div.top { (ui::tabs("Group by", &cx.here(), "by", &BY, by.name)) (dates(cx, &data)) }
+            div.top { (ui::tabs("Group by", &cx.here(), "by", &groupings, by.name)) (dates(cx, &data)) }
             (tiles(&data, &used))
             @if data.rows.is_empty() {
                 @let advice = if by.name == "user" { "Totals per end user need `ledger.end_users`, and requests with a `user`." } else { "Choose a longer time range, or send a request." };

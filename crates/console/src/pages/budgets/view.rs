@@ -43,7 +43,7 @@ pub(super) fn tiles(limits: &[Places<'_>], charged: Option<Money>) -> Markup {
             (ui::tile("Charged this month", format::or_dash(charged, format::money), "by all keys, with or without a budget", &[]))
             (ui::tile("Budgets", limits.len(), "on this page", &[]))
             (ui::tile("Near the limit", count("warn"), "past the warning, or forecast to run out", &[]))
-            (ui::tile("Used up", count("bad"), "for at least one user or region", &[]))
+            (ui::tile("Used up", count("bad"), "for at least one who shares it", &[]))
         }
     }
 }
@@ -84,7 +84,7 @@ pub(super) fn table(cx: &Context<'_>, limits: &[Places<'_>]) -> Markup {
 fn scope(cx: &Context<'_>, places: &[&Row]) -> Markup {
     let row = places[0];
     let counted = match (&row.counted_in, row.is_per_edge) {
-        (None, _) => Some("all regions"),
+        (None, _) => (!cx.is_one_server()).then_some("all regions"),
         (Some(_), true) => (places.len() > 1 || cx.regions.len() > 1).then_some("each edge"),
         (Some(_), false) => (cx.regions.len() > 1).then_some("each region"),
     };

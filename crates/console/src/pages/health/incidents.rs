@@ -60,23 +60,23 @@ pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow
     let columns =
         ["Started", "Provider", "Region", "Duration", "What", "Endpoints", "#Failed attempts", "#Edges", "#Saved", "#Lost", "#Detour cost"];
     let rows = html! {
-        (ui::head(&columns[..if has_impact { columns.len() } else { 7 }]))
+        (cx.head(&columns[..if has_impact { columns.len() } else { 7 }]))
         tbody {
             @for row in incidents {
                 @let outage = &row.incident.outage;
                 tr {
                     td { (format::time(outage.start_ms)) }
                     td { a href=(cx.link_to("/health", &row.provider)) { (catalog.provider_name(&row.provider)) } }
-                    td { (row.region) }
+                    (cx.mesh_cell(&row.region))
                     (cells(row))
                     td.muted.clip.short title=(row.incident.endpoints.join(", ")) { (format::list(&row.incident.endpoints, 1)) }
                     // A standalone edge keeps no count.
                     td.num { (format::or_dash(Some(outage.failed_attempts).filter(|count| *count > 0), format::grouped)) }
                     @if let Some(impact) = &row.impact {
-                        @for count in [impact.edges.into(), impact.saved, impact.lost] { td.num { (format::grouped(count)) } }
+                        @for count in [impact.edges.into(), impact.saved, impact.lost].into_iter().skip(cx.is_one_server().into()) { td.num { (format::grouped(count)) } }
                         td.num { (ui::money(impact.cost)) }
                     } @else if has_impact {
-                        @for _ in 0..4 { td.num { (format::DASH) } }
+                        @for _ in usize::from(cx.is_one_server())..4 { td.num { (format::DASH) } }
                     }
                 }
             }

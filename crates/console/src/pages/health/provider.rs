@@ -82,7 +82,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         body: html! {
             @for entry in &data.overrides { (in_force(cx, entry)) }
             div.stack #live data-live {
-                (ui::card("Uptime by endpoint and region", &matrix::legend(span.value), html! { (table(cx, &data, &regions, &history)) (paging.links(&cx.here())) }))
+                (ui::card(&matrix::title("endpoint", &regions), &matrix::legend(span.value), html! { (table(cx, &data, &regions, &history)) (paging.links(&cx.here())) }))
                 (incidents::card(cx, &catalog, &data.incidents, span.value))
                 (quality::incidents(cx, &catalog, &data.quality_incidents))
             }
@@ -106,7 +106,7 @@ fn table(cx: &Context<'_>, data: &Provider, regions: &[String], history: &Uptime
             }
         }
     };
-    ui::table("Uptime by endpoint and region", rows)
+    html! { div.matrix { (ui::table(&matrix::title("endpoint", regions), rows)) } }
 }
 
 fn in_force(cx: &Context<'_>, OverrideEntry { name, spec, .. }: &OverrideEntry) -> Markup {
@@ -118,7 +118,7 @@ fn in_force(cx: &Context<'_>, OverrideEntry { name, spec, .. }: &OverrideEntry) 
     html! {
         div.notice.warn {
             p.text {
-                strong { (spec.target) " is " (done) " in " (spec.region.as_deref().unwrap_or("all regions")) }
+                strong { (spec.target) " is " (done) @if !cx.is_one_server() { " in " (spec.region.as_deref().unwrap_or("all regions")) } }
                 @if let Some(at) = spec.expires_at { " until " (format::time(at.saturating_mul(1_000))) }
                 small { (spec.reason) " · " (format::actor(&spec.actor)) }
             }
@@ -147,9 +147,11 @@ fn form(cx: &Context<'_>, data: &Provider, regions: &[String], last_for: &[&str]
         }
         input type="hidden" name="provider" value=(data.slug);
         (ui::field("Target", html! { select name="endpoint" { option value="" { "All endpoints" } @for row in &data.endpoints { option { (row.name) } } } }))
-        (ui::field("Region", html! {
-            select name="region" { option value="" { "All regions" } @for region in regions { option selected[cx.query.get("region") == Some(region)] { (region) } } }
-        }))
+        @if !cx.is_one_server() {
+            (ui::field("Region", html! {
+                select name="region" { option value="" { "All regions" } @for region in regions { option selected[cx.query.get("region") == Some(region)] { (region) } } }
+            }))
+        }
         (ui::field("For", html! { select name="for" { @for duration in DURATIONS { option value=(duration.name) { (duration.label) } } } }))
     };
     let buttons =

@@ -94,7 +94,7 @@ fn forms(cx: &Context<'_>, key: &KeyInfo) -> Markup {
             @let confirm = html! { label.check { input type="checkbox" name="confirm" required; "Revoke it permanently" } };
             div.columns {
                 (ui::card("Rotate", "The key gets a new secret and keeps its id, limits and usage.", ui::change_form(&action("rotate"), ui::field("The old secret works for", overlap), html! { button { "Rotate" } })))
-                (ui::card("Revoke", "Edges reject it within seconds. Its usage stays.", ui::change_form(&action("revoke"), confirm, html! { button.danger { "Revoke" } })))
+                (ui::card("Revoke", "It is rejected within seconds. Its usage stays.", ui::change_form(&action("revoke"), confirm, html! { button.danger { "Revoke" } })))
             }
         }
     }

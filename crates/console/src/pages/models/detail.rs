@@ -156,7 +156,7 @@ fn table(cx: &Context<'_>, data: &Model<'_>, regions: &[String], history: &Uptim
         thead { tr {
             th { "Provider" }
             @for label in ["Context", "Input", "Cached", "Output", "Tokens/s", "Valid", "$ per valid"] { th.num { (label) } }
-            @for region in regions { th { (region) } }
+            @for region in regions { th { (matrix::heading(region, "Uptime")) } }
         } }
         tbody {
             @for row in &data.endpoints {

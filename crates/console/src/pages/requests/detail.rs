@@ -53,7 +53,7 @@ struct LineItem {
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let visible = RequestQuery { keys: keys::own_keys(cx), ..cx.scope.request_query() };
     // The same error whether it is foreign or does not exist.
-    let not_found = "There is no such request in this scope. Edges keep a request for `generations.ttl`, and not over a restart. \
+    let not_found = "There is no such request in this scope. A request is kept for `generations.ttl`, and not over a restart. \
         Failed ones are kept for a week.";
     let Some(mut data) = find(cx).await?.filter(|found| visible.matches(&found.request)) else {
         if cx.recent().await.edges == 0 {
@@ -145,7 +145,7 @@ fn facts(cx: &Context<'_>, Request { request, generation, .. }: &Request, key_na
         generation["tidegate"]["tags"].as_object().into_iter().flatten().map(|(name, value)| format!("{name}={}", text(value))).collect();
     // Clients choose the last five, so they are text and never links.
     let facts = [
-        ("Region", &*request.region),
+        ("Region", cx.say("", &request.region)),
         ("Endpoint", &request.endpoint),
         ("First token", &first_token),
         ("API", text(&generation["tidegate"]["api"])),

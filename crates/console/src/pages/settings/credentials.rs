@@ -112,7 +112,7 @@ pub(super) fn cards(cx: &Context<'_>, target: &Target) -> Markup {
     let replace = ui::change_form(&target.link(cx, "/secret"), fields, html! { button { "Replace" } });
     html! {
         div.columns {
-            @if cx.may(Right::Operate) { (ui::card("Connection", &format!("An edge of each region {call}, at the saved address. No response body is shown."), test)) }
+            @if cx.may(Right::Operate) { (ui::card("Connection", &format!("{} {call}, at the saved address. No response body is shown.", cx.say("The server", "An edge of each region")), test)) }
             @if cx.may(Right::ChangeSecrets) && !names.is_empty() { (ui::card("Replace a secret", "It is used at once. A file that has the old secret does not bring that back.", replace)) }
         }
     }
@@ -141,16 +141,17 @@ pub(crate) async fn test(cx: &Context<'_>) -> Result<Response> {
     let target = Target::load(cx).await?;
     let request = Request::post(format!("{PREFIX}/providers/{}/test", encode(cx.query.required("name")?)));
     let Tests { edges, missing } = cx.call_with(&cx.rights.admin_roles(), request, "{}".into()).await?;
+    let place = |edge: &ConnectionTest| html! { (cx.mesh_cell(&edge.edge)) (cx.mesh_cell(&edge.region)) };
     let rows = html! {
-        (ui::head(&["Edge", "Region", "Credential", "Result", "Detail"]))
+        (cx.head(&["Edge", "Region", "Credential", "Result", "Detail"]))
         tbody {
             @for edge in &edges {
                 @for one in &edge.credentials {
                     @let (class, label) = match one.result { TestResult::Passed => ("ok", "Passed"), TestResult::Reached => ("warn", "Reached"), TestResult::Failed => ("bad", "Failed") };
-                    tr { td { (edge.edge) } td { (edge.region) } td { (one.credential) } td { (ui::state(class, label)) } td.wrap { (ui::message(&one.detail)) } }
+                    tr { (place(edge)) td { (one.credential) } td { (ui::state(class, label)) } td.wrap { (ui::message(&one.detail)) } }
                 }
                 @if edge.credentials.is_empty() {
-                    tr { td { (edge.edge) } td { (edge.region) } td { (format::DASH) } td { (ui::state("none", "Not tested")) } td.wrap { "The edge does not have it yet. Cluster shows the rollout." } }
+                    tr { (place(edge)) td { (format::DASH) } td { (ui::state("none", "Not tested")) } td.wrap { "The edge does not have it yet. Cluster shows the rollout." } }
                 }
             }
         }

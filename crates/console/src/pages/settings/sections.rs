@@ -132,7 +132,7 @@ pub(super) const SECTIONS: &[Section] = &[
         name: "pools",
         title: "Pools",
         noun: "pool",
-        about: "The rate limit of a vendor account. Regions, priority classes and workspaces share it, and stay within it together.",
+        about: "The rate limit of a vendor account. All who use it share it, and stay within it together.",
         kind: "pool",
         file_key: "pools",
         schema: of::<PoolConfig>,
