@@ -83,11 +83,15 @@ groups:
           runbook_url: docs/alerts.md#tidegaterequestsfail
       - alert: TidegateModelUnavailable
         expr: |-
-          max by (region, model) (tidegate_edge_model_endpoints{state="healthy"}) == 0
-        for: 1m
+          (
+            sum by (region, model) (tidegate_edge_model_recent_requests{outcome=~"failed|waiting"})
+              > sum by (region, model) (tidegate_edge_model_recent_requests{outcome="served"})
+              and sum by (region, model) (max_over_time(tidegate_edge_model_recent_requests{outcome=~"failed|waiting"}[45s])) >= 5
+          ) or max by (region, model) (tidegate_edge_model_endpoints{state="healthy"}) == 0
+        for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "No endpoint of {{ $labels.model }} works in {{ $labels.region }}."
+          summary: "Most requests for {{ $labels.model }} fail in {{ $labels.region }}, or it has no endpoint that works."
           runbook_url: docs/alerts.md#tidegatemodelunavailable
       - alert: TidegateFirstTokenSlow
         expr: |-
@@ -293,6 +297,14 @@ groups:
         annotations:
           summary: "Usage records are being lost in {{ $labels.region }}: bills will be too low."
           runbook_url: docs/alerts.md#tidegaterecordslost
+      - alert: TidegateBackupOld
+        expr: |-
+          tidegate_backup_age_seconds > 1.5 * tidegate_backup_interval_seconds
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The newest backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old."
+          runbook_url: docs/alerts.md#tidegatebackupold
       - alert: TidegateDiskFull
         expr: |-
           min by (region, instance, folder) (tidegate_disk_free_bytes / tidegate_disk_size_bytes) < 0.1

@@ -71,7 +71,26 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: { severity: critical, model: m, region: eu }
-            exp_annotations: { summary: No endpoint of m works in eu., runbook_url: docs/alerts.md#tidegatemodelunavailable }
+            exp_annotations: &unavailable
+              summary: Most requests for m fail in eu, or it has no endpoint that works.
+              runbook_url: docs/alerts.md#tidegatemodelunavailable
+
+  - name: most requests of a region fail or hang, though no edge has enough of them
+    interval: 15s
+    input_series:
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="failed", region="eu", instance="a"}', values: 0x4 3x40 }
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="waiting", region="eu", instance="b"}', values: 0x4 2x40 }
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="served", region="eu", instance="b"}', values: 4x44 }
+      # Half is not most, and four are too few.
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="failed", region="us", instance="c"}', values: 9x44 }
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="served", region="us", instance="c"}', values: 9x44 }
+      - { series: 'tidegate_edge_model_recent_requests{model="n", outcome="failed", region="us", instance="c"}', values: 4x44 }
+      - { series: 'tidegate_edge_model_recent_requests{model="n", outcome="served", region="us", instance="c"}', values: 0x44 }
+    alert_rule_test:
+      - { alertname: TidegateModelUnavailable, eval_time: 1m45s, exp_alerts: [] }
+      - alertname: TidegateModelUnavailable
+        eval_time: 3m
+        exp_alerts: [{ exp_labels: { severity: critical, model: m, region: eu }, exp_annotations: *unavailable }]
 
   - name: a credential is refused
     interval: 15s

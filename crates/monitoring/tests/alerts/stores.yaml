@@ -37,6 +37,19 @@ tests:
           - exp_labels: { severity: critical, region: eu }
             exp_annotations: { summary: "Usage records are being lost in eu: bills will be too low.", runbook_url: docs/alerts.md#tidegaterecordslost }
 
+  - name: daily backups have stopped
+    interval: 15s
+    input_series:
+      - { series: 'tidegate_backup_age_seconds{region="eu", instance="a"}', values: 90000x4 172800x40 }
+      - { series: 'tidegate_backup_interval_seconds{region="eu", instance="a"}', values: 86400x44 }
+    alert_rule_test:
+      - { alertname: TidegateBackupOld, eval_time: 1m45s, exp_alerts: [] }
+      - alertname: TidegateBackupOld
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: warning, region: eu, instance: a }
+            exp_annotations: { summary: The newest backup of a is 2d 0h 0m 0s old., runbook_url: docs/alerts.md#tidegatebackupold }
+
   - name: a disk is nearly full
     interval: 15s
     input_series:

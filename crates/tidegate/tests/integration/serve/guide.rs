@@ -17,6 +17,7 @@ fn the_commands_of_the_setup_guide_run_as_pasted() {
     fs::copy(files.cert, machine.path("chain.pem")).unwrap();
     fs::copy(files.key, machine.path("key.pem")).unwrap();
     machine.write("oidc-secret", "of-the-console");
+    machine.write("slack-path", "T0/B0/of-the-webhook");
     let issuer = machine.runtime.block_on(Canned::start("200 OK", ""));
     let url = |path: &str| format!("{}{path}", issuer.url());
     // The same response is the discovery document and the key set.
@@ -34,6 +35,7 @@ fn the_commands_of_the_setup_guide_run_as_pasted() {
         .replace("0.0.0.0", "127.0.0.1")
         .replace("llm.example.org", "localhost")
         .replace("https://login.example.org", issuer.url())
+        .replace("https://hooks.slack.com", issuer.url())
         .replace("providers add openai", &format!("providers add openai --base-url {}", machine.base_url()));
     let sign_in = format!("curl -fsS -w '%{{redirect_url}}' https://localhost:{}/sign-in/oidc", port + 1);
     let script = format!("set -Eeuo pipefail\ntrap 'kill $(jobs -p); wait' EXIT\n{commands}\n{sign_in}\n");
