@@ -33,6 +33,7 @@ export const PAGES = {
   people: "/people",
   policies: "/policies",
   settings: "/settings",
+  ...Object.fromEntries(["provider", "server", "model", "team", "guardrail"].map((task) => [`add-${task}`, `/add/${task}`])),
   endpoints: "/settings/endpoints",
   "provider-form": "/settings/providers/edit?name=kelpforge",
   "guardrail-form": "/settings/guardrails/edit",
@@ -66,6 +67,14 @@ export async function assertAccessible(page) {
   const { violations } = await new AxeBuilder({ page }).setLegacyMode().analyze();
   const found = violations.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`);
   assert.deepEqual(found, [], page.url());
+}
+
+/** Fails if a table must be scrolled sideways. */
+export async function assertTablesFit(page) {
+  const isCut = (table) => table.parentElement.scrollWidth > table.parentElement.clientWidth + 1;
+  for (const table of await page.locator("main table").all()) {
+    assert.ok(!(await table.evaluate(isCut)), `${page.url()} hides a part of: ${await table.locator("tr").first().innerText()}`);
+  }
 }
 
 /** `PAGES`, and those whose address is found on another page. */

@@ -12,7 +12,8 @@ export function newSigningKey(kid) {
 }
 
 /** It signs with the first of `keys`. `onRequest` sees the context of each request after it was served. */
-export async function startIdentityProvider(port, redirectUri, { keys = [newSigningKey()], onRequest, groupsOf = (id) => [id] } = {}) {
+export async function startIdentityProvider(port, redirectUri, options = {}) {
+  const { keys = [newSigningKey()], onRequest, groupsOf = (id) => [id], emailOf } = options;
   const commandLine = (client_id) => ({
     client_id,
     token_endpoint_auth_method: "none",
@@ -44,7 +45,10 @@ export async function startIdentityProvider(port, redirectUri, { keys = [newSign
         getResourceServerInfo: () => ({ scope: "", audience: API, accessTokenFormat: "jwt" }),
       },
     },
-    findAccount: (_, id) => ({ accountId: id, claims: () => ({ sub: id, name: `Test ${id}`, groups: groupsOf(id) }) }),
+    findAccount: (_, id) => ({
+      accountId: id,
+      claims: () => ({ sub: id, name: `Test ${id}`, email: emailOf?.(id), groups: groupsOf(id) }),
+    }),
     ttl: { AccessToken: 600, DeviceCode: 600, Grant: 600, IdToken: 600, Interaction: 600, RefreshToken: 600, Session: 600 },
   });
   provider.use((context, next) => next().then(() => onRequest?.(context)));

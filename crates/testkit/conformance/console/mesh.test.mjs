@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
-import { allPages, assertAccessible, DESKTOP, json, launch, open, PAGES, PHONE } from "./browser.mjs";
+import { allPages, assertAccessible, assertTablesFit, DESKTOP, json, launch, open, PAGES, PHONE } from "./browser.mjs";
 import { signIn, startIdentityProvider } from "./identity-provider.mjs";
 import { chat, freePorts, Sandbox, tidegate, waitFor } from "./processes.mjs";
 
@@ -200,6 +200,7 @@ for (const [name, options] of [
     for (const path of Object.values(await allPages(page, url))) {
       assert.equal((await page.goto(url + path)).status(), 200, path);
       assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${path} is too wide`);
+      if (page.viewportSize().width === DESKTOP.viewport.width) await assertTablesFit(page);
       await assertAccessible(page);
     }
     assert.deepEqual(page.problems, []);
