@@ -44,6 +44,7 @@ def resources(url, budget):
         "models": {"tidal/harbor": {}},
         "endpoints": [{"provider": "own", "model": "tidal/harbor", "upstream_model": "harbor", "prices": prices, "context_length": 9000}],
         "organisations": {"small": {"limits": [{"spend_total": budget}]}},
+        "role_bindings": {"finance": {"role": "finance", "groups": ["controlling"]}},
     }
 
 
@@ -76,7 +77,7 @@ def is_exhausted(client):
     return (client.chat() or "").startswith("402")
 
 
-def test_a_server_moves_with_its_keys_usage_and_credentials(new_namespace):
+def test_a_server_moves_with_its_keys_usage_credentials_and_roles(new_namespace):
     namespace = new_namespace("move")
     namespace.create()
     release, url = Release(namespace, VALUES), simulated_provider(namespace)
@@ -103,6 +104,7 @@ def test_a_server_moves_with_its_keys_usage_and_credentials(new_namespace):
 
     paste(namespace, example("kubernetes.md", "Run admin commands"), example(PAGE, "Back up and restore", 1))
     release.wait_for_voters(3)
+    assert "controlling" in release.admin("export")
     client = release.client(limited)
     wait_for("the edge has the spent budget", lambda: spent(client) == before)
     assert is_exhausted(client)
