@@ -17,11 +17,11 @@ pub struct ModelOutcomes {
     pub region: String,
     /// Its slug, or `PROVIDER/*` for the models of an own server that has not listed them yet.
     pub model: String,
-    /// Requests that ended without an error.
+    /// Requests that a provider has served.
     pub served: u64,
     /// Requests that failed; 0 if none has failed for a minute.
     pub failed: u64,
-    /// Requests that wait for an endpoint which has stopped responding.
+    /// Requests that wait for an endpoint which has stopped responding, or whose clients have given that up.
     pub waiting: u64,
     /// The display names of the providers of those endpoints.
     pub silent_providers: BTreeSet<String>,
@@ -68,13 +68,13 @@ pub struct FailingRequests {
     pub unavailable_models: Vec<String>,
     /// Those that failed in this minute and the one before.
     pub requests: u64,
-    /// Those that still wait for a provider that does not respond.
+    /// Those to which a provider has not responded: they still wait, or their clients have given up.
     pub waiting: u64,
     /// What clients got, such as `503 provider_overloaded`.
     pub responses: Vec<String>,
     /// The most edges that saw one kind of these failures.
     pub edges: u32,
-    /// The generation id of the last request that failed. Empty if all still wait.
+    /// The generation id of the last request that failed. Empty if none has ended with an error.
     pub last_id: String,
 }
 
@@ -137,8 +137,8 @@ impl FailingRequests {
         let models = if self.models.is_empty() { String::new() } else { format!(" for {}", list(&self.models)) };
         let counts = match (self.requests, self.waiting) {
             (failed, 0) => format!("{}{models} failed in the last 2 minutes.", requests(failed)),
-            (0, waiting) => format!("{}{models} still wait.", requests(waiting)),
-            (failed, waiting) => format!("{}{models} failed in the last 2 minutes, and {waiting} still wait.", requests(failed)),
+            (0, waiting) => format!("{}{models} got no response.", requests(waiting)),
+            (failed, waiting) => format!("{}{models} failed in the last 2 minutes, and {waiting} got no response.", requests(failed)),
         };
         match self.unavailable_models.as_slice() {
             [] => counts,
@@ -218,7 +218,7 @@ mod tests {
         };
         assert_eq!(
             said(of_edge(2, 0, 7)),
-            ["Requests fail in eu: no response in time from A. 7 requests for x/m still wait. x/m is unavailable."]
+            ["Requests fail in eu: no response in time from A. 7 requests for x/m got no response. x/m is unavailable."]
         );
         assert!(said(of_edge(20, 0, 7)).is_empty());
     }

@@ -72,8 +72,10 @@ impl Announcer {
             self.outages.0.insert(model, is_ours);
         }
         if !begun.is_empty() {
-            let mut failing = shared.failing(&recent);
-            failing.retain(|one| one.models.iter().any(|model| begun.contains(model)));
+            let mut of_begun = recent.clone();
+            of_begun.failures.retain(|one| begun.contains(&one.kind.model));
+            of_begun.models.retain(|one| begun.contains(&one.model));
+            let failing = shared.failing(&of_begun);
             let causes: BTreeSet<_> = failing.iter().map(|one| one.cause).collect();
             let why: String = failing.iter().map(|one| format!(" {}", one.sentence)).collect();
             let text = format!("Unavailable{}: {}.{why}", in_region(region), list(&begun, MOST_NAMES));

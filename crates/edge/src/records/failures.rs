@@ -16,12 +16,23 @@ use crate::metrics::RequestCounts;
 pub(crate) struct Failures {
     /// By the start of the minute. Readers take a copy of the pointers, so that no failing request waits for them.
     minutes: Mutex<BTreeMap<u64, Arc<Tallies>>>,
-    /// For each model, the requests that no limit of the gateway has rejected: their number in the minute of the last one and in the minute before.
-    of_models: Mutex<HashMap<String, ModelTally>>,
+    /// For each model and outcome, the requests in the minute of the last one and in the minute before.
+    of_models: Mutex<HashMap<(Arc<str>, Unserved), ModelTally>>,
     /// Rejections that count against availability, and are not in the usage totals yet.
     unavailable: Mutex<HashMap<Facets, u64>>,
     /// The counters at the start of each minute, oldest first. Only the last two have models.
     marks: Mutex<VecDeque<(u64, RequestCounts)>>,
+}
+
+/// How a request has ended that its model did not serve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Unserved {
+    /// With an error that neither its client nor a limit of the gateway has caused.
+    Failed,
+    /// Its client has given up waiting.
+    GivenUp,
+    /// With a response from the cache, which says nothing of the model.
+    Cached,
 }
 
 /// Who sent a request. Without a key, it is any client of the workspace; without anything, any client.
@@ -91,10 +102,10 @@ impl Failures {
         minute.insert(entry, Tally { requests, last_ms: now_ms, last_id: Arc::clone(id) });
     }
 
-    /// Counts a failure against the availability of a configured model.
-    pub(crate) fn add_to_model(&self, model: &str, now_ms: u64) {
+    /// Counts a request for the availability of a configured model.
+    pub(crate) fn add_to_model(&self, model: Arc<str>, outcome: Unserved, now_ms: u64) {
         let mut all = self.of_models.lock();
-        let tally = all.entry(model.to_owned()).or_default();
+        let tally = all.entry((model, outcome)).or_default();
         let [minute_before, this_minute] = tally.at(now_ms);
         *tally = ModelTally { last_ms: now_ms.max(tally.last_ms), this_minute: this_minute + 1, minute_before };
     }
@@ -113,8 +124,14 @@ impl Failures {
         }
         let mut tallies = self.of_models.lock();
         tallies.retain(|_, tally| tally.at(now_ms) != [0, 0]);
-        for (model, tally) in tallies.iter().filter(|(_, tally)| tally.last_ms + FailureList::OVER_AFTER_MS > now_ms) {
-            all.entry(model.clone()).or_default().failed = tally.at(now_ms).iter().sum();
+        for ((model, outcome), tally) in tallies.iter() {
+            let requests = tally.at(now_ms).iter().sum();
+            match outcome {
+                Unserved::Cached => all.get_mut(&**model).into_iter().for_each(|of| of.served = of.served.saturating_sub(requests)),
+                _ if tally.last_ms + FailureList::OVER_AFTER_MS <= now_ms => {}
+                Unserved::Failed => all.entry(model.to_string()).or_default().failed = requests,
+                Unserved::GivenUp => all.entry(model.to_string()).or_default().waiting = requests,
+            }
         }
         all
     }
@@ -239,12 +256,23 @@ mod tests {
         let failures = Failures::default();
         for minute in 0..3 {
             failures.mark(counts(0, 10 * minute), minute * MINUTE_MS);
-            (0..=minute).for_each(|_| failures.add_to_model("busy", minute * MINUTE_MS + 1));
+            (0..=minute).for_each(|_| failures.add_to_model("busy".into(), Unserved::Failed, minute * MINUTE_MS + 1));
         }
         let outcomes = |now_ms| failures.by_model(&counts(0, 21), now_ms).get("busy").map(|one| (one.served, one.failed));
         assert_eq!(outcomes(2 * MINUTE_MS + 2), Some((11, 5)));
         assert_eq!(outcomes(3 * MINUTE_MS), Some((1, 3)));
         assert_eq!(outcomes(3 * MINUTE_MS + 1), Some((1, 0)));
+    }
+
+    #[test]
+    fn a_model_has_served_neither_cache_hits_nor_clients_that_gave_up() {
+        let failures = Failures::default();
+        failures.mark(counts(0, 0), 0);
+        for outcome in [Unserved::Cached, Unserved::Cached, Unserved::GivenUp] {
+            failures.add_to_model("busy".into(), outcome, 1);
+        }
+        let outcomes = &failures.by_model(&counts(6, 5), 2)["busy"];
+        assert_eq!((outcomes.served, outcomes.failed, outcomes.waiting), (3, 0, 1));
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::context::{Arrived, Retention};
 use crate::error::{EdgeError, Fault};
 use crate::metrics::{RequestCounts, first_token_bounds_ms};
 use crate::records::errors::{KeptError, Messages};
-use crate::records::failures::{Client, MINUTE_MS};
+use crate::records::failures::{Client, MINUTE_MS, Unserved};
 
 /// A request that ends with an error.
 pub(crate) struct Failed<'a> {
@@ -73,7 +73,7 @@ impl Shared {
             error_type: fault.label().to_owned(),
         };
         if !kind.model.is_empty() && !error.is_own_limit(cause) {
-            self.failures.add_to_model(&kind.model, now_ms);
+            self.failures.add_to_model(kind.model.as_str().into(), Unserved::Failed, now_ms);
         }
         self.failures.add(kind, request.caller.map(Client::of).unwrap_or_default(), request.id, now_ms);
     }
@@ -127,8 +127,7 @@ impl Shared {
         let now = Timestamp(self.clock.micros());
         let mut all = self.failures.by_model(counts, self.clock.unix_millis());
         for (target, index) in state.targets().iter().zip((0..).map(EndpointIndex::new)) {
-            let is_hung = |outage: Outage| outage.reason == OutageReason::NotResponding && now.since(outage.since) >= HUNG_AFTER;
-            if state.health.outage(index, now).is_some_and(is_hung) {
+            if state.health.silent_since(index, now).is_some_and(|since| now.since(since) >= HUNG_AFTER) {
                 let outcomes = all.entry(target.model.to_string()).or_default();
                 outcomes.waiting += u64::from(state.health.endpoint_view(index, now).in_flight);
                 outcomes.silent_providers.insert(target.provider.name.to_string());
@@ -209,7 +208,8 @@ impl Shared {
 
 /// A shorter suspicion is often a few long responses.
 const LEAST_SILENCE: Duration = Duration::from_secs(5);
-/// From then on, the requests that wait for a silent endpoint count as failed. Their clients may wait for minutes.
-const HUNG_AFTER: Duration = Duration::from_secs(45);
+/// From then on, the requests that wait for a silent endpoint count as failed. A hang looks like a long response, so this is as late as an alert within
+/// 3 minutes allows.
+const HUNG_AFTER: Duration = Duration::from_secs(90);
 /// Divides a minute.
 const ROUND_MS: u64 = 2_000;

@@ -109,7 +109,7 @@ pub(super) const ROUTING: Section = Section {
         gauge(
             "tidegate_edge_model_recent_requests",
             &["model", "outcome"],
-            "Requests of this minute and the one before that were `served` or `failed`, and those `waiting` for a provider that hangs.",
+            "Requests of this minute and the one before that were `served` or `failed`, and those `waiting` for a provider that hangs, or given up there.",
         ),
         gauge("tidegate_edge_breaker_state", ENDPOINT, "This edge's circuit breaker: 0 closed, 1 half-open, 2 open."),
         counter(

@@ -29,7 +29,7 @@ fn callers() -> Vec<Alert> {
             name: "TidegateModelUnavailable",
             severity: Severity::Critical,
             expression: model_unavailable(),
-            hold: "1m",
+            hold: "30s",
             summary: "Most requests for {{ $labels.model }} fail in {{ $labels.region }}, or it has no endpoint that works.",
         },
         Alert {
@@ -59,10 +59,13 @@ count by (region) (last_over_time(tidegate_edge_connections[6h]))
 
 /// Adds up the edges' counts as the console does. A model whose endpoints are all ejected or drained is unavailable without requests too.
 fn model_unavailable() -> String {
-    let requests = |outcomes: &str| format!("sum by (region, model) (tidegate_edge_model_recent_requests{{outcome=~\"{outcomes}\"}})");
-    let unserved = requests("failed|waiting");
+    let unserved = "tidegate_edge_model_recent_requests{outcome=~\"failed|waiting\"}";
+    let served = "tidegate_edge_model_recent_requests{outcome=\"served\"}";
+    let most = format!("sum by (region, model) ({unserved})\n    > sum by (region, model) ({served})");
+    // The counts drop at the start of each minute, which must not restart the alert of a quiet model.
+    let enough = format!("sum by (region, model) (max_over_time({unserved}[45s])) >= {ENOUGH_REQUESTS}");
     let no_endpoint = "max by (region, model) (tidegate_edge_model_endpoints{state=\"healthy\"}) == 0";
-    format!("(\n  {unserved} >= {ENOUGH_REQUESTS}\n    > {}\n) or {no_endpoint}", requests("served"))
+    format!("(\n  {most}\n    and {enough}\n) or {no_endpoint}")
 }
 
 /// Requests fail so fast that what may fail in thirty days is used up so many times sooner, seen over a long and a short time: the long one

@@ -66,7 +66,7 @@ tests:
       - { series: 'tidegate_edge_model_endpoints{model="m", state="healthy", region="us", instance="c"}', values: 0x40 }
       - { series: 'tidegate_edge_model_endpoints{model="m", state="healthy", region="us", instance="d"}', values: 1x40 }
     alert_rule_test:
-      - { alertname: TidegateModelUnavailable, eval_time: 1m45s, exp_alerts: [] }
+      - { alertname: TidegateModelUnavailable, eval_time: 1m30s, exp_alerts: [] }
       - alertname: TidegateModelUnavailable
         eval_time: 3m
         exp_alerts:
@@ -87,7 +87,17 @@ tests:
       - { series: 'tidegate_edge_model_recent_requests{model="n", outcome="failed", region="us", instance="c"}', values: 4x44 }
       - { series: 'tidegate_edge_model_recent_requests{model="n", outcome="served", region="us", instance="c"}', values: 0x44 }
     alert_rule_test:
-      - { alertname: TidegateModelUnavailable, eval_time: 1m45s, exp_alerts: [] }
+      - { alertname: TidegateModelUnavailable, eval_time: 1m30s, exp_alerts: [] }
+      - alertname: TidegateModelUnavailable
+        eval_time: 3m
+        exp_alerts: [{ exp_labels: { severity: critical, model: m, region: eu }, exp_annotations: *unavailable }]
+
+  - name: a quiet model's failures are too few at the start of each minute
+    interval: 15s
+    input_series:
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="failed", region="eu", instance="a"}', values: 4 4 5 6 4 4 5 6 4 4 5 6 4 4 }
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="served", region="eu", instance="a"}', values: 0x13 }
+    alert_rule_test:
       - alertname: TidegateModelUnavailable
         eval_time: 3m
         exp_alerts: [{ exp_labels: { severity: critical, model: m, region: eu }, exp_annotations: *unavailable }]

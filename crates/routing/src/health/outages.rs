@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Health;
 use super::baseline::{Baseline, WaitKind};
-use super::outage::{Access, EvidenceReport, Outage, OutageNotice, Scope};
+use super::outage::{Access, EvidenceReport, Outage, OutageNotice, OutageReason, Scope};
 use crate::{EndpointIndex, Snapshot, Timestamp};
 
 /// Where the evidence about one endpoint goes.
@@ -37,6 +37,13 @@ impl Health {
     /// The outage of an endpoint or of its provider, as this edge and its region know it.
     pub fn outage(&self, endpoint: EndpointIndex, now: Timestamp) -> Option<Outage> {
         self.scopes(endpoint)?.outage(now)
+    }
+
+    /// Since when no new attempt has got a response, if the endpoint is suspected of not responding.
+    pub fn silent_since(&self, endpoint: EndpointIndex, now: Timestamp) -> Option<Timestamp> {
+        let scopes = self.scopes(endpoint)?;
+        let outage = scopes.outage(now).filter(|outage| outage.reason == OutageReason::NotResponding)?;
+        Some(scopes.endpoint.oldest_overdue(now).map_or(outage.since, |started| started.min(outage.since)))
     }
 
     /// The id of an endpoint's pool.

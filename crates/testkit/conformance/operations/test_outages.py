@@ -18,7 +18,9 @@ import edge as harness
 from conftest import until
 
 IS_WHOLE = bool(os.environ.get("TIDEGATE_WHOLE"))
-OUTAGES = {"e500": 500, "e404": 404, "e429": 429, "e401": 401, "reset": "reset", "cut": "cut", "hang": "hang"}
+OUTAGES = {"e500": 500, "e404": 404, "e405": 405, "e429": 429, "e401": 401, "reset": "reset", "cut": "cut", "hang": "hang"}
+# Its clients give up after 8 s; two of its three requests are cache hits.
+OUTAGES |= {"left": "hang", "cached": 404}
 # A client's mistake, a minority of failures, a spent budget, the key's own rate limit, and nothing.
 NO_OUTAGES = {"e400": 400, "sometimes": "sometimes", "spent": None, "limited": None, "sound": None}
 # What clients ask own servers for, and the name of the outage. `new` has never listed its models.
@@ -46,7 +48,10 @@ def patient_clients(server, keys):
 
     def send(model, key):
         with suppress(httpx.TransportError):
-            statuses[model].append(server.chat(key, model, stream=model == "acme/cut").status_code)
+            for _ in range(2 if model == "acme/cached" else 0):
+                server.chat(key, model, headers={"x-openrouter-cache": "true"})
+            timeout = 8 if model == "acme/left" else None
+            statuses[model].append(server.chat(key, model, timeout=timeout, stream=model == "acme/cut").status_code)
 
     def each_second():
         while not is_over.wait(1):
@@ -133,6 +138,8 @@ def test_every_outage_is_on_every_surface_and_nothing_else_is(server, world):
         assert "Requests fail: the rate limit at e429 is reached." in shown
         assert "acme/hang is unavailable." in shown
     assert announced(server, "model.recovered") == set()
+    for event in world.events:
+        assert ("e404" in event["text"].partition("Requests fail")[2]) <= ("acme/e404" in event["data"]["models"])
 
 
 @pytest.mark.timeout(120)

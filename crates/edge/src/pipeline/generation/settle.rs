@@ -13,7 +13,8 @@ use super::stopped::NO_RESULT;
 use super::{AttemptDetails, Completed, Generation, Review};
 use crate::error::{EdgeError, Fault};
 use crate::pipeline::{access_line, trace};
-use crate::records::finished::{End, Finished, serving_attempt};
+use crate::records::failures::Unserved;
+use crate::records::finished::{AttemptNote, End, Finished, serving_attempt};
 use crate::shared::Failed;
 use crate::spend::bill::{Bill, Delivered};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
@@ -181,8 +182,14 @@ impl Generation {
         let asked = self.context.state.model(self.context.model);
         if end.status == 200 && end.error_type.is_empty() {
             metrics.responses(&asked.metrics, self.context.arrived.api, &asked.slug).inc();
+            if self.attempts.is_empty() {
+                self.count_unserved(Unserved::Cached);
+            }
         } else {
             metrics.request(self.context.arrived.api, &asked.slug, end.status, end.error_type);
+            if end.ending == Ending::Cancelled && self.was_given_up() {
+                self.count_unserved(Unserved::GivenUp);
+            }
         }
         let duration = if self.context.streamed { &metrics.duration_stream } else { &metrics.duration_json };
         duration.observe(elapsed.as_secs_f64());
@@ -192,6 +199,20 @@ impl Generation {
             metrics.failovers.inc();
         }
         metrics.request_bytes.inc_by(self.context.request_bytes as u64);
+    }
+
+    #[cold]
+    fn count_unserved(&self, outcome: Unserved) {
+        let shared = &self.worker.shared;
+        shared.failures.add_to_model(Arc::clone(&self.context.state.model(self.context.model).slug), outcome, shared.clock.unix_millis());
+    }
+
+    /// Whether a client that has left had waited for a provider in vain.
+    #[cold]
+    fn was_given_up(&self) -> bool {
+        let is_silent = |note: &AttemptNote| self.context.state.health.silent_since(note.plan.endpoint, self.now()).is_some();
+        let without_token = self.attempts.last().filter(|last| last.end == AttemptEnd::Cancelled && last.latency == last.duration);
+        without_token.is_some_and(|last| last.duration >= VERY_PATIENT || (last.duration >= PATIENT && is_silent(last)))
     }
 
     /// Counts what the endpoint delivered.
@@ -275,3 +296,5 @@ impl Drop for Generation {
 
 /// A timeout says something of the provider if the client has allowed this long.
 const PATIENT: Duration = Duration::from_secs(5);
+/// And after this long even if nothing is known of the endpoint's usual times.
+const VERY_PATIENT: Duration = Duration::from_secs(25);

@@ -217,6 +217,17 @@ impl Scope {
         self.with(now, |state| state.tracker.entries.iter().filter(|entry| is_overdue(&entry.evidence)).count())
     }
 
+    /// When the oldest overdue attempt began that no response has contradicted.
+    pub(crate) fn oldest_overdue(&self, now: Timestamp) -> Option<Timestamp> {
+        self.with(now, |state| {
+            let evidence = state.tracker.entries.iter().map(|entry| &entry.evidence);
+            evidence
+                .filter(|one| one.reason == OutageReason::NotResponding && one.phase == Phase::Start && !one.is_weak)
+                .map(|one| one.started)
+                .min()
+        })
+    }
+
     /// When the last confirmed outage ended.
     pub(crate) fn recovered(&self, now: Timestamp) -> Timestamp {
         self.with(now, |state| state.recovered)

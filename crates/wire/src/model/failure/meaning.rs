@@ -299,7 +299,8 @@ fn by_status(status: u16) -> Meaning {
         401 => FailureKind::Unauthorized,
         402 => FailureKind::CreditExhausted,
         403 => FailureKind::Forbidden,
-        404 | 410 => FailureKind::ModelNotFound,
+        // The gateway chooses the method, so a 405 means a wrong URL.
+        404 | 405 | 410 => FailureKind::ModelNotFound,
         408 | 504 | 522 | 524 => FailureKind::Timeout,
         413 => FailureKind::PayloadTooLarge,
         422 => FailureKind::Unprocessable,
