@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use tidegate_admin::Result;
 use tidegate_admin::read::Spender;
 use tidegate_identity::PersonId;
 
 use crate::access::Right;
-use crate::context::Context;
+use crate::context::{Context, forbidden};
 use crate::data::{Group, Groups};
 use crate::params::Link;
 
@@ -53,6 +54,16 @@ impl Spenders {
     pub(super) fn shown_key<'a>(&'a self, key: &'a str) -> &'a str {
         self.of(key).filter(|person| person.is_erased() && key.starts_with(PersonId::USAGE_PREFIX)).map_or(key, |person| &person.id)
     }
+}
+
+/// The parameter `key`. The id of tokens has a person's address, so it must not reveal what the rows hide.
+pub(super) fn key_parameter(cx: &Context<'_>) -> Result<Option<String>> {
+    let key = cx.query.text("key");
+    let of_tokens = key.as_deref().filter(|key| key.starts_with(PersonId::USAGE_PREFIX));
+    if of_tokens.is_some_and(|key| Spenders::load(cx, [key]).of(key).is_none_or(Spender::is_erased)) {
+        return Err(forbidden("You may not see what this person has used."));
+    }
+    Ok(key)
 }
 
 /// The same groups with another first name.

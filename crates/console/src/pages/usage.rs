@@ -168,7 +168,8 @@ fn days(cx: &Context<'_>) -> Result<Range<u32>> {
 
 /// The scope, narrowed by the parameters.
 fn filter(cx: &Context<'_>) -> Result<Filter> {
-    let (scope, key) = (cx.scope.usage_filter(), cx.query.text("key"));
+    let scope = cx.scope.usage_filter();
+    let key = spenders::key_parameter(cx)?;
     if scope.key.is_some() && key.is_some() && key != scope.key {
         return Err(forbidden("A key shows only its own usage."));
     }

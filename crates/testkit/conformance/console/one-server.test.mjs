@@ -235,6 +235,8 @@ test("no export is cut off", async () => {
     const people = async () => new Set((await text("sam", `${path}format=csv`)).match(/seller-\d+/g)).size;
     await waitFor(`${path} has everybody`, async () => (await people()) === 120);
   }
+  const filtered = async (login) => (await pages[login].request.get(url("/usage?key=jwt:company:seller-1"))).status();
+  assert.deepEqual([await filtered("sam"), await filtered("ann")], [200, 403]);
 });
 
 test("disabling names the keys that stop and keeps those of services; a name can then be erased", async () => {

@@ -13,7 +13,7 @@ use crate::access::Right;
 use crate::catalog::Catalog;
 use crate::context::{Context, forbidden};
 use crate::pages::fields::{items, text};
-use crate::pages::keys;
+use crate::pages::{keys, spenders};
 use crate::params::{Link, choice};
 use crate::source::KeyInfo;
 use crate::ui::{self, format};
@@ -22,7 +22,8 @@ const FIELDS: [&str; 11] = ["q", "person", "app", "model", "key", "kind", "outco
 
 /// The scope and the viewer's keys, narrowed by the parameters.
 pub(super) async fn query(cx: &Context<'_>, catalog: &Catalog) -> Result<RequestQuery> {
-    let (scope, key) = (cx.scope.request_query(), cx.query.text("key"));
+    let scope = cx.scope.request_query();
+    let key = spenders::key_parameter(cx)?;
     if scope.key.is_some() && key.is_some() && key != scope.key {
         return Err(forbidden("A key shows only its own requests."));
     }
