@@ -247,6 +247,16 @@ impl Admin {
         }
     }
 
+    /// The same, for a change that is of no use in advance: a typing error must not look like a success.
+    async fn find_known_person(&self, state: &State, text: &str) -> Result<PersonId> {
+        let id = self.find_person(state, text).await?;
+        if state.person(id.as_str()).is_some() {
+            return Ok(id);
+        }
+        let name = issuers(state).find(|(_, entry)| id.is_at(&entry.issuer)).map(|(name, _)| name).ok_or_else(|| nobody(text))?;
+        self.holder_of_tokens(&Directory::of(state), &id.usage_key(name), id).await
+    }
+
     /// `id` as their tokens have it, if any was used. The newest requests are not in the usage totals yet.
     async fn holder_of_tokens(&self, directory: &Directory, usage_id: &str, id: PersonId) -> Result<PersonId> {
         let Some(token_ids) = self.token_ids().await else { return Ok(id) };

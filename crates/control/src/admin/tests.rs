@@ -360,7 +360,7 @@ async fn a_person_is_disabled_by_either_form_of_their_id() {
 
     for (path, token, status) in [
         ("jwt:company:ann/disable", OPERATOR, 403),
-        ("ann/disable", KEYS, 400),
+        ("nobody/disable", KEYS, 404),
         ("jwt:other:ann/disable", KEYS, 404),
         ("other%23ann/disable", KEYS, 404),
         ("https%3A%2F%2Fother.test%23ann/disable", KEYS, 404),

@@ -191,6 +191,7 @@ test("an owner grants one person more, within the ceiling and the team's budget"
     ["lea", "ann", "20.01"],
     ["lea", "ann", "5", day(-1)],
     ["lea", "lea", "5"],
+    ["pat", "nobody", "5"],
     ["ann", "ann", "5"],
     ["bob", "ann", "5"],
     ["sam", "ann", "5"],
@@ -214,6 +215,11 @@ test("an owner grants one person more, within the ceiling and the team's budget"
   const statuses = [];
   while (statuses.length < 4) statuses.push(await status(keys.ann));
   assert.deepEqual(statuses, [200, 200, 200, 402], "the team has $9.50");
+
+  const soon = new Date(Date.now() + 5000).toISOString();
+  command("people", "grant", emailOf("bob"), "--workspace", "engineering", "--amount", "1", "--until", soon);
+  await mayUse(keys.bob, 3.5);
+  await mayUse(keys.bob, 2.5);
 });
 
 test("no export is cut off", async () => {

@@ -41,7 +41,7 @@ pub(in crate::admin) async fn put(
 ) -> Result<Json<Written>> {
     context.needs_reason()?;
     let state = admin.read(context.consistency).await?;
-    let id = admin.find_person(&state, &path.id).await?;
+    let id = admin.find_known_person(&state, &path.id).await?;
     let ids = ids_of(&state, &id);
     let grant = body.checked(&state, admin.parts.clock.unix_seconds())?;
     if grant.micro_dollars > 0 && ids.iter().any(|id| context.principal.name.ends_with(&id.actor_suffix())) {
