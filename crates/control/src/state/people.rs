@@ -102,7 +102,7 @@ pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> 
             draft.revisit([Id::new(Kind::Person, id)]);
             draft.cut_streams();
         }
-        put(draft, id, &Person { disabled: asked.disabled, ..person })?;
+        put(draft, id, &Person { disabled: asked.disabled, erased: person.erased && asked.disabled, ..person })?;
     }
     Ok(())
 }

@@ -264,6 +264,9 @@ test("disabling names the keys that stop and keeps those of services; a name can
     assert.doesNotMatch(await text("pat", path), /bob@example.org|Test bob/, path);
   }
   assert.deepEqual((await json(pages.fay, url("/statement?by=person"))).total, total);
+  assert.match(await text("fay", "/statement?by=person"), /erased-/);
+  command("people", "enable", `${identity.issuer}#bob`);
+  assert.doesNotMatch(await text("fay", "/statement?by=person"), /erased-/);
 });
 
 test("no page speaks of a mesh or hides a part of a table, and a phone shows the newest health", async () => {
