@@ -76,9 +76,10 @@ def test_a_server_without_any_trace_notices_the_keys_of_its_clients(server):
     key = server.new_key()
     server.stop()
     shutil.rmtree(server.folder / "data")
-    server.start("--config", file)
-    assert server.status()[0] == 0
-    assert server.chat(key, "acme/alpha").status_code == 401
-    until(lambda: "Clients send API keys, and this server has none" in server.status()[1])
+    for _ in range(2):
+        server.start("--config", file)
+        assert server.status()[0] == 0
+        assert server.chat(key, "acme/alpha").status_code == 401
+        until(lambda: "Clients send API keys, and this server has none" in server.status()[1])
     server.new_key()
     until(lambda: server.status()[0] == 0)

@@ -7,15 +7,31 @@ use anyhow::Context;
 use super::backups;
 use crate::data_dir::DataDir;
 
-/// Marks a data directory that has no control node yet although a server has served from it, or has made backups.
-pub(super) fn mark_if_unexpected(data: &DataDir, has_served: bool, backups: &Path) -> anyhow::Result<()> {
+/// Marks a data directory that has no control node yet as new, and as a problem if a server has served from it or has made backups.
+pub(super) fn mark(data: &DataDir, has_served: bool, backups: &Path) -> anyhow::Result<()> {
+    let write = |name: &str, text: &str| {
+        let marker = data.join(name);
+        std::fs::write(&marker, text).with_context(|| format!("write {}", marker.display()))
+    };
+    write(WITHOUT_KEYS, "")?;
     let evidence = match backups::newest(backups) {
         Some(backup) => format!("{} is a backup of an earlier server", backup.display()),
         None if has_served => "a server has run from it before".to_owned(),
         None => return Ok(()),
     };
-    let marker = data.join(MARKER);
-    std::fs::write(&marker, evidence).with_context(|| format!("write {}", marker.display()))
+    write(MARKER, &evidence)
+}
+
+/// Whether the server began with an empty directory, and has had no API key since. The first one removes the mark.
+pub(super) fn awaits_first_key(data: &DataDir, has_key: impl FnOnce() -> bool) -> bool {
+    let marker = data.join(WITHOUT_KEYS);
+    let is_marked = marker.exists();
+    if is_marked && has_key() {
+        // If this fails, the next call tries again.
+        let _ = std::fs::remove_file(marker);
+        return false;
+    }
+    is_marked
 }
 
 /// The problem, until an operator deletes the mark.
@@ -40,3 +56,4 @@ pub(super) fn unknown_keys(data: &DataDir) -> String {
 }
 
 const MARKER: &str = "started-empty";
+const WITHOUT_KEYS: &str = "no-keys-yet";

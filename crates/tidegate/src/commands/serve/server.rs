@@ -67,8 +67,6 @@ pub(in crate::commands) struct Server {
     file: Option<ConfigFile>,
     reloads: Reloads,
     backups: Option<Backups>,
-    /// It began with an empty directory, and has had no API key since.
-    is_new: bool,
     environment: Environment,
     /// What went wrong at the start, for the welcome text.
     pub(super) problem: Option<String>,
@@ -97,7 +95,7 @@ impl Server {
         let is_new = !is_restored && !options.is_dev && !setup.directory.join(control_plane::DIRECTORY).exists();
         if is_new {
             let backups = backups::directory(&setup.config.process.backups, &setup.directory);
-            empty_start::mark_if_unexpected(&setup.directory, setup.directory.has_served(), &backups)?;
+            empty_start::mark(&setup.directory, setup.directory.has_served(), &backups)?;
         }
         let EmbeddedNode { node, dial } = Box::pin(control_plane::start(&setup, options.admin, options.restore, &registry)).await?;
         let tokens = control_plane::tokens(&setup)?;
@@ -170,7 +168,6 @@ impl Server {
             file,
             reloads,
             backups,
-            is_new,
             environment,
             problem,
             background,
@@ -261,8 +258,8 @@ impl Server {
             // The backups of an empty server would displace those that have the data.
             self.edge.report_problem("backup", backups.advance(empty.is_none()).await);
         }
-        self.is_new = self.is_new && !self.setup_progress().has_key;
-        let unknown_keys = (self.is_new && self.edge.has_rejected_unknown_key()).then(|| empty_start::unknown_keys(&self.directory));
+        let awaits_key = empty_start::awaits_first_key(&self.directory, || self.setup_progress().has_key);
+        let unknown_keys = (awaits_key && self.edge.has_rejected_unknown_key()).then(|| empty_start::unknown_keys(&self.directory));
         self.edge.report_problem("empty_start", empty.or(unknown_keys));
     }
 
