@@ -39,6 +39,10 @@ def test_a_replaced_credential_stays_until_the_file_has_a_new_one(server, world,
     assert sent() == "second"
     assert "replaced" in server.log()
 
+    server.run("providers", "set-credential", "alpha", "--name", "main", "--credential-file", server.write("secret", "again"))
+    server.start("--config", "server.yaml")
+    assert sent() == "again"
+
     server.environment["KEY"] = "third"
     server.start("--config", "server.yaml")
     until(lambda: sent() == "third")

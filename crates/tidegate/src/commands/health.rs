@@ -173,21 +173,16 @@ fn render(table: &Value) -> String {
     for message in table["failing"].as_array().into_iter().flatten().filter_map(|one| one["message"].as_str()) {
         head.push_str(&format!("\n{message}"));
     }
+    let to_edges = |one: &Value| if is_one_server { String::new() } else { format!(" to {} edges", one["edges"]) };
     for out in table["credentials_out"].as_array().into_iter().flatten() {
         let text = |field: &str| out[field].as_str().unwrap_or("-");
         let reason = super::status::refusal(text("reason"));
-        head.push_str(&format!(
-            "\n{} rejects the credential `{}` to {} edges: {reason}",
-            text("provider"),
-            text("credential"),
-            out["edges"]
-        ));
+        head.push_str(&format!("\n{} rejects the credential `{}`{}: {reason}", text("provider"), text("credential"), to_edges(out)));
     }
     for refusal in table["refusals"].as_array().into_iter().flatten() {
         let text = |field: &str| refusal[field].as_str().unwrap_or("-");
         let what = super::status::avoided(refusal["left_out"] == true);
-        let (endpoint, field, edges) = (text("endpoint"), text("field"), &refusal["edges"]);
-        head.push_str(&format!("\n{endpoint} rejects `{field}` to {edges} edges: {what} (docs/models.md)"));
+        head.push_str(&format!("\n{} rejects `{}`{}: {what} (docs/models.md)", text("endpoint"), text("field"), to_edges(refusal)));
     }
     for finding in open_findings(table) {
         head.push_str(&format!("\n{}", finding_line(finding)));

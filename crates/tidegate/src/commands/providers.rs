@@ -181,7 +181,7 @@ fn set_credential(slug: &str, name: Option<&str>, credential: &CredentialFile, c
     for manager in items(&provider["managers"]).iter().filter(has_it) {
         let source = visible(manager["source"].as_str().unwrap_or(text(&manager["name"])));
         output.note(format_args!(
-            "warning: {source} declares this credential. Change its secret there too, or applying it again restores the old one"
+            "warning: {source} declares this credential. Change its secret there too: a new installation from it would get the old one"
         ));
     }
     change.report(&done, &format!("replaced {slug}/{}", visible(name)), &client, output)
