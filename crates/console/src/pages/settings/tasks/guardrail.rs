@@ -34,7 +34,7 @@ pub(super) fn fields(cx: &Context<'_>) -> Result<Markup> {
                 }
             }
         }
-        (Input::of(cx, ACTION).or("mask").one_of(ACTIONS))
+        (Input::of(cx, ACTION).one_of([("", "Choose this for a new one")].into_iter().chain(ACTIONS)))
     })
 }
 
@@ -50,6 +50,9 @@ pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
         }
         (true, false) => {
             steps.push(Step::create("guardrails", name, json!({ "action": required(form, ACTION)?, "detect": detect, "scan": "requests" })))
+        }
+        (false, true) if required(form, ACTION).is_ok() => {
+            return Err(AdminError::bad_request(format!("`{name}` exists, and has its action. Choose none here, or another name.")));
         }
         (false, true) => {}
     }
