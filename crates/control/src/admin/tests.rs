@@ -382,7 +382,8 @@ async fn a_person_is_disabled_by_either_form_of_their_id() {
     agree(command::Body::RecordSignIn(RecordSignIn { person, claims, ..RecordSignIn::default() })).await;
     let (_, key) = api.post("/keys", KEYS, json!({ "name": "his", "person": "company#bob", "reason": "r" })).await;
     let (_, disabled) = api.post("/people/company%23o1/disable", KEYS, reason.clone()).await;
-    assert_eq!((&disabled["id"], &disabled["keys"]), (&json!("https://idp.test#o1"), &json!([key["id"]])));
+    assert_eq!((&disabled["id"], &disabled["keys"]), (&json!("https://idp.test#bob"), &json!([key["id"]])));
+    assert_eq!(api.get("/people/jwt:company:o1").await["disabled"], true);
     assert_eq!(api.get("/people/jwt:company:bob").await["disabled"], true);
     api.post("/people/jwt:company:bob/enable", KEYS, reason).await;
     assert_eq!(api.get("/people/jwt:company:o1").await["disabled"], false);
