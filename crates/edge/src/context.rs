@@ -35,6 +35,8 @@ pub(crate) struct RequestContext {
     pub(crate) requested: Option<Box<str>>,
     pub(crate) streamed: bool,
     pub(crate) session_id: Option<String>,
+    /// See [`Identity::id`](crate::health::conversations::Identity::id). 0 if nothing needs it.
+    pub(crate) conversation: u64,
     pub(crate) user: Option<String>,
     pub(crate) preset: Option<Arc<str>>,
     /// Bytes of the request body.
@@ -71,6 +73,7 @@ impl RequestContext {
             requested: None,
             streamed: false,
             session_id: None,
+            conversation: 0,
             user: None,
             preset: None,
             request_bytes: 0,

@@ -1,6 +1,7 @@
 //! Provider health at the edge: failure classification, learned quirks, prompt cache affinity, the quality of responses, and the region's verdicts.
 
 pub(crate) mod affinity;
+pub(crate) mod conversations;
 pub(crate) mod failure;
 pub(crate) mod learned_quirks;
 mod missed_minutes;

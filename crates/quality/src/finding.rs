@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::hash;
-use crate::sample::{Check, Defect};
+use crate::sample::{Check, Defect, TurnKind};
 
 /// An endpoint fails a check more often than it should.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -12,6 +12,12 @@ pub struct Finding {
     pub endpoint: u64,
     /// What fails.
     pub check: Check,
+    /// In which turns.
+    #[serde(default, skip_serializing_if = "TurnKind::is_default")]
+    pub kind: TurnKind,
+    /// The latest of the responses that have led to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub examples: Vec<Example>,
     /// The only tenant whose evidence it is, and whose traffic moves. `None` is everybody.
     pub tenant: Option<String>,
     /// It is compared with its own history only.
@@ -24,12 +30,22 @@ pub struct Finding {
     pub observed: f64,
     /// The highest share that the baseline makes plausible.
     pub expected: f64,
-    /// Conversations from the first evidence to the conclusion.
+    /// Samples from the first evidence to the conclusion.
     pub samples: u32,
     /// When it was concluded.
     pub since_ms: u64,
     /// When it ended.
     pub ended_ms: Option<u64>,
+}
+
+/// A response with a defect.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Example {
+    /// The ID of its generation.
+    pub generation: String,
+    /// Null for an API key without one.
+    pub workspace: Option<String>,
 }
 
 /// What edges do about a finding.
@@ -62,7 +78,7 @@ impl Finding {
         }
     }
 
-    /// What is wrong, such as `invalid tool calls in 84% of 31 conversations`.
+    /// What is wrong, such as `invalid tool calls in 84% of 31 responses`.
     #[must_use]
     pub fn describe(&self) -> String {
         let what = match (self.defect, self.check) {
@@ -78,17 +94,17 @@ impl Finding {
             (None, Check::Tools | Check::Schema | Check::Text) => "invalid responses",
         };
         let which = if self.is_pinned { " that had no other endpoint" } else { "" };
-        format!("{what} in {:.0}% of {} conversations{which}", self.observed * 100.0, self.samples)
+        format!("{what} in {:.0}% of {} responses{}{which}", self.observed * 100.0, self.samples, self.kind.describe())
     }
 
     /// There is one open finding for each id.
     pub(crate) fn id(&self) -> u64 {
-        id_of(self.endpoint, self.check, self.tenant.as_deref().map(hash::of_text), self.is_pinned)
+        id_of(self.endpoint, (self.check, self.kind), self.tenant.as_deref().map(hash::of_text), self.is_pinned)
     }
 }
 
-pub(crate) fn id_of(endpoint: u64, check: Check, tenant: Option<u64>, is_pinned: bool) -> u64 {
-    hash::of_numbers([endpoint, check as u64, tenant.unwrap_or(1), u64::from(is_pinned)])
+pub(crate) fn id_of(endpoint: u64, (check, kind): (Check, TurnKind), tenant: Option<u64>, is_pinned: bool) -> u64 {
+    hash::of_numbers([endpoint, check as u64 | kind.number() << 8, tenant.unwrap_or(1), u64::from(is_pinned)])
 }
 
 impl Action {

@@ -23,11 +23,11 @@ pub use experiment::{
     Assignment, Comparison, Experiment, ExperimentReport, Feedback, Limits, Outcome, Saving, Shadow, Status, Stop, Tally, Unit, Variant,
     VariantSize, Verdict,
 };
-pub use finding::{Action, Finding};
+pub use finding::{Action, Example, Finding};
 pub use hash::mix;
 pub use inspect::{Inspection, Response, inspect};
 pub use interval::Estimate;
 pub use monitor::Monitor;
-pub use sample::{Check, Defect, Inspected, Sample};
+pub use sample::{Check, Defect, Inspected, Sample, TurnKind};
 pub use transcript::{Message, Transcript};
 pub use validity::ValidResponses;

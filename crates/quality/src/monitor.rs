@@ -7,13 +7,13 @@
 mod cusum;
 mod stratum;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
 use self::cusum::{Counts, Recovery, Scope, Test, Trial, odds_ratio};
 use self::stratum::Stratum;
-use crate::finding::{Finding, id_of};
+use crate::finding::{Example, Finding, id_of};
 use crate::hash;
-use crate::sample::{Check, Sample};
+use crate::sample::{Check, Sample, TurnKind};
 
 /// The tests of all endpoints.
 #[derive(Debug, Default)]
@@ -23,12 +23,21 @@ pub struct Monitor {
     shared: HashMap<Group, Vec<(u64, Test)>>,
     findings: Findings,
     /// The conversations that were counted in this window, and in the one before.
-    counted: [HashSet<u64>; 2],
+    counted: [HashMap<u64, Weight>; 2],
     window_ms: u64,
 }
 
-/// Model, check, and whether the requests are pinned.
-type Group = (u64, Check, bool);
+/// Model, subject, and whether the requests are pinned.
+type Group = (u64, Subject, bool);
+/// What is tested. Only the checks of responses tell kinds of turns apart.
+type Subject = (Check, TurnKind);
+
+/// What a conversation has added to one test.
+#[derive(Debug, Clone, Copy, Default)]
+struct Weight {
+    samples: u8,
+    has_failed: bool,
+}
 
 #[derive(Debug, Default)]
 struct Findings {
@@ -52,7 +61,7 @@ struct Open {
 struct Step<'a> {
     id: u64,
     sample: &'a Sample,
-    check: Check,
+    subject: Subject,
     scope: Scope,
     trial: Trial,
     baseline: f64,
@@ -70,17 +79,30 @@ enum Samples {
 }
 
 impl Monitor {
-    /// Takes a sample. Returns whether its response counted, which only one per conversation and window does.
+    /// Takes a sample. Returns whether its response is within the weight that a conversation may have.
     pub fn observe(&mut self, sample: &Sample, now_ms: u64) -> bool {
         if let Some(is_hit) = sample.cache_hit.filter(|_| self.is_new(sample, Check::Cache)) {
-            self.test(sample, Check::Cache, now_ms, |_| Some(!is_hit));
+            self.test(sample, (Check::Cache, TurnKind::default()), now_ms, |_| Some(!is_hit));
         }
-        let Some(response) = sample.response.filter(|response| self.is_new(sample, response.check)) else { return false };
-        self.test(sample, response.check, now_ms, |_| Some(response.defect.is_some()));
+        let Some(response) = sample.response else { return false };
+        let has_failed = response.defect.is_some();
+        // The endpoint is left out, so that one with more of a conversation's turns gets no other choice of them.
+        let before = self.weigh([sample.model, response.check as u64, sample.kind.number(), sample.conversation.into()], has_failed);
+        if before.samples >= MAX_WEIGHT {
+            return false;
+        }
+        // The failures of one conversation have one cause.
+        if !before.has_failed {
+            self.test(sample, (response.check, sample.kind), now_ms, |_| Some(has_failed));
+        }
+        if !self.is_new(sample, Check::InputTokens) {
+            return true;
+        }
         for (check, ratio) in [(Check::InputTokens, sample.input_ratio), (Check::OutputTokens, sample.output_ratio)] {
             let Some(ratio) = ratio.map(f64::from).filter(|ratio| ratio.is_normal() && *ratio > 0.0) else { continue };
-            let is_open = self.findings.concern(sample.endpoint, check, hash::of_text(&sample.tenant), sample.is_pinned);
-            self.test(sample, check, now_ms, |stratum| {
+            let subject = (check, TurnKind::default());
+            let is_open = self.findings.concern(sample.endpoint, subject, hash::of_text(&sample.tenant), sample.is_pinned);
+            self.test(sample, subject, now_ms, |stratum| {
                 if !is_open {
                     stratum.track(sample.endpoint).learn_ratio(ratio);
                 }
@@ -93,7 +115,7 @@ impl Monitor {
     /// Forgets what is old.
     pub fn expire(&mut self, now_ms: u64) {
         if now_ms.saturating_sub(self.window_ms) >= WINDOW_MS || self.counted[0].len() >= MAX_COUNTED {
-            self.counted = [HashSet::new(), std::mem::take(&mut self.counted[0])];
+            self.counted = [HashMap::new(), std::mem::take(&mut self.counted[0])];
             self.window_ms = now_ms;
             let kept_ms = if self.strata.len() >= MAX_STRATA { HOUR_MS } else { 7 * 24 * HOUR_MS };
             self.strata.retain(|_, stratum| now_ms.saturating_sub(stratum.last_ms) < kept_ms);
@@ -132,13 +154,25 @@ impl Monitor {
         std::mem::take(&mut self.findings.ended)
     }
 
+    /// Whether it is the conversation's first at its endpoint.
     fn is_new(&mut self, sample: &Sample, check: Check) -> bool {
-        let key = hash::of_numbers([sample.endpoint, check as u64, sample.conversation.into()]);
-        !self.counted[1].contains(&key) && self.counted[0].insert(key)
+        self.weigh([sample.endpoint, check as u64, 0, sample.conversation.into()], false).samples == 0
     }
 
-    fn test(&mut self, sample: &Sample, check: Check, now_ms: u64, has_failed: impl FnOnce(&mut Stratum) -> Option<bool>) {
-        let (group, tenant, endpoint) = ((sample.model, check, sample.is_pinned), hash::of_text(&sample.tenant), sample.endpoint);
+    /// Adds a sample, and returns the weight before it.
+    fn weigh(&mut self, key: [u64; 4], has_failed: bool) -> Weight {
+        let key = hash::of_numbers(key);
+        let [newer, older] = &mut self.counted;
+        let weight = older.get_mut(&key).unwrap_or_else(|| newer.entry(key).or_default());
+        let after = Weight { samples: weight.samples.saturating_add(1), has_failed: weight.has_failed || has_failed };
+        std::mem::replace(weight, after)
+    }
+
+    fn test(&mut self, sample: &Sample, subject: Subject, now_ms: u64, has_failed: impl FnOnce(&mut Stratum) -> Option<bool>) {
+        let (check, _) = subject;
+        let group = (sample.model, subject, sample.is_pinned);
+        let tenant = hash::of_text(&sample.tenant);
+        let endpoint = sample.endpoint;
         // A pinned request has no peers, even if others of the tenant are pinned elsewhere.
         let key = (group, if sample.is_pinned { tenant ^ endpoint } else { tenant });
         if self.strata.len() >= MAX_STRATA && !self.strata.contains_key(&key) {
@@ -151,7 +185,7 @@ impl Monitor {
         // Anybody may have many keys, so those without a workspace have one vote together.
         let trial = Trial { voter: if sample.is_workspace { tenant } else { 0 }, has_failed, defect };
 
-        let is_sound = |endpoint| !self.findings.concern(endpoint, check, tenant, sample.is_pinned);
+        let is_sound = |endpoint| !self.findings.concern(endpoint, subject, tenant, sample.is_pinned);
         let (peers, was_sound) = (stratum.peers(endpoint, is_sound), is_sound(endpoint));
         let shared = self.shared.entry(group).or_default();
         if was_sound && !sample.is_pinned {
@@ -162,9 +196,9 @@ impl Monitor {
 
         let track = stratum.track(endpoint);
         let step = Step {
-            id: id_of(endpoint, check, Some(tenant), sample.is_pinned),
+            id: id_of(endpoint, subject, Some(tenant), sample.is_pinned),
             sample,
-            check,
+            subject,
             scope: Scope::Tenant,
             trial,
             baseline: track.baseline(if check.is_of_responses() { peers.plus(PRIOR) } else { peers }),
@@ -177,7 +211,7 @@ impl Monitor {
             Samples::Explained => {
                 stratum.rebase();
                 for track in &stratum.tracks {
-                    self.findings.close(id_of(track.endpoint, check, Some(tenant), sample.is_pinned), now_ms);
+                    self.findings.close(id_of(track.endpoint, subject, Some(tenant), sample.is_pinned), now_ms);
                 }
             }
         }
@@ -186,7 +220,7 @@ impl Monitor {
             shared.push((endpoint, Test::default()));
             shared.len() - 1
         });
-        let step = Step { id: id_of(endpoint, check, None, sample.is_pinned), scope: Scope::Shared, ..step };
+        let step = Step { id: id_of(endpoint, subject, None, sample.is_pinned), scope: Scope::Shared, ..step };
         if matches!(self.findings.step(&mut shared[at].1, step), Samples::Explained) {
             shared[at].1 = Test::default();
         }
@@ -194,7 +228,7 @@ impl Monitor {
 
     /// Drops the evidence of a finding that has ended without a recovery. After an alert, the present rate becomes the usual one.
     fn start_again(&mut self, finding: &Finding) {
-        let is_of = |(_, check, is_pinned): &Group| (*check, *is_pinned) == (finding.check, finding.is_pinned);
+        let is_of = |(_, subject, is_pinned): &Group| *subject == (finding.check, finding.kind) && *is_pinned == finding.is_pinned;
         let tests = self.shared.iter_mut().filter(|(group, _)| is_of(group) && finding.tenant.is_none()).flat_map(|(_, tests)| tests);
         tests.filter(|(endpoint, _)| *endpoint == finding.endpoint).for_each(|(_, test)| *test = Test::default());
         let tenant = finding.tenant.as_deref().map(|name| hash::of_text(name) ^ if finding.is_pinned { finding.endpoint } else { 0 });
@@ -209,8 +243,9 @@ impl Monitor {
 
 impl Findings {
     /// Whether a confirmed finding applies to these requests.
-    fn concern(&self, endpoint: u64, check: Check, tenant: u64, is_pinned: bool) -> bool {
-        let is_confirmed = |tenant| self.open.get(&id_of(endpoint, check, tenant, is_pinned)).is_some_and(|open| open.finding.is_confirmed);
+    fn concern(&self, endpoint: u64, subject: Subject, tenant: u64, is_pinned: bool) -> bool {
+        let is_confirmed =
+            |tenant| self.open.get(&id_of(endpoint, subject, tenant, is_pinned)).is_some_and(|open| open.finding.is_confirmed);
         !self.open.is_empty() && (is_confirmed(None) || is_confirmed(Some(tenant)))
     }
 
@@ -234,6 +269,9 @@ impl Findings {
                 return if is_explained && !has_recovered { Samples::Explained } else { Samples::Released(Counts::default()) };
             }
         }
+        if let Some(generation) = step.sample.generation.clone().filter(|_| step.trial.defect.is_some()) {
+            test.add_example(Example { generation, workspace: step.sample.is_workspace.then(|| step.sample.tenant.clone()) });
+        }
         let released = test.add(step.trial, step.baseline, step.scope);
         if test.evidence(step.scope) >= THRESHOLD {
             let peers = test.peers_unchanged(step.scope);
@@ -248,7 +286,7 @@ impl Findings {
         Samples::Released(released)
     }
 
-    fn open(&mut self, test: &Test, Step { id, sample, check, scope, now_ms, .. }: Step<'_>, is_confirmed: bool) {
+    fn open(&mut self, test: &Test, Step { id, sample, subject: (check, kind), scope, now_ms, .. }: Step<'_>, is_confirmed: bool) {
         let tenant = (scope == Scope::Tenant).then(|| sample.tenant.clone());
         let has_room = || {
             let of_tenant = self.open.values().filter(|open| open.finding.tenant == tenant).count();
@@ -261,6 +299,8 @@ impl Findings {
         let finding = Finding {
             endpoint: sample.endpoint,
             check,
+            kind,
+            examples: test.examples.clone(),
             tenant,
             is_pinned: sample.is_pinned,
             is_confirmed,
@@ -293,7 +333,9 @@ const RECOVERED: f64 = 8.0;
 const MAX_WAIT: u32 = 200;
 /// Responses are assumed to be mostly valid, so that a gross fault is found without any history.
 const PRIOR: Counts = Counts { failed: 0.0, all: 6.0 };
-/// A conversation counts once in 10 to 20 minutes.
+/// Responses of one conversation and kind of turn in a window. A long one has about 6.
+const MAX_WEIGHT: u8 = 8;
+/// A conversation gets its weight anew after 10 to 20 minutes.
 const WINDOW_MS: u64 = 600_000;
 const HOUR_MS: u64 = 3_600_000;
 /// About 10 MB for each of the two windows.

@@ -18,6 +18,12 @@ pub struct Sample {
     pub is_pinned: bool,
     /// Salted hash of the conversation, whose turns may reach several edges.
     pub conversation: u32,
+    /// Responses are compared only with those of the same kind of turn.
+    #[serde(default)]
+    pub kind: TurnKind,
+    /// The ID of the generation, if its response has a defect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<String>,
     /// Absent if the response was not inspected.
     pub response: Option<Inspected>,
     /// Whether the prompt cache was hit, if it should have been.
@@ -27,6 +33,49 @@ pub struct Sample {
     /// The same for output tokens.
     pub output_ratio: Option<f32>,
 }
+
+/// A fault of only some turns would be diluted by the others.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TurnKind {
+    /// How many of the bounds of 4,096 and 32,768 tokens its prompt reaches.
+    pub length: u8,
+    /// It follows the result of a tool.
+    pub follows_result: bool,
+}
+
+impl TurnKind {
+    /// The kind of a request.
+    #[must_use]
+    pub fn of(call: &Call) -> Self {
+        let length = LENGTHS.iter().filter(|least| call.prompt_tokens_estimate() >= **least).count() as u8;
+        Self { length, follows_result: call.turn().follows_result }
+    }
+
+    /// Whether a finding about this kind moves a turn of the `other`. A first turn moves too, because its tool's result will follow.
+    #[must_use]
+    pub fn covers(self, other: Self) -> bool {
+        self.length <= other.length
+    }
+
+    /// 0 for the default.
+    #[must_use]
+    pub fn number(self) -> u64 {
+        u64::from(self.length) << 1 | u64::from(self.follows_result)
+    }
+
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Such as ` after tool results`. Empty for the default.
+    pub(crate) fn describe(self) -> String {
+        let least = usize::from(self.length).checked_sub(1).and_then(|at| LENGTHS.get(at));
+        let length = least.map(|least| format!(" to prompts from {} K tokens", least / 1_024)).unwrap_or_default();
+        format!("{length}{}", if self.follows_result { " after tool results" } else { "" })
+    }
+}
+
+const LENGTHS: [u32; 2] = [4_096, 32_768];
 
 /// The result of an inspection.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]

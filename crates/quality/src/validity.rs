@@ -9,7 +9,7 @@ use crate::sample::Inspected;
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ValidResponses {
-    /// Responses that were inspected, one per conversation and 10 minutes.
+    /// Responses that were inspected, a few for each conversation.
     pub samples: u64,
     /// Those without a defect.
     pub valid: u64,

@@ -19,7 +19,7 @@ pub use crate::protocols::bedrock::relay::ConverseRequest;
 pub use model::{
     api::{Api, Framing, InPath, Task},
     bedrock_guardrail::BedrockGuardrail,
-    call::{ChatCall, Inputs, ReadLimits, RequestFacts, ResponseFormat},
+    call::{ChatCall, Inputs, ReadLimits, RequestFacts, ResponseFormat, Turn},
     change::Change,
     cloud::{Cloud, CloudApi},
     completion::Completion,

@@ -11,19 +11,22 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use moka::sync::Cache;
 use parking_lot::{Mutex, MutexGuard};
-use tidegate_quality::{Action, Analysis, Check, Directives, Experiment, Feedback, Finding, Report, Sample, Tally};
+use tidegate_quality::{Action, Analysis, Check, Directives, Experiment, Feedback, Finding, Report, Sample, Tally, TurnKind};
 use tidegate_routing::{CredentialIndex, Timestamp};
 use tokio::sync::{Semaphore, mpsc};
 
 use super::sampler::Sampler;
 use crate::active_config::hash;
+use super::conversations::Conversations;
 
 pub(crate) struct Quality {
+    pub(crate) conversations: Conversations,
     pub(crate) sampler: Sampler,
     /// Work for after a response, which may take milliseconds.
     pub(crate) inspections: mpsc::Sender<Inspection>,
     /// The bytes of requests and responses that are kept for it.
     pub(crate) kept_bytes: Arc<AtomicUsize>,
+    sampled_streams: Arc<AtomicUsize>,
     /// The last turn of the conversations whose next one should hit the prompt cache, by the sampler's key.
     pub(crate) turns: Cache<u64, Turn>,
     /// For the copies of shadow traffic that run at once.
@@ -41,6 +44,15 @@ pub(crate) struct Quality {
 }
 
 pub(crate) type Inspection = Box<dyn FnOnce() + Send>;
+
+/// A place among the open streams that are kept for an inspection.
+pub(crate) struct SampledStream(Arc<AtomicUsize>);
+
+impl Drop for SampledStream {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 #[derive(Clone, Copy)]
 pub(crate) struct Turn {
@@ -70,9 +82,11 @@ impl Quality {
     pub(crate) fn new(follows: bool) -> (Self, mpsc::Receiver<Inspection>) {
         let (inspections, queue) = mpsc::channel(MAX_INSPECTIONS);
         let quality = Self {
+            conversations: Conversations::default(),
             sampler: Sampler::default(),
             inspections,
             kept_bytes: Arc::default(),
+            sampled_streams: Arc::default(),
             turns: Cache::builder().max_capacity(MAX_TURNS).build(),
             shadows: Arc::new(Semaphore::new(MAX_SHADOWS)),
             moves_traffic: AtomicBool::new(false),
@@ -88,6 +102,12 @@ impl Quality {
     #[inline]
     pub(crate) fn moves_traffic(&self) -> bool {
         self.moves_traffic.load(Ordering::Relaxed)
+    }
+
+    /// A stream that is kept takes twice the memory, so only a part of the `in_flight` requests may be.
+    pub(crate) fn sample_stream(&self, in_flight: usize) -> Option<SampledStream> {
+        let others = self.sampled_streams.fetch_add(1, Ordering::Relaxed);
+        Some(SampledStream(Arc::clone(&self.sampled_streams))).filter(|_| others < (in_flight / SAMPLED_STREAMS_ONE_IN).max(LEAST_SAMPLED_STREAMS))
     }
 
     pub(crate) fn running_shadows(&self) -> usize {
@@ -173,9 +193,9 @@ impl Steering {
     }
 
     /// The findings about an endpoint that apply to a tenant's request of one kind.
-    pub(crate) fn findings(&self, endpoint: u64, tenant: u64, kind: Check) -> impl Iterator<Item = &Finding> {
+    pub(crate) fn findings(&self, endpoint: u64, tenant: u64, check: Check, kind: TurnKind) -> impl Iterator<Item = &Finding> {
         let own = self.by_endpoint.get(&endpoint).into_iter().flatten().filter(move |(_, only)| only.is_none_or(|only| only == tenant));
-        own.map(|(at, _)| &self.directives.findings[*at]).filter(move |finding| finding.check == kind || finding.check == Check::Cache)
+        own.map(|(at, _)| &self.directives.findings[*at]).filter(move |finding| (finding.check == check && finding.kind.covers(kind)) || finding.check == Check::Cache)
     }
 
     pub(crate) fn is_stopped(&self, id: u64, experiment: &Experiment) -> bool {
@@ -196,6 +216,8 @@ const MAX_INSPECTIONS: usize = 1_024;
 /// As many as the edge samples in 10 minutes.
 const MAX_TURNS: u64 = 12_000;
 const MAX_SHADOWS: usize = 32;
+const SAMPLED_STREAMS_ONE_IN: usize = 12;
+const LEAST_SAMPLED_STREAMS: usize = 64;
 
 #[cfg(test)]
 mod tests {

@@ -1,10 +1,11 @@
-//! Chooses the responses that are inspected: one per conversation, endpoint and 10 minutes, within rate limits that no tenant can use up alone.
+//! Chooses the responses that are inspected: the first of each kind of turn in a conversation and 10 minutes, and later ones by a falling chance.
+//! No tenant can use up the rate limits alone.
 //!
 //! A request that is not chosen costs a few loads. Collisions in the tables only change which responses are chosen.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tidegate_quality::mix;
+use tidegate_quality::{TurnKind, mix};
 use tidegate_routing::Timestamp;
 
 use crate::active_config::sample::{Rate, Sample};
@@ -15,16 +16,39 @@ pub(crate) struct Sampler {
     edge_interval: AtomicU64,
     /// By the hash of a tenant, and by that of a tenant and an endpoint.
     tenants: Box<[Sample]>,
-    /// The high half of a conversation's hash, the minute of its last sample, and whether its next turn is to be checked for a cache hit.
+    /// The high half of one of the [`Keys`], the minute of its last sample, and whether the next turn is to be checked for a cache hit.
     seen: Box<[AtomicU64]>,
 }
 
 /// What is wanted of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wanted {
-    Inspection,
-    /// Only its usage, to see whether it hit the prompt cache.
-    Usage,
+pub(crate) struct Wanted {
+    pub(crate) inspection: bool,
+    /// Its usage, to see whether it, or the turn after it, hits the prompt cache.
+    pub(crate) usage: bool,
+}
+
+/// The hashes by which a turn is remembered.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Keys {
+    /// Of its conversation and its kind.
+    kind: u64,
+    /// Of the turn itself. 0 if its lot has left it out.
+    turn: u64,
+    /// Of its conversation and the endpoint.
+    pub(crate) cache: u64,
+}
+
+impl Keys {
+    /// `conversation` includes the model and the check. The lot is the same on every edge, and for a request that is sent again.
+    pub(crate) fn of(conversation: u64, kind: TurnKind, messages: u32, endpoint: u64) -> Self {
+        let turn = mix(conversation ^ u64::from(messages) << 8);
+        Self {
+            kind: mix(conversation ^ kind.number()),
+            turn: if (turn >> 16) % u64::from(messages.max(1)) < CHANCES { turn } else { 0 },
+            cache: mix(conversation ^ endpoint),
+        }
+    }
 }
 
 impl Default for Sampler {
@@ -50,24 +74,34 @@ impl Sampler {
         self.edge.has_room(self.edge_rate(), now)
     }
 
-    /// `key` is a hash of conversation, endpoint and kind of request.
-    pub(crate) fn choose(&self, key: u64, endpoint: u64, tenant: impl FnOnce() -> u64, now: Timestamp) -> Option<Wanted> {
-        let seen = self.seen[key as usize % SEEN_SLOTS].load(Ordering::Relaxed);
-        let is_recent = seen >> 32 == key >> 32 && minute(now).saturating_sub(u64::from(seen as u32 >> 1)) <= WINDOW_MINUTES;
-        let wanted = match (is_recent, seen & 1 == 1) {
-            (false, _) => Wanted::Inspection,
-            (true, true) => Wanted::Usage,
-            (true, false) => return None,
-        };
+    pub(crate) fn choose(&self, keys: Keys, endpoint: u64, tenant: impl FnOnce() -> u64, now: Timestamp) -> Option<Wanted> {
+        let is_first = self.recall(keys.kind, now).is_none();
+        let inspection = is_first || (keys.turn != 0 && self.recall(keys.turn, now).is_none());
+        let usage = self.recall(keys.cache, now).unwrap_or(inspection);
+        if !inspection && !usage {
+            return None;
+        }
+        // The later turns of long conversations leave room for new ones.
+        let rate = |rate: Rate| if is_first { rate } else { Rate { burst: rate.burst * 3 / 4, ..rate } };
         let tenant = tenant();
         let [own, at_endpoint] = [tenant, mix(tenant ^ endpoint)].map(|hash| &self.tenants[hash as usize % TENANT_SLOTS]);
-        let is_taken = own.has_room(TENANT, now) && at_endpoint.takes(TENANT_AT_ENDPOINT, now) && own.takes(TENANT, now);
-        (is_taken && self.edge.takes(self.edge_rate(), now)).then_some(wanted)
+        let is_taken = own.has_room(rate(TENANT), now) && at_endpoint.takes(rate(TENANT_AT_ENDPOINT), now) && own.takes(TENANT, now);
+        (is_taken && self.edge.takes(rate(self.edge_rate()), now)).then_some(Wanted { inspection, usage })
     }
 
-    /// Notes that a conversation has had its sample.
-    pub(crate) fn remember(&self, key: u64, awaits_cache_hit: bool, now: Timestamp) {
-        self.seen[key as usize % SEEN_SLOTS].store(key >> 32 << 32 | minute(now) << 1 | u64::from(awaits_cache_hit), Ordering::Relaxed);
+    /// Notes that a turn has had its sample.
+    pub(crate) fn remember(&self, keys: Keys, wanted: Wanted, awaits_cache_hit: bool, now: Timestamp) {
+        let all = [(keys.kind, wanted.inspection), (keys.turn, wanted.inspection && keys.turn != 0), (keys.cache, wanted.usage)];
+        for (key, _) in all.into_iter().filter(|(_, is_done)| *is_done) {
+            self.seen[key as usize % SEEN_SLOTS].store(key >> 32 << 32 | minute(now) << 1 | u64::from(awaits_cache_hit), Ordering::Relaxed);
+        }
+    }
+
+    /// If it was remembered lately: whether a cache hit is awaited.
+    fn recall(&self, key: u64, now: Timestamp) -> Option<bool> {
+        let seen = self.seen[key as usize % SEEN_SLOTS].load(Ordering::Relaxed);
+        let is_recent = seen >> 32 == key >> 32 && minute(now).saturating_sub(u64::from(seen as u32 >> 1)) <= WINDOW_MINUTES;
+        is_recent.then_some(seen & 1 == 1)
     }
 
     fn edge_rate(&self) -> Rate {
@@ -87,27 +121,50 @@ const TENANT_AT_ENDPOINT: Rate = Rate { interval: 500_000, burst: 200 };
 const REGION_INTERVAL: u64 = 2_000;
 const WINDOW_MINUTES: u64 = 10;
 const TENANT_SLOTS: usize = 4_096;
-const SEEN_SLOTS: usize = 16_384;
+const SEEN_SLOTS: usize = 32_768;
+/// A turn with `n` messages is sampled `CHANCES` times in `n`.
+const CHANCES: u64 = 4;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_conversation_is_inspected_once_in_a_window_and_once_more_for_its_cache() {
-        let (sampler, key) = (Sampler::default(), mix(7));
-        let at = |minutes: u64| sampler.choose(key, 1, || 1, Timestamp(minutes * 60_000_000));
-        assert_eq!(at(0), Some(Wanted::Inspection));
-        sampler.remember(key, true, Timestamp(0));
-        assert_eq!(at(1), Some(Wanted::Usage));
-        sampler.remember(key, false, Timestamp(0));
-        assert_eq!([at(1), at(10), at(11)], [None, None, Some(Wanted::Inspection)]);
+    fn a_repeated_turn_is_inspected_once_in_a_window_and_read_once_more_for_its_cache() {
+        let sampler = Sampler::default();
+        let keys = Keys::of(mix(7), TurnKind::default(), 1, 1);
+        let at = |minutes: u64| sampler.choose(keys, 1, || 1, Timestamp(minutes * 60_000_000));
+        let both = Wanted { inspection: true, usage: true };
+        let usage = Wanted { inspection: false, usage: true };
+        assert_eq!(at(0), Some(both));
+        sampler.remember(keys, both, true, Timestamp(0));
+        assert_eq!(at(1), Some(usage));
+        sampler.remember(keys, usage, false, Timestamp(0));
+        assert_eq!([at(1), at(10), at(11)], [None, None, Some(both)]);
+    }
+
+    #[test]
+    fn every_turn_has_its_chance_and_a_long_conversation_few_samples() {
+        let mut sampled = [0; 20];
+        for conversation in 1..=200 {
+            let sampler = Sampler::default();
+            for (turn, count) in (0..).zip(&mut sampled) {
+                let keys = Keys::of(mix(conversation), TurnKind { length: 0, follows_result: turn > 0 }, 2 * turn + 1, 1);
+                if let Some(wanted) = sampler.choose(keys, 1, || 1, Timestamp(0)) {
+                    sampler.remember(keys, wanted, false, Timestamp(0));
+                    *count += 1;
+                }
+            }
+        }
+        assert!(sampled[..2] == [200, 200] && sampled.iter().all(|count| *count >= 10), "{sampled:?}");
+        assert!(sampled.iter().sum::<u32>() < 8 * 200, "{sampled:?}");
     }
 
     #[test]
     fn a_busy_tenant_leaves_room_for_others() {
         let sampler = Sampler::default();
-        let taken = |tenant: u64| (1..5_000).filter_map(|key| sampler.choose(mix(key), key % 50, || tenant, Timestamp(0))).count();
+        let keys = |conversation| Keys::of(mix(conversation), TurnKind::default(), 1, 1);
+        let taken = |tenant: u64| (1..5_000).filter_map(|key| sampler.choose(keys(key), key % 50, || tenant, Timestamp(0))).count();
         assert_eq!([taken(1), taken(2)], [400, 400]);
     }
 }

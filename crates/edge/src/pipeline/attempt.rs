@@ -327,8 +327,7 @@ async fn open_stream(
 ) -> Result<Found, Box<AttemptFailure>> {
     let target = prepared.target();
     let mut reader = StreamReader::for_call(&ask.call, prepared.form, prepared.stamp.clone());
-    let sampling =
-        Sampling::of(shared, (&prepared.context, &ask.call), target, (prepared.conversation, true), Timestamp(shared.clock.micros()));
+    let sampling = Sampling::of(shared, (&prepared.context, &ask.call), target, true, Timestamp(shared.clock.micros()));
     if (sampling.is_any() || prepared.context.is_recorded) && ask.call.has_tools() {
         reader.gather_calls();
     }

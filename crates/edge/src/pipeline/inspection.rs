@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidegate_quality::{Check, Inspected, Response, Sample, inspect};
+use tidegate_quality::{Check, Inspected, Response, Sample, TurnKind, inspect};
 use tidegate_routing::{AttemptPlan, Timestamp};
 use tidegate_wire::{Facts, FinishReason, ToolVerdict};
 
@@ -12,8 +12,8 @@ use super::sampling::Sampling;
 use crate::active_config::hash;
 use crate::context::RequestContext;
 use crate::health::quality::Turn;
-use crate::health::sampler::Wanted;
 use crate::shared::Shared;
+use tidegate_proto::FeatureLevel;
 
 /// A complete response.
 pub(crate) struct Case {
@@ -59,8 +59,8 @@ impl Case {
             }
         }
         let Some(wanted) = sampling.wanted else { return };
-        let (cache_hit, awaits_cache_hit) = self.cache_hit();
-        shared.quality.sampler.remember(sampling.key, awaits_cache_hit, sampled.ended);
+        let (cache_hit, awaits_cache_hit) = if wanted.usage { self.cache_hit() } else { (None, false) };
+        shared.quality.sampler.remember(sampling.keys, wanted, awaits_cache_hit, sampled.ended);
 
         let prompt_tokens = facts.usage.as_ref().map_or(0, |usage| u32::try_from(usage.prompt_tokens).unwrap_or(u32::MAX));
         let room = endpoint
@@ -68,7 +68,7 @@ impl Case {
             .unwrap_or(u32::MAX)
             .min(endpoint.context_length.saturating_sub(prompt_tokens.max(call.prompt_tokens_estimate())));
         let max_output = call.max_output().map(|asked| asked.min(room));
-        let body = (wanted == Wanted::Inspection && self.writes_only_text()).then(|| recording.body()).flatten();
+        let body = (wanted.inspection && self.writes_only_text()).then(|| recording.body()).flatten();
         let inspection =
             body.as_ref().and_then(|body| inspect(call, &Response { body, facts, tool_calls, max_output, has_format: sampled.has_format }));
         if let Some((enrollment, inspection)) = enrollment.zip(inspection) {
@@ -81,6 +81,12 @@ impl Case {
             return;
         }
         inspection.iter().for_each(|inspection| shared.metrics.inspected(&target.provider.info.slug, &target.name, inspection.defect));
+        let defect = inspection.and_then(|inspection| inspection.defect);
+        if let Some(defect) = defect {
+            shared.notes.add(&context.arrived.id, format!("the response was inspected, and has the defect `{}`", defect.as_str()));
+        }
+        // Findings keep kinds and examples.
+        let is_finalized = shared.may_store(FeatureLevel::V5);
         let workspace = context.caller.account().workspace.clone();
         shared.quality.add_sample(Sample {
             endpoint: target.id,
@@ -88,7 +94,9 @@ impl Case {
             is_workspace: workspace.is_some(),
             tenant: workspace.as_ref().unwrap_or(context.caller.counted_as()).to_string(),
             is_pinned: sampled.is_pinned,
-            conversation: sampling.key as u32,
+            conversation: context.conversation as u32,
+            kind: if is_finalized { TurnKind::of(call) } else { TurnKind::default() },
+            generation: (is_finalized && defect.is_some()).then(|| context.arrived.id.to_string()),
             response: inspection.map(|inspection| Inspected { check: Check::of(call), defect: inspection.defect, cost: sampled.cost }),
             cache_hit,
             input_ratio: inspection.and_then(|inspection| inspection.input_ratio),
@@ -112,7 +120,7 @@ impl Case {
     /// Whether this turn hit the prompt cache if it should have, and whether the next one is to be checked instead.
     fn cache_hit(&self) -> (Option<bool>, bool) {
         let Self { shared, context, recording, facts, sampled, .. } = self;
-        let (endpoint, call, key) = (context.state.endpoint(sampled.attempt.endpoint), &recording.input.call, sampled.sampling.key);
+        let (endpoint, call, key) = (context.state.endpoint(sampled.attempt.endpoint), &recording.input.call, sampled.sampling.keys.cache);
         let is_cacheable = |tokens: u64| tokens >= CACHED_TOKENS && endpoint.price.rewards_stickiness();
         let Some(usage) = facts.usage.as_ref().filter(|usage| is_cacheable(usage.prompt_tokens)) else { return (None, false) };
         let prefix = call.conversation_hash() ^ call.tools_bytes();
@@ -132,7 +140,7 @@ impl Case {
             shared.quality.turns.insert(key, turn);
             return (None, true);
         }
-        (None, sampled.sampling.wanted == Some(Wanted::Inspection))
+        (None, sampled.sampling.wanted.is_some_and(|wanted| wanted.inspection))
     }
 }
 

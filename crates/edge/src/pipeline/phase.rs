@@ -44,6 +44,7 @@ use crate::records::content::Captured;
 use crate::records::times::Times;
 use crate::spend::quota::{LimitHeaders, ReservationGuard};
 use crate::worker::Worker;
+use crate::health::conversations::Identity;
 
 /// A request between `read` and its first attempt. Dropping it releases its in-flight slot.
 ///
@@ -93,6 +94,8 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) limit_headers: Option<Box<LimitHeaders>>,
 
     // route
+    /// See [`RequestContext::conversation`].
+    pub(super) conversation_id: u64,
     /// Key in the affinity table; `None` when sticky routing is off.
     pub(super) conversation: Option<u64>,
     /// The caller named a session, so any success makes the endpoint sticky.
@@ -155,23 +158,16 @@ impl ModelRequest<'_> {
         self.worker.shared.notes.add(&self.arrived.id, note);
     }
 
-    /// Sets the affinity key: account, `model` and conversation. The conversation is identified by the most trusted value that the client
-    /// sent, or else by a hash of its beginning.
-    fn identify_conversation(&mut self, model: Option<&str>) {
-        let Self { state, caller, call, hints, models, .. } = self;
-        let named = call.session_id().or(hints.session.as_deref());
-        let hashed;
-        let conversation: &[u8] = match named.or_else(|| call.prompt_cache_key()).or_else(|| call.metadata_user_id()) {
-            Some(name) => name.as_bytes(),
-            None => {
-                hashed = call.conversation_hash().to_le_bytes();
-                &hashed
-            }
-        };
+    /// Finds out which conversation this is, and sets the affinity key: account, conversation, and the `class` or else the first model.
+    fn identify_conversation(&mut self, class: Option<&str>) {
+        let Self { worker, state, caller, call, hints, models, received, .. } = self;
+        let identity = worker.shared.quality.conversations.identify(caller.salt, call, hints.session.as_deref(), *received);
         let variant = call.model().and_then(|name| ModelName::parse(name).sort).map_or(0u8, |sort| sort as u8 + 1);
-        let model = model.unwrap_or_else(|| &state.model(models[0]).slug);
-        self.conversation = Some(hash::of(&[&caller.salt.to_le_bytes(), model.as_bytes(), &[variant], conversation]));
-        self.session_named = named.is_some();
+        let model = class.unwrap_or_else(|| &state.model(models[0]).slug);
+        let is_sticky = class.is_some() || state.config.defaults.sticky;
+        self.conversation = is_sticky.then(|| identity.hash([&caller.salt.to_le_bytes(), model.as_bytes(), &[variant]]));
+        self.conversation_id = identity.id(caller.salt);
+        self.session_named = matches!(identity, Identity::Session(_));
     }
 
     /// Opens the generation of this request. From here on the request gets a record, however it ends. `plan` is `None` if no provider is called.
@@ -205,6 +201,7 @@ impl ModelRequest<'_> {
             paid: call.paid_options().cloned().map(Box::new),
             streamed: call.stream(),
             session_id: call.session_id().map(str::to_owned).or_else(|| self.hints.session.take()),
+            conversation: self.conversation_id,
             user: call.user().map(str::to_owned),
             preset: self.preset,
             request_bytes: self.request_bytes,

@@ -70,7 +70,7 @@ impl Shadow {
         let (state, payer, part) = (&self.context.state, experiment.payer.as_ref()?, Part::Copy(enrollment, sender));
         let provider = experiment.config.provider.as_deref().filter(|_| enrollment.is_some());
         let sent =
-            Box::pin(internal::run(&self.worker, Internal { state, payer, original: self.input(), call, model, provider, part })).await;
+            Box::pin(internal::run(&self.worker, Internal { state, payer, original: self.input(), conversation: self.context.conversation, call, model, provider, part })).await;
         // One large request does not end it. While other copies run, their reservations may be all that fills the budget.
         let budget = experiment.config.shadow.as_ref().map_or(0, |shadow| shadow.budget);
         if let Err(EdgeError::Quota(refused)) = &sent

@@ -2,6 +2,7 @@
 //!
 //! Evidence is a log-likelihood ratio, in nats. Each voter has its own sum, so that the weight of one can be capped.
 
+use crate::finding::Example;
 use crate::sample::Defect;
 
 /// Failures among samples. Old ones fade, so these are not whole numbers.
@@ -15,6 +16,8 @@ pub(super) struct Counts {
 #[derive(Debug, Default)]
 pub(super) struct Test {
     runs: Vec<Run>,
+    /// The latest failures of the runs.
+    pub(super) examples: Vec<Example>,
 }
 
 /// One voter's samples since the evidence began to grow.
@@ -87,7 +90,16 @@ impl Test {
             return Counts::default();
         }
         let highest = self.runs.iter().map(|run| run.evidence).fold(f64::MIN_POSITIVE, f64::max);
-        self.runs.extract_if(.., |run| run.evidence < highest).fold(Counts::default(), |sum, run| sum.plus(run.own))
+        let released = self.runs.extract_if(.., |run| run.evidence < highest).fold(Counts::default(), |sum, run| sum.plus(run.own));
+        if self.runs.is_empty() {
+            self.examples = Vec::new();
+        }
+        released
+    }
+
+    pub(super) fn add_example(&mut self, example: Example) {
+        self.examples.push(example);
+        self.examples.drain(..self.examples.len().saturating_sub(MAX_EXAMPLES));
     }
 
     /// Adds a sample of the endpoint after the conclusion. It only corrects the rate, which the run that reached the threshold overstates.
@@ -181,3 +193,4 @@ const ODDS_RATIO: f64 = 6.0;
 const FLOOR: f64 = -2.0;
 /// Evidence is reset long before so many voters have added to it.
 const MAX_VOTERS: usize = 512;
+const MAX_EXAMPLES: usize = 5;

@@ -1,4 +1,4 @@
-//! Requests that are alike: those of one tenant, model and check. Only they are compared with each other.
+//! Requests that are alike: those of one tenant, model, check and kind of turn. Only they are compared with each other.
 
 use super::cusum::{Counts, Test};
 use crate::interval::Estimate;

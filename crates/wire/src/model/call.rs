@@ -7,6 +7,7 @@
 mod body;
 mod custom;
 mod facts;
+mod identity;
 mod known;
 mod messages;
 mod native;
@@ -28,6 +29,7 @@ use bytes::Bytes;
 use tidegate_json::scan::{Cursor, Kind, ScanError, StringToken};
 
 pub use self::facts::RequestFacts;
+pub use self::prompt::Turn;
 pub(crate) use self::{
     body::{Body, JsonField, fields, remove},
     messages::{HASHED_HEAD, HASHED_TAIL, Messages, fold, is_empty},

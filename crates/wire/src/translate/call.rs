@@ -76,6 +76,24 @@ impl Call {
         }
     }
 
+    /// A hash of one user message, counted from 0, whatever cache marks it has. This may translate the request.
+    pub fn user_message_hash(&self, number: u32) -> Option<u64> {
+        self.as_chat()?.user_message_hash(number)
+    }
+
+    /// What [`RequestFacts::conversation_hash`] was before 0.4.0. This may translate the request.
+    pub fn earlier_conversation_hash(&self) -> u64 {
+        self.as_chat().map_or_else(|| self.conversation_hash(), ChatCall::earlier_conversation_hash)
+    }
+
+    fn as_chat(&self) -> Option<&ChatCall> {
+        match self {
+            Self::Chat(call) => Some(call),
+            Self::Native(call) => call.translation().ok().map(|translation| &translation.chat),
+            Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => None,
+        }
+    }
+
     /// The request as a client of Converse has sent it.
     #[inline]
     pub fn converse(&self) -> Option<&ConverseRequest> {

@@ -192,6 +192,7 @@ async fn request(
         route_price: None,
         streamed: false,
         session_id: None,
+        conversation: 0,
         user: None,
         preset: None,
         request_bytes: bytes,

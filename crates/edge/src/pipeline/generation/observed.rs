@@ -14,7 +14,6 @@ use tokio::sync::oneshot;
 use super::Generation;
 use crate::active_config::state::RoutingState;
 use crate::context::RequestContext;
-use crate::health::sampler::Wanted;
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::enrollment::Enrollment;
 use crate::pipeline::inspection::{Case, Sampled};
@@ -24,11 +23,14 @@ use crate::pipeline::trace;
 use crate::records::finished::End;
 use crate::spend::bill::Bill;
 use crate::worker::Worker;
+use std::sync::atomic::Ordering;
+use crate::health::quality::SampledStream;
 
 #[derive(Default)]
 pub(super) struct Observed {
     recording: Option<Recording>,
     sampling: Sampling,
+    _place: Option<SampledStream>,
     part: Option<Box<Part>>,
     /// Its span gets the request and the response.
     is_traced: bool,
@@ -76,7 +78,7 @@ impl Generation {
     /// For a request that is in an experiment or whose content is traced, before its first attempt.
     pub(crate) fn observe(&mut self, input: &Arc<AttemptInput>, part: Option<Box<Part>>, is_traced: bool) {
         let recording = self.context.is_recorded.then(|| Recording::begin(&self.worker.shared, input, true)).flatten();
-        self.observed = Some(Box::new(Observed { recording, sampling: Sampling::default(), part, is_traced }));
+        self.observed = Some(Box::new(Observed { recording, part, is_traced, ..Observed::default() }));
     }
 
     /// See [`Part::skip`].
@@ -89,10 +91,17 @@ impl Generation {
 
     /// For a response that was sampled, before any of it is delivered.
     pub(crate) fn sample(&mut self, input: &Arc<AttemptInput>, sampling: Sampling) {
+        let shared = &self.worker.shared;
+        let is_new_stream = self.context.streamed && !self.context.is_recorded;
+        let place = is_new_stream.then(|| shared.quality.sample_stream(shared.in_flight.load(Ordering::Relaxed)));
+        if matches!(place, Some(None)) {
+            return;
+        }
         let observed = self.observed.get_or_insert_default();
         observed.sampling = sampling;
+        observed._place = place.flatten();
         if observed.recording.is_none() {
-            observed.recording = Recording::begin(&self.worker.shared, input, sampling.wanted == Some(Wanted::Inspection));
+            observed.recording = Recording::begin(shared, input, sampling.wanted.is_some_and(|wanted| wanted.inspection));
         }
     }
 
@@ -124,7 +133,7 @@ impl Generation {
         span: Option<FinishedSpan>,
         now: Timestamp,
     ) {
-        let (Observed { recording, sampling, part, is_traced }, shared) = (observed, &self.worker.shared);
+        let (Observed { recording, sampling, part, is_traced, .. }, shared) = (observed, &self.worker.shared);
         let (recording, enrollment) = (recording.map(Arc::new), part.as_deref().and_then(Part::enrollment));
         let is_complete = end.ending == Ending::Completed;
         if let Some(span) = span {

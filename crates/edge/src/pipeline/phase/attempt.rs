@@ -63,8 +63,9 @@ fn sampling(generation: &Generation, call: &Call, response: &UpstreamResponse) -
     Some(match response {
         UpstreamResponse::Stream(stream) => stream.sampling,
         UpstreamResponse::Complete(complete) => {
-            let (known, now) = ((generation.conversation(), complete.0.facts().tool_calls > 0), generation.times().first_response_at?);
-            Sampling::of(&generation.worker.shared, (&generation.context, call), generation.target()?, known, now)
+            let has_calls = complete.0.facts().tool_calls > 0;
+            let now = generation.times().first_response_at?;
+            Sampling::of(&generation.worker.shared, (&generation.context, call), generation.target()?, has_calls, now)
         }
     })
 }

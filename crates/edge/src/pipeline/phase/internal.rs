@@ -25,6 +25,8 @@ pub(crate) struct Internal<'a> {
     pub(crate) state: &'a Arc<RoutingState>,
     pub(crate) payer: &'a Arc<Caller>,
     pub(crate) original: &'a AttemptInput,
+    /// See [`crate::context::RequestContext::conversation`].
+    pub(crate) conversation: u64,
     pub(crate) call: Call,
     pub(crate) model: ModelIndex,
     /// The only provider that may serve it.
@@ -34,7 +36,7 @@ pub(crate) struct Internal<'a> {
 
 /// Sends it, and reads the response to its end. An error means that nothing was sent.
 pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<(), EdgeError> {
-    let (Internal { state, payer, original, call, model, provider, part }, shared) = (internal, &worker.shared);
+    let (Internal { state, payer, original, conversation, call, model, provider, part }, shared) = (internal, &worker.shared);
     let (api, received, mut policy) = (call.api(), Timestamp(shared.clock.micros()), original.policy.clone());
     // The vendor would bill a client's own credential to the client. Clients also keep half of an endpoint's concurrency.
     let is_busy = |endpoint| state.endpoint(endpoint).max_concurrency.is_some_and(|most| state.health.in_flight(endpoint) >= most / 2);
@@ -67,6 +69,7 @@ pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<
         deferral: None,
         hit: None,
         limit_headers: None,
+        conversation_id: conversation,
         conversation: None,
         session_named: false,
         is_of_class: false,

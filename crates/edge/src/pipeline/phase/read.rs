@@ -134,6 +134,7 @@ pub(crate) async fn run<'a>(
         deferral: if let Sender::Batch(line) = sender { Some(Arc::clone(&line.deferral)) } else { None },
         hit: None,
         limit_headers: None,
+        conversation_id: 0,
         conversation: None,
         session_named: false,
     })

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use tidegate_quality::{Action, Check};
+use tidegate_quality::{Action, Check, TurnKind};
 use tidegate_routing::{
     Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality, ReasoningEffort,
     TierChoice,
@@ -20,7 +20,8 @@ use crate::spend::invoice::missing_price;
 
 /// Rejects a request that no endpoint can serve.
 pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<Box<Plan>, EdgeError> {
-    if request.state.config.defaults.sticky && request.call.api().task() == Task::Converse && !request.is_of_class {
+    let is_needed = request.state.config.defaults.sticky || request.state.snapshot.settings().quality_checks;
+    if is_needed && request.call.api().task() == Task::Converse && request.conversation_id == 0 {
         request.identify_conversation(None);
     }
     match Plan::new(&request.state.snapshot, intent(request)?) {
@@ -93,7 +94,7 @@ fn poor_quality(request: &ModelRequest<'_>) -> Vec<PoorQuality> {
     for endpoint in endpoints.filter(|_| settings.quality_checks && most > 0 && call.api().task() == Task::Converse) {
         let (target, mut poor) = (state.target(endpoint), PoorQuality { endpoint, gives_up: 0, misses_cache: false });
         let mut cause = None;
-        for finding in steering.findings(target.id, account.tenant, Check::of(call)) {
+        for finding in steering.findings(target.id, account.tenant, Check::of(call), TurnKind::of(call)) {
             match finding.action() {
                 Some(Action::Demote) => poor.gives_up = most,
                 Some(Action::Compare) if poor.gives_up == 0 => poor.gives_up = most.min(50),

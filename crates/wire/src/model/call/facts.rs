@@ -4,8 +4,8 @@ use tidegate_json::scan::Kind;
 
 use super::{
     Body, Inputs, JsonField, ReadLimits, ResponseFormat, Source,
-    messages::hash_spans,
-    prompt::{InputSize, Opening, PromptFacts},
+    identity::hash_spans,
+    prompt::{InputSize, Opening, PromptFacts, Turn},
     settings::{Settings, Text},
     tools::Tools,
     validate,
@@ -224,13 +224,26 @@ impl RequestFacts {
         self.size.searches.max(1)
     }
 
-    /// Identifies the conversation for sticky routing: a hash of the first system message and the first other message. It is the same on every
-    /// machine. It is not cryptographic, and the caller adds the account.
+    /// A hash of the first system message and the first user message, whatever cache marks they have. It is the same on every machine and in
+    /// every API. It is not cryptographic, and the caller adds the account.
     pub fn conversation_hash(&self) -> u64 {
         match self.prompt.opening {
             Opening::Spans(spans) => hash_spans(spans, &self.body),
-            Opening::Hashed(hash) => hash,
+            Opening::Hashed { both, .. } => both,
         }
+    }
+
+    /// The same without the system message.
+    pub fn first_input_hash(&self) -> u64 {
+        match self.prompt.opening {
+            Opening::Spans([_, input]) => hash_spans([None, input], &self.body),
+            Opening::Hashed { input, .. } => input,
+        }
+    }
+
+    /// How far the conversation has come.
+    pub fn turn(&self) -> Turn {
+        self.prompt.turn
     }
 
     /// `service_tier`.

@@ -5,7 +5,7 @@ use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 
 use super::{
     Inputs, not_json,
-    prompt::{Opening, PromptFacts},
+    prompt::{Author, Opening, PromptFacts, Turn},
 };
 use crate::model::{error::RequestError, limits::SHORT_CALL_ID};
 
@@ -40,9 +40,11 @@ pub(crate) struct Messages {
     /// Offsets of the tool results that have only a text and a short `tool_call_id`, which nearly every vendor accepts as they are.
     pub(crate) plain_results: Vec<usize>,
     /// Content of the first system or developer message.
-    first_system: Option<Span>,
+    pub(super) first_system: Option<Span>,
     /// Content of the first other message.
-    first_other: Option<Span>,
+    pub(super) first_other: Option<Span>,
+    first_user: Option<Span>,
+    turn: Turn,
 }
 
 impl Messages {
@@ -74,9 +76,9 @@ impl Messages {
     }
 
     pub(super) fn prompt(&self) -> PromptFacts {
-        let Self { inputs, text_bytes, media_parts, ends_with_assistant, media_in_results, .. } = *self;
-        let opening = Opening::Spans([self.first_system, self.first_other]);
-        PromptFacts { inputs, text_bytes, media_parts, ends_with_assistant, media_in_results, opening }
+        let Self { inputs, text_bytes, media_parts, ends_with_assistant, media_in_results, turn, .. } = *self;
+        let opening = Opening::Spans([self.first_system, self.first_user]);
+        PromptFacts { inputs, text_bytes, media_parts, ends_with_assistant, media_in_results, opening, turn }
     }
 
     fn read_message(&mut self, cursor: &mut Cursor<'_>) -> Result<(), RequestError> {
@@ -134,19 +136,25 @@ impl Messages {
         let role_name = decoded.as_deref().map_or(role.inner.of(bytes), str::as_bytes);
         self.media_in_results |= self.media_parts > media_before && role_name == b"tool";
         self.ends_with_assistant = role_name == b"assistant" && !calls;
-        let system = match role_name {
+        let author = match role_name {
             b"developer" => {
                 self.developer_roles.push(role.outer());
-                true
+                Author::System
             }
-            b"system" => true,
-            b"user" | b"assistant" | b"tool" | b"function" => false,
+            b"system" => Author::System,
+            b"user" => {
+                self.first_user.get_or_insert(content);
+                Author::User
+            }
+            b"assistant" => Author::Assistant,
+            b"tool" | b"function" => Author::Tool(0),
             _ => {
                 let message = "`role` must be one of system, developer, user, assistant, tool";
                 return Err(RequestError::invalid(format!("messages[{at}].role"), message));
             }
         };
-        let first = if system { &mut self.first_system } else { &mut self.first_other };
+        self.turn.add(author);
+        let first = if author == Author::System { &mut self.first_system } else { &mut self.first_other };
         first.get_or_insert(content);
         self.text_bytes += FRAME_BYTES;
         Ok(())
@@ -214,18 +222,10 @@ impl Messages {
     }
 }
 
-/// Hashes the contents of the first system message and the first other message, which are at these spans of `body`.
-pub(super) fn hash_spans(spans: [Option<Span>; 2], body: &[u8]) -> u64 {
-    hash_opening(spans.map(|span| {
-        let bytes = span?.of(body);
-        Some((bytes.len(), &bytes[..bytes.len().min(HASHED_HEAD)], &bytes[bytes.len().saturating_sub(HASHED_TAIL)..]))
-    }))
-}
-
 /// The length, the first bytes and the last bytes of a content.
 pub(super) type Ends<'a> = (usize, &'a [u8], &'a [u8]);
 
-/// The same hash from the ends of each content.
+/// The hash of a system message and a user message, from the ends of each content.
 pub(super) fn hash_opening(contents: [Option<Ends<'_>>; 2]) -> u64 {
     let mut hash = Fold::default();
     for (tag, content) in (1..).zip(contents) {

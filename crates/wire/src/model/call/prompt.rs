@@ -28,6 +28,36 @@ pub(crate) struct PromptFacts {
     /// Whether a tool result contains an image or a file.
     pub(crate) media_in_results: bool,
     pub(super) opening: Opening,
+    pub(super) turn: Turn,
+}
+
+/// How far a conversation has come.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Turn {
+    /// Messages of users, the assistant and tools.
+    pub messages: u32,
+    /// Those of users.
+    pub user_messages: u32,
+    /// Whether the assistant has replied to a user before.
+    pub is_later: bool,
+    /// Whether a tool's result follows the assistant's last message.
+    pub follows_result: bool,
+}
+
+impl Turn {
+    #[inline]
+    pub(super) fn add(&mut self, author: Author) {
+        match author {
+            Author::Instructions | Author::System => return,
+            Author::User => self.user_messages += 1,
+            Author::Assistant => {
+                self.is_later = self.user_messages > 0;
+                self.follows_result = false;
+            }
+            Author::Tool(_) => self.follows_result = true,
+        }
+        self.messages += 1;
+    }
 }
 
 #[cfg(test)]
@@ -37,12 +67,13 @@ impl PromptFacts {
     }
 }
 
-/// The content of the first system message and of the first other message, which identify a conversation.
+/// The content of the first system message and of the first user message, which identify a conversation.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Opening {
     /// Their spans in a chat request. They are hashed only if the client names no session.
     Spans([Option<Span>; 2]),
-    Hashed(u64),
+    /// The hash of both, and that of the user message alone.
+    Hashed { both: u64, input: u64 },
 }
 
 impl Default for Opening {
@@ -156,11 +187,16 @@ struct Message {
 impl PromptCounter {
     /// Begins a message.
     pub(crate) fn begin(&mut self, author: Author) {
-        let index = usize::from(!matches!(author, Author::Instructions | Author::System));
-        let opens = (author == Author::Instructions || self.opening[index].is_none()).then_some(index);
-        if opens.is_some() {
+        let opens = match author {
+            Author::Instructions => Some(0),
+            Author::System => self.opening[0].is_none().then_some(0),
+            Author::User => self.opening[1].is_none().then_some(1),
+            Author::Assistant | Author::Tool(_) => None,
+        };
+        if let Some(index) = opens {
             self.opening[index] = Some(Excerpt::default());
         }
+        self.facts.turn.add(author);
         if author != Author::Instructions {
             self.facts.ends_with_assistant = author == Author::Assistant;
         }
@@ -194,34 +230,34 @@ impl PromptCounter {
         self.add(escaped_len(json));
     }
 
-    /// Adds a text part to the content. `kind` is `text` or `refusal`, `mark` the JSON of a cache mark.
+    /// Adds a text part to the content.
     #[inline]
-    pub(crate) fn text_part(&mut self, kind: &'static str, text: &[&[u8]], mark: Option<&[u8]>) {
+    pub(crate) fn text_part(&mut self, text: &[&[u8]]) {
         if !text.first().is_some_and(|text| text.starts_with(b"data:")) {
             self.add(text.iter().map(|chunk| chunk.len()).sum());
         }
-        self.hash_part(kind, &[&[b"\""], text, &[b"\""]], mark);
+        self.hash_part(text);
     }
 
     /// Adds a media part to the content. `object` is the JSON of its source in the chat form.
-    pub(crate) fn media_part(&mut self, modality: Modality, object: &[&[u8]], mark: Option<&[u8]>) {
+    pub(crate) fn media_part(&mut self, modality: Modality, object: &[&[u8]]) {
         let inputs = &mut self.facts.inputs;
-        let (kind, is_present) = match modality {
-            Modality::Image => ("image_url", &mut inputs.image),
-            Modality::File => ("file", &mut inputs.file),
-            Modality::Audio => ("input_audio", &mut inputs.audio),
-            Modality::Video => ("video_url", &mut inputs.video),
+        let is_present = match modality {
+            Modality::Image => &mut inputs.image,
+            Modality::File => &mut inputs.file,
+            Modality::Audio => &mut inputs.audio,
+            Modality::Video => &mut inputs.video,
         };
         *is_present = true;
         self.facts.media_parts += 1;
         self.facts.media_in_results |= matches!(self.current.author, Author::Tool(_));
-        self.hash_part(kind, &[object], mark);
+        self.hash_part(object);
     }
 
     /// Ends a content that is a list of parts, which may be empty.
     #[inline]
     pub(crate) fn end_parts(&mut self) {
-        self.hash(&[&[if self.current.has_parts { b"]" } else { b"[]" }]]);
+        self.hash(&[&[if self.current.has_parts { b"\"" } else { b"\"\"" }]]);
     }
 
     /// Adds a tool call. `id` and `name` are lengths without quotes; `arguments` is the length of a JSON string with its quotes.
@@ -272,7 +308,8 @@ impl PromptCounter {
     /// The facts of all messages.
     pub(super) fn finish(&self) -> PromptFacts {
         let excerpts = self.opening.each_ref().map(|excerpt| excerpt.as_ref().map(Excerpt::parts));
-        PromptFacts { opening: Opening::Hashed(hash_opening(excerpts)), ..self.facts }
+        let opening = Opening::Hashed { both: hash_opening(excerpts), input: hash_opening([None, excerpts[1]]) };
+        PromptFacts { opening, ..self.facts }
     }
 
     #[inline]
@@ -280,18 +317,13 @@ impl PromptCounter {
         self.facts.text_bytes += bytes as u64;
     }
 
+    /// Parts are hashed as one string, because clients turn a string into parts to put a cache mark on it.
     #[inline]
-    fn hash_part(&mut self, kind: &'static str, value: &[&[&[u8]]], mark: Option<&[u8]>) {
-        if self.current.opens.is_none() {
-            return;
+    fn hash_part(&mut self, value: &[&[u8]]) {
+        if self.current.opens.is_some() {
+            let quote: &[u8] = if std::mem::replace(&mut self.current.has_parts, true) { b"" } else { b"\"" };
+            self.hash(&[&[quote], value]);
         }
-        let before = if std::mem::replace(&mut self.current.has_parts, true) { b"," } else { b"[" };
-        self.hash(&[&[before, b"{\"type\":\"", kind.as_bytes(), b"\",\"", kind.as_bytes(), b"\":"]]);
-        self.hash(value);
-        if let Some(mark) = mark {
-            self.hash(&[&[b",\"cache_control\":", mark]]);
-        }
-        self.hash(&[&[b"}"]]);
     }
 
     #[inline]
@@ -316,7 +348,7 @@ pub(crate) fn digits(number: usize) -> usize {
 }
 
 /// The length, the first bytes and the last bytes of a content.
-struct Excerpt {
+pub(super) struct Excerpt {
     len: usize,
     head: [u8; HASHED_HEAD],
     tail: [u8; HASHED_TAIL],
@@ -330,7 +362,7 @@ impl Default for Excerpt {
 
 impl Excerpt {
     #[inline(never)]
-    fn extend(&mut self, chunks: &[&[&[u8]]]) {
+    pub(super) fn extend(&mut self, chunks: &[&[&[u8]]]) {
         for chunk in chunks.iter().copied().flatten() {
             let room = self.head.get_mut(self.len..).unwrap_or_default();
             let first = room.len().min(chunk.len());
@@ -342,7 +374,7 @@ impl Excerpt {
         }
     }
 
-    fn parts(&self) -> Ends<'_> {
+    pub(super) fn parts(&self) -> Ends<'_> {
         (self.len, &self.head[..self.len.min(HASHED_HEAD)], &self.tail[HASHED_TAIL.saturating_sub(self.len)..])
     }
 }

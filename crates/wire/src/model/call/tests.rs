@@ -161,6 +161,9 @@ fn a_conversation_keeps_its_hash_while_it_grows() {
     assert_eq!(hash(r#"{"content":"s", "role":"developer"}, {"content":"one","role":"user"}"#), start);
     assert_ne!(hash(r#"{"role":"system","content":"s"},{"role":"user","content":"two"}"#), start);
     assert_ne!(hash(r#"{"role":"user","content":"one"}"#), start);
+    let marked = r#"[{"type":"text","text":"one","cache_control":{"type":"ephemeral"}}]"#;
+    assert_eq!(hash(&first.replace(r#""one""#, marked)), start);
+    assert_eq!(hash(&format!(r#"{{"role":"assistant","content":"Hello!"}},{first}"#)), start);
     // Edges of different builds must agree, so the value itself is part of the contract.
     assert_eq!(hash(r#"{"role":"user","content":"hi"}"#), 8_178_895_997_578_541_085);
 }

@@ -131,7 +131,14 @@ fn facts(call: &Call) -> String {
         fields.map(|field| (field, call.raw(field).filter(|_| !matches!(field, Field::Messages | Field::Tools)))).collect();
     let names = (call.api(), call.model(), call.models(), call.user(), call.metadata_user_id(), call.unknown(), call.for_routers());
     let needs = (call.parameters().collect::<Vec<_>>(), call.inputs(), call.max_output(), call.has_tools(), RequiredFeatures::of(call));
-    let rest = (call.conversation_hash(), call.hides_reasoning(), call.is_for_openai(), call.prompt().media_in_results);
+    let rest = (
+        call.conversation_hash(),
+        call.first_input_hash(),
+        call.turn(),
+        call.hides_reasoning(),
+        call.is_for_openai(),
+        call.prompt().media_in_results,
+    );
     let tools = call.tools().filter(|_| call.has_tools()).and_then(|tools| tools.as_chat().map(Cow::into_owned));
     format!("{settings:?}\n{names:?}\n{needs:?}\n{rest:?}\n{tools:?}")
 }

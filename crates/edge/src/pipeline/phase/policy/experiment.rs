@@ -13,7 +13,7 @@ use crate::pipeline::generation::Part;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::phase::ModelRequest;
 use crate::pipeline::phase::route::needs_of;
-use crate::pipeline::sampling::{conversation_of, is_readable};
+use crate::pipeline::sampling::is_readable;
 use crate::pipeline::shadow;
 
 pub(super) fn enroll(request: &mut ModelRequest<'_>) {
@@ -25,8 +25,11 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
             && quality.steering().runs(one.id, &one.config, request.arrived.created_ms / 1_000)
     };
     let Some(at) = state.experiments.iter().position(applies).filter(|_| request.call.api().task() == Task::Converse) else { return };
-    let (experiment, session) = (&state.experiments[at], request.call.session_id().or(request.hints.session.as_deref()));
-    let assignment = experiment.config.assign(conversation_of(request.caller.salt, session, &request.call));
+    let experiment = &state.experiments[at];
+    if !request.is_of_class {
+        request.identify_conversation(None);
+    }
+    let assignment = experiment.config.assign(request.conversation_id);
     let (name, is_chosen) = (&experiment.config.name, assignment.variant == Variant::Candidate);
     // Both variants are held to the same conditions, or the baseline would get the harder requests.
     if let Err(reason) = can_take_part(request, experiment, class.as_deref()) {

@@ -236,7 +236,7 @@ impl<'a> Content<'a> {
         } else if !self.blocks.is_empty() {
             prompt.begin(author);
             for block in &self.blocks {
-                prompt.text_part("text", &[block.text.string()?], block.cache_control.json());
+                prompt.text_part(&[block.text.string()?]);
             }
             prompt.end_parts();
         }
@@ -263,13 +263,13 @@ impl<'a> Content<'a> {
         let text = block.content.string();
         require(text.is_some() || block.content.is_array() || !block.content.is_given())?;
         if block.is_error.is_true() {
-            prompt.text_part("text", &[super::content::FAILED.as_bytes()], None);
+            prompt.text_part(&[super::content::FAILED.as_bytes()]);
         } else if !block.content.is_array() {
             prompt.string(&[text.unwrap_or_default()]);
             return Some(());
         }
         if let Some(text) = text {
-            prompt.text_part("text", &[text], None);
+            prompt.text_part(&[text]);
         }
         self.nested[block.nested.clone()].iter().try_for_each(|part| self.part(part, prompt))?;
         prompt.end_parts();
@@ -278,7 +278,7 @@ impl<'a> Content<'a> {
 
     fn part(&self, block: &Block<'_>, prompt: &mut PromptCounter) -> Option<()> {
         match (block.kind.string()?, block.text.string()) {
-            (b"text", Some(text)) => prompt.text_part("text", &[text], block.cache_control.json()),
+            (b"text", Some(text)) => prompt.text_part(&[text]),
             (b"image" | b"document", _) if block.source.is_given() => self.sources.get(block.source_index?)?.count(block, prompt)?,
             (b"search_result", _) => return None,
             _ => prompt.lose(),
@@ -293,7 +293,7 @@ impl<'a> Content<'a> {
             match (block.kind.string()?, block.text.string()) {
                 (b"text", Some(text)) => {
                     has_text = true;
-                    prompt.text_part("text", &[text], block.cache_control.json());
+                    prompt.text_part(&[text]);
                 }
                 (b"thinking" | b"redacted_thinking", _) => block.count_reasoning(prompt),
                 (b"tool_use", _) => {
@@ -372,7 +372,7 @@ impl<'a> MediaSource<'a> {
         } else {
             (Modality::File, [b"{\"filename\":\"", block.title.string().unwrap_or(b"document.pdf"), b"\",\"file_data\":\""])
         };
-        prompt.media_part(modality, &[&start[..], &url, &[b"\"}"]].concat(), block.cache_control.json());
+        prompt.media_part(modality, &[&start[..], &url, &[b"\"}"]].concat());
         Some(())
     }
 }

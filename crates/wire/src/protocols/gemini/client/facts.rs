@@ -151,7 +151,7 @@ impl<'a> Reader<'a> {
             [] => {}
             [text] => self.prompt.string(&[text]),
             texts => {
-                texts.iter().for_each(|text| self.prompt.text_part("text", &[text], None));
+                texts.iter().for_each(|text| self.prompt.text_part(&[text]));
                 self.prompt.end_parts();
             }
         }
@@ -277,7 +277,7 @@ impl<'a> Reader<'a> {
         }
         for part in parts {
             match &part.data {
-                Data::Nothing => part.text.string().into_iter().for_each(|text| self.prompt.text_part("text", &[text], None)),
+                Data::Nothing => part.text.string().into_iter().for_each(|text| self.prompt.text_part(&[text])),
                 Data::Inline(media) => media.count_inline(&mut self.prompt)?,
                 Data::File(media) => media.count_file(&mut self.prompt)?,
                 Data::Call { .. } => return None,
@@ -299,7 +299,7 @@ impl<'a> Reader<'a> {
         match (response.text, &response.parts) {
             (None, _) => self.prompt.embedded(response.json.json().unwrap_or(b"{}")),
             (Some(text), None) => self.prompt.string(&[text]),
-            (Some(text), Some(_)) => self.prompt.text_part("text", &[text], None),
+            (Some(text), Some(_)) => self.prompt.text_part(&[text]),
         }
         for part in &self.nested[response.parts.clone().unwrap_or_default()] {
             match &part.data {
@@ -460,7 +460,7 @@ impl<'a> Media<'a> {
             ("text", _) => return None,
             ("audio", subtype) => {
                 let format = media::audio_format(subtype).as_bytes();
-                prompt.media_part(Modality::Audio, &[b"{\"data\":\"", &head, middle, &tail, b"\",\"format\":\"", format, b"\"}"], None);
+                prompt.media_part(Modality::Audio, &[b"{\"data\":\"", &head, middle, &tail, b"\",\"format\":\"", format, b"\"}"]);
             }
             (kind, _) => self.count_url(kind, &[b"data:", media_type.as_bytes(), b";base64,", &head, middle, &tail], prompt),
         }
@@ -482,7 +482,7 @@ impl<'a> Media<'a> {
             "video" => (Modality::Video, &[b"{\"url\":\""]),
             _ => (Modality::File, &[b"{\"filename\":\"", self.name.string().unwrap_or(b"document.pdf"), b"\",\"file_data\":\""]),
         };
-        prompt.media_part(modality, &[start, url, &[b"\"}"]].concat(), None);
+        prompt.media_part(modality, &[start, url, &[b"\"}"]].concat());
     }
 }
 

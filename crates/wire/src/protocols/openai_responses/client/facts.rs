@@ -210,7 +210,7 @@ impl<'a> Reader<'a> {
                 self.end_turn();
                 self.prompt.begin(Author::User);
                 if let Some(author) = item.author.string() {
-                    self.prompt.text_part("text", &[super::input::FROM_AGENT.as_bytes(), author, b":"], None);
+                    self.prompt.text_part(&[super::input::FROM_AGENT.as_bytes(), author, b":"]);
                 }
                 self.count_parts(&item.content)?;
             }
@@ -305,7 +305,7 @@ impl<'a> Reader<'a> {
             [(text, _)] if let Some(text) = text.string() => self.prompt.string(&[text]),
             parts => {
                 for text in parts.iter().filter_map(|(text, refusal)| text.string().or(refusal.string())) {
-                    self.prompt.text_part("text", &[text], None);
+                    self.prompt.text_part(&[text]);
                 }
                 self.prompt.end_parts();
             }
@@ -377,13 +377,12 @@ impl<'a> Part<'a> {
     }
 
     fn count(&self, prompt: &mut PromptCounter) -> Option<()> {
-        let mark = self.cache_control.json();
         if let Some(text) = self.text.string() {
-            prompt.text_part("text", &[text], mark);
+            prompt.text_part(&[text]);
             return Some(());
         }
         if self.image_url.is_given() {
-            prompt.media_part(Modality::Image, &object(&[("url", self.image_url), ("detail", self.detail)]), mark);
+            prompt.media_part(Modality::Image, &object(&[("url", self.image_url), ("detail", self.detail)]));
             return Some(());
         }
         match self.kind.string()? {
@@ -391,13 +390,9 @@ impl<'a> Part<'a> {
             b"input_image" if self.file_id.is_given() => prompt.lose(),
             b"input_file" => {
                 let data = if self.file_data.is_given() { self.file_data } else { self.file_url };
-                prompt.media_part(
-                    Modality::File,
-                    &object(&[("filename", self.filename), ("file_id", self.file_id), ("file_data", data)]),
-                    mark,
-                );
+                prompt.media_part(Modality::File, &object(&[("filename", self.filename), ("file_id", self.file_id), ("file_data", data)]));
             }
-            b"input_audio" => prompt.media_part(Modality::Audio, &[self.input_audio.json()?], mark),
+            b"input_audio" => prompt.media_part(Modality::Audio, &[self.input_audio.json()?]),
             _ => return None,
         }
         Some(())
