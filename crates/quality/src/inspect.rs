@@ -1,14 +1,15 @@
 //! Looks for defects in one response, without a judge. The work is linear in the sizes of request and response.
 
+mod output;
 mod text;
 
 use bytes::Bytes;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_json::value::RawValue;
-use tidegate_wire::{
-    Call, EventTemplate, Facts, FinishReason, Framing, ResponseFormat, TextForm, TextInfo, TextRole, ToolVerdict, violates_schema,
-};
+use tidegate_wire::{Api, Call, Facts, FinishReason, ResponseFormat, TextRole, ToolVerdict, violates_schema};
 
+pub(crate) use self::output::Output;
 use crate::sample::Defect;
 
 /// A complete response, as its client received it.
@@ -20,8 +21,8 @@ pub struct Response<'a> {
     pub facts: &'a Facts,
     /// The verdict on its tool calls, if they could be validated.
     pub tool_calls: Option<ToolVerdict>,
-    /// The most tokens that client, endpoint and context allowed. `None` if the client set no limit, so that the provider chose one.
-    pub max_output: Option<u32>,
+    /// The most tokens that client, endpoint and context allowed. Without a limit from the client, the least that a provider would choose.
+    pub max_output: u32,
     /// The endpoint was asked for the response format as the client gave it.
     pub has_format: bool,
 }
@@ -37,7 +38,7 @@ pub struct Inspection {
     pub output_ratio: Option<f32>,
 }
 
-/// `None` if the response says nothing about its endpoint: it was filtered, or is not only text and tool calls.
+/// `None` if it is unknown whether the response is usable: it was filtered, is not only text and tool calls, or these cannot be judged.
 #[must_use]
 pub fn inspect(call: &Call, response: &Response<'_>) -> Option<Inspection> {
     let facts = response.facts;
@@ -45,77 +46,81 @@ pub fn inspect(call: &Call, response: &Response<'_>) -> Option<Inspection> {
     if facts.finish_reason == Some(FinishReason::ContentFilter) || has_server_tools || call.setting("modalities").is_some() {
         return None;
     }
-    let (text, reasoning) = output(call, response.body)?;
+    let output = Output::of(call, response.body)?;
     let usage = facts.usage.as_ref();
     let inputs = call.inputs();
     let is_plain = !(inputs.image || inputs.file || inputs.audio || inputs.video) && call.setting("previous_response_id").is_none();
     let ratio = |reported: u64, estimate: usize| (estimate >= LEAST_TOKENS && reported > 0).then(|| reported as f32 / estimate as f32);
-    let is_visible = facts.tool_calls == 0 && reasoning.is_empty() && usage.is_some_and(|usage| usage.reasoning_tokens == 0);
+    let is_visible = facts.tool_calls == 0 && output.reasoning.is_empty() && usage.is_some_and(|usage| usage.reasoning_tokens == 0);
     Some(Inspection {
-        defect: defect(call, response, &text, &reasoning),
+        defect: judge(call, response, &output)?,
         input_ratio: usage.filter(|_| is_plain).and_then(|usage| ratio(usage.prompt_tokens, call.prompt_tokens_estimate() as usize)),
-        output_ratio: usage.filter(|_| is_visible).and_then(|usage| ratio(usage.completion_tokens, text.len() / BYTES_PER_TOKEN)),
+        output_ratio: usage.filter(|_| is_visible).and_then(|usage| ratio(usage.completion_tokens, output.text.len() / BYTES_PER_TOKEN)),
     })
 }
 
-/// The text and the reasoning.
-pub(crate) fn output(call: &Call, body: &Bytes) -> Option<(String, String)> {
-    let (mut text, mut reasoning) = (String::new(), String::new());
-    let mut add = |info: TextInfo, part: &str| match info.role {
-        _ if call.stream() && info.form != TextForm::Delta => {}
-        TextRole::Assistant => text.push_str(part),
-        TextRole::Reasoning => reasoning.push_str(part),
-        _ => {}
-    };
-    if call.stream() {
-        // The JSON of an event is on one line. Most are like the one before, and need no parsing.
-        let mut template: Option<EventTemplate> = None;
-        for line in Framing::Array.events(body).filter(|line| line.contains(&b'{')) {
-            if let Some((info, found)) = template.as_ref().and_then(|template| Some((template.info, template.read(&line)?))) {
-                add(info, &found.text);
-                continue;
-            }
-            let texts = call.api().stream_texts(line).ok()?;
-            texts.iter().for_each(|part| add(part.info, &part.text));
-            template = texts.template();
-        }
-    } else {
-        call.api().response_texts(body.clone()).ok()?.iter().for_each(|part| add(part.info, &part.text));
+/// `Some(None)` for a valid response.
+fn judge(call: &Call, response: &Response<'_>, output: &Output) -> Option<Option<Defect>> {
+    let facts = response.facts;
+    let text = &*output.text;
+    let native = facts.native_finish_reason.as_deref().unwrap_or_default().to_ascii_lowercase();
+    if is_loop(call, output, facts.finish_reason == Some(FinishReason::Length)) {
+        return Some(Some(Defect::Loop));
     }
-    Some((text, reasoning))
+    if output
+        .visible()
+        .filter_map(text::leaked_marker)
+        .take(MOST_MARKERS)
+        .any(|marker| !in_prompt(call, |_, prompt| prompt.contains(marker)))
+    {
+        return Some(Some(Defect::Garbled));
+    }
+    let defect = match facts.finish_reason {
+        Some(FinishReason::Error) if native.contains("call") => Defect::InvalidToolCall,
+        Some(FinishReason::Error) if native.contains("repetition") => Defect::Loop,
+        Some(FinishReason::Error) => Defect::Truncated,
+        Some(FinishReason::Length) => {
+            let is_early = facts.usage.as_ref()?.completion_tokens < u64::from(response.max_output / 2);
+            // The old completions have a default of 16 tokens.
+            let is_explained = ["context", "pause", "continuation"].iter().any(|word| native.contains(word))
+                || (call.api() == Api::Completions && call.max_output().is_none());
+            return Some((is_early && !is_explained).then_some(Defect::Truncated));
+        }
+        _ if facts.tool_calls > 0 => return Some((response.tool_calls? != ToolVerdict::Valid).then_some(Defect::InvalidToolCall)),
+        reason if reason == Some(FinishReason::ToolCalls) || requires_a_call(call) => Defect::InvalidToolCall,
+        _ if text.trim().is_empty() => Defect::Empty,
+        _ if response.has_format && violates_format(call, text) => Defect::SchemaViolation,
+        _ => return Some(None),
+    };
+    let is_failure = facts.finish_reason == Some(FinishReason::Error);
+    let has_other = facts.has_untranslated || output::has_other_content(response.body);
+    let is_unknown = !is_failure && (has_other || may_be_cut_by_stop(call, &native, text, defect));
+    (!is_unknown).then_some(Some(defect))
 }
 
-fn defect(call: &Call, response: &Response<'_>, text: &str, reasoning: &str) -> Option<Defect> {
-    let (facts, native) = (response.facts, response.facts.native_finish_reason.as_deref().unwrap_or_default().to_ascii_lowercase());
-    let is_in_prompt =
-        |parts: &[&str]| call.texts().is_ok_and(|texts| texts.iter().any(|prompt| parts.iter().any(|part| prompt.text.contains(part))));
-    let is_cut = facts.finish_reason == Some(FinishReason::Length);
-    let repeated = text::repeated_tail(if text.is_empty() { reasoning } else { text }, if is_cut { CUT_LOOP } else { ENDED_LOOP });
-    if repeated.is_some_and(|phrases| !is_in_prompt(&phrases)) {
-        return Some(Defect::Loop);
-    }
-    if text::leaked_marker(text).is_some_and(|marker| !is_in_prompt(&[marker])) {
-        return Some(Defect::Garbled);
-    }
-    match facts.finish_reason {
-        None => Some(Defect::Truncated),
-        Some(FinishReason::Error) if native.contains("call") => Some(Defect::InvalidToolCall),
-        Some(FinishReason::Error) if native.contains("repetition") => Some(Defect::Loop),
-        Some(FinishReason::Error) => Some(Defect::Truncated),
-        Some(FinishReason::Length) => {
-            let is_early =
-                facts.usage.as_ref().zip(response.max_output).is_some_and(|(usage, most)| usage.completion_tokens < u64::from(most / 2));
-            let is_explained = ["context", "pause", "continuation"].iter().any(|word| native.contains(word));
-            (is_early && !is_explained).then_some(Defect::Truncated)
-        }
-        Some(_) if facts.tool_calls > 0 => {
-            response.tool_calls.filter(|verdict| *verdict != ToolVerdict::Valid).map(|_| Defect::InvalidToolCall)
-        }
-        Some(reason) if reason == FinishReason::ToolCalls || requires_a_call(call) => Some(Defect::InvalidToolCall),
-        // The client's stop sequence may cut anywhere.
-        Some(_) if ["stop", "stop_sequences"].iter().any(|name| call.setting(name).is_some_and(|stop| stop.contains('"'))) => None,
-        Some(_) if text.trim().is_empty() => Some(Defect::Empty),
-        Some(_) => (response.has_format && violates_format(call, text)).then_some(Defect::SchemaViolation),
+/// A call that is complete may well have repetitive data, so arguments count only in a response that has reached its limit.
+fn is_loop(call: &Call, output: &Output, is_cut: bool) -> bool {
+    let arguments = output.arguments.last().filter(|_| is_cut);
+    let end = arguments.unwrap_or(if output.text.is_empty() { &output.reasoning } else { &output.text });
+    text::repeated_tail(end, if is_cut { CUT_LOOP } else { ENDED_LOOP })
+        .is_some_and(|phrases| !in_prompt(call, |role, prompt| text::asks_to_repeat(prompt, &phrases, role == TextRole::User)))
+}
+
+fn in_prompt(call: &Call, is_found: impl Fn(TextRole, &str) -> bool) -> bool {
+    call.texts().is_ok_and(|texts| texts.iter().any(|prompt| is_found(prompt.info.role, &prompt.text)))
+}
+
+/// Most providers do not say whether one of the client's stop sequences has ended a response.
+fn may_be_cut_by_stop(call: &Call, native: &str, text: &str, defect: Defect) -> bool {
+    let stop =
+        ["stop", "stop_sequences"].iter().find_map(|name| tidegate_json::from_str::<Value>(call.setting(name)?).ok()).unwrap_or_default();
+    let mut sequences = stop.as_array().map_or(std::slice::from_ref(&stop), Vec::as_slice).iter().filter_map(Value::as_str).peekable();
+    let is_unfinished_json =
+        || text.trim_start().starts_with(['{', '[']) && tidegate_json::from_str::<IgnoredAny>(text).is_err_and(|error| error.is_eof());
+    match defect {
+        _ if sequences.peek().is_none() => false,
+        Defect::SchemaViolation => is_unfinished_json(),
+        _ => native == "stop_sequence" || sequences.any(|sequence| sequence.trim().is_empty()),
     }
 }
 
@@ -144,6 +149,8 @@ fn violates_format(call: &Call, text: &str) -> bool {
 /// Bytes that must repeat at the end of a response that reached its limit, and of one that ended by itself.
 const CUT_LOOP: usize = 200;
 const ENDED_LOOP: usize = 2_000;
+/// Each is a search of the prompt.
+const MOST_MARKERS: usize = 4;
 /// In shorter texts, the chat template and rounding weigh too much.
 const LEAST_TOKENS: usize = 100;
 /// Only ratios between endpoints matter, so any constant would do.

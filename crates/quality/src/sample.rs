@@ -118,7 +118,7 @@ pub enum Defect {
     SchemaViolation,
     /// There is neither text nor a tool call.
     Empty,
-    /// It ends without a reason, or far below its limit.
+    /// It ends with an error, or far below its limit.
     Truncated,
     /// Its end repeats itself.
     Loop,

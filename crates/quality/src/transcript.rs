@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use tidegate_wire::{Call, TextForm, TextRef, TextRole, Texts, ToolCalls};
 
-use crate::inspect::output;
+use crate::inspect::Output;
 
 /// Messages in their order. Reasoning, images, files and tool definitions are left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -29,7 +29,7 @@ impl Transcript {
     /// One message, with a line `NAME(ARGUMENTS)` for each tool call. `body` is a whole response, or the events of a stream.
     #[must_use]
     pub fn of_response(call: &Call, body: &Bytes, calls: &ToolCalls) -> Self {
-        let (text, _reasoning) = output(call, body).unwrap_or_default();
+        let text = Output::of(call, body).unwrap_or_default().text;
         let lines = calls.iter().map(|(name, arguments)| format!("{name}({arguments})"));
         let content = Some(text).filter(|text| !text.is_empty()).into_iter().chain(lines).collect::<Vec<_>>().join("\n");
         Self(vec![Message { role: "assistant", content }])

@@ -67,7 +67,7 @@ impl Case {
             .max_output
             .unwrap_or(u32::MAX)
             .min(endpoint.context_length.saturating_sub(prompt_tokens.max(call.prompt_tokens_estimate())));
-        let max_output = call.max_output().map(|asked| asked.min(room));
+        let max_output = call.max_output().unwrap_or(LEAST_DEFAULT_OUTPUT).min(room);
         let body = (wanted.inspection && self.writes_only_text()).then(|| recording.body()).flatten();
         let inspection =
             body.as_ref().and_then(|body| inspect(call, &Response { body, facts, tool_calls, max_output, has_format: sampled.has_format }));
@@ -108,7 +108,8 @@ impl Case {
     fn tool_calls(&self) -> Option<ToolVerdict> {
         let is_whole = matches!(self.facts.finish_reason, Some(FinishReason::ToolCalls | FinishReason::Stop));
         let tools = (is_whole && self.facts.tool_calls > 0).then(|| self.recording.input.call.tools())??;
-        self.recording.with_calls(|calls| ToolVerdict::of(&tools.as_chat()?, calls))
+        let verdict = self.recording.with_calls(|calls| ToolVerdict::of(&tools.as_chat()?, calls));
+        verdict.filter(|verdict| *verdict != ToolVerdict::UnknownName || !tools.has_other_kinds())
     }
 
     /// A response with only an image would look empty.
@@ -146,3 +147,5 @@ impl Case {
 
 /// Shorter prompts are not cached everywhere.
 pub(crate) const CACHED_TOKENS: u64 = 2_048;
+/// Without a limit from the client, the provider chooses one.
+const LEAST_DEFAULT_OUTPUT: u32 = 1_024;

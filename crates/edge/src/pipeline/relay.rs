@@ -311,7 +311,10 @@ impl Relaying {
                     return Poll::Ready(Step::Broken(self.fail(failure, AttemptEnd::Cut)));
                 }
                 Poll::Ready(None) => {
-                    return Poll::Ready(match self.reader.end_into(&mut self.out) {
+                    let earlier = self.out.len();
+                    let ended = self.reader.end_into(&mut self.out);
+                    self.generation.delivered(self.reader.facts(), self.out.get(earlier..).unwrap_or_default());
+                    return Poll::Ready(match ended {
                         Ok(()) => self.finish(),
                         Err(failure) => Step::Broken(self.fail(failure, AttemptEnd::Cut)),
                     });
@@ -364,12 +367,10 @@ impl Relaying {
 
     /// The stream ended well: usage, cost, metadata and the end mark, at once with whatever is left.
     fn finish(&mut self) -> Step {
-        let Self { generation, reader, body, .. } = self;
         // The client's next turn may arrive before the last bytes of this body, and must find its replica free.
-        if let Some(body) = body {
+        if let Some(body) = &mut self.body {
             body.release();
         }
-        generation.end_stream(reader.take_calls());
         let details = self.details();
         self.generation.end_attempt(AttemptEnd::Success, details);
         if let Some(reason) = self.generation.context.arrived.api.unreportable_failure(self.reader.facts()) {
@@ -390,7 +391,11 @@ impl Relaying {
             metadata: metadata.as_deref(),
             metadata_field: self.generation.context.hints.metadata_field.unwrap_or_default(),
         };
+        // The last chunk has waited for the usage, and may have content.
+        let earlier = self.out.len();
         self.reader.close(&closing, &mut self.out);
+        self.generation.delivered(self.reader.facts(), self.out.get(earlier..).unwrap_or_default());
+        self.generation.end_stream(self.reader.take_calls());
         self.generation.settle(End::COMPLETED, self.reader.facts(), &bill);
         Step::Last(self.take_out())
     }

@@ -1,5 +1,5 @@
 use serde_json::json;
-use tidegate_wire::{Api, ReadLimits};
+use tidegate_wire::ReadLimits;
 
 use super::*;
 
@@ -19,7 +19,10 @@ fn found(request: Value, text: &str, finish: &str, tokens: u64) -> Option<Inspec
         }
         false => json!({ "choices": [{ "index": 0, "message": { "role": "assistant", "content": text } }] }).to_string(),
     };
-    inspect(&call, &Response { body: &body.into(), facts: &facts, tool_calls: None, max_output: call.max_output(), has_format: true })
+    inspect(
+        &call,
+        &Response { body: &body.into(), facts: &facts, tool_calls: None, max_output: call.max_output().unwrap_or(1_024), has_format: true },
+    )
 }
 
 #[test]
@@ -34,20 +37,29 @@ fn defects_and_what_only_looks_like_them_whole_and_streamed() {
     let cases = [
         (json!({}), "Fine.", "stop", 2, None),
         (json!({}), " \n", "stop", 1, Some(Empty)),
-        (json!({ "stop": ["\n"] }), "", "stop", 1, None),
-        (json!({}), "Half a sen", "", 3, Some(Truncated)),
+        (json!({ "stop": ["\nObservation:"] }), "", "stop", 1, Some(Empty)),
+        (json!({ "stop": "END", "response_format": { "type": "json_object" } }), "Sure!", "stop", 1, Some(SchemaViolation)),
+        (json!({}), "Some hosts give no reason.", "", 3, None),
         (limit.clone(), "Half a sen", "length", 3, Some(Truncated)),
         (limit.clone(), "Half a sen", "length", 100, None),
         (limit.clone(), "", "length", 100, None),
         (limit.clone(), "Half a sen", "model_context_window_exceeded", 3, None),
-        (json!({}), "Half a sen", "length", 3, None),
+        (json!({}), "Half a sen", "length", 3, Some(Truncated)),
+        (json!({}), "Half a sen", "length", 1_000, None),
+        (asking("What is the tide?"), &" the".repeat(500), "length", 500, Some(Loop)),
+        (asking("Write the word the 500 times."), &" the".repeat(500), "length", 1_000, None),
+        (json!({}), "The user asks.\n</think>\nYes.", "stop", 3, Some(Garbled)),
+        (json!({}), "<think>The user asks.</think>Yes, <s>no</s>.", "stop", 3, None),
+        (json!({}), "<｜DSML｜invoke name=\"f\">", "stop", 3, Some(Garbled)),
+        (json!({}), "<|tool_call>call:f{}", "stop", 3, Some(Garbled)),
+        (json!({}), "Yes.<turn|>", "stop", 3, Some(Garbled)),
         (limit.clone(), &looping, "length", 100, Some(Loop)),
         (limit.clone(), &"!".repeat(300), "length", 100, Some(Loop)),
         (limit.clone(), &"潮が満ちる。".repeat(30), "length", 100, Some(Loop)),
         (limit, &counting, "length", 100, None),
         (json!({}), &looping, "stop", 100, None),
         (json!({}), &"again ".repeat(500), "stop", 500, Some(Loop)),
-        (asking("Write 'the tide turns' 500 times."), &looping, "length", 100, None),
+        (asking("Write 'the tide turns' 500 times."), &looping, "length", 1_000, None),
         (json!({}), "Yes.<|im_end|>", "stop", 3, Some(Garbled)),
         (json!({}), "Yes.<｜end▁of▁sentence｜>", "stop", 3, Some(Garbled)),
         (json!({}), "caf\u{fffd}", "stop", 3, Some(Garbled)),
@@ -57,7 +69,7 @@ fn defects_and_what_only_looks_like_them_whole_and_streamed() {
         (format.clone(), r#"{"a": 1}"#, "stop", 3, None),
         (format.clone(), r#"{"a": "1"}"#, "stop", 3, Some(SchemaViolation)),
         (format.clone(), "```json\n{\"a\": 1}\n```", "stop", 3, Some(SchemaViolation)),
-        (format, r#"{"a":"#, "length", 3, None),
+        (format, r#"{"a":"#, "length", 1_000, None),
         (json!({ "response_format": { "type": "json_object" } }), "Sure!", "stop", 3, Some(SchemaViolation)),
         (tools(json!("auto")), "No need.", "stop", 3, None),
         (tools(json!("required")), "No need.", "stop", 3, Some(InvalidToolCall)),
@@ -73,8 +85,31 @@ fn defects_and_what_only_looks_like_them_whole_and_streamed() {
 }
 
 #[test]
-fn a_filtered_response_is_no_sample() {
+fn what_cannot_be_judged_is_no_sample() {
     assert_eq!(found(json!({}), "", "content_filter", 0), None);
+    assert_eq!(found(json!({ "stop": ["\n"] }), "", "stop", 1), None);
+    assert_eq!(found(json!({ "stop": "}", "response_format": { "type": "json_object" } }), r#"{"a": 1"#, "stop", 3), None);
+    assert_eq!(of_message(json!({ "refusal": "I cannot help." }), "stop", 0), None);
+    assert_eq!(of_message(json!({ "function_call": { "name": "f", "arguments": "{}" } }), "function_call", 0), None);
+    assert_eq!(of_message(json!({ "refusal": null, "function_call": null }), "stop", 0), Some(Some(Defect::Empty)));
+}
+
+#[test]
+fn arguments_are_inspected_too() {
+    let calling = |arguments: String| json!({ "tool_calls": [{ "id": "1", "type": "function", "function": { "name": "f", "arguments": arguments } }] });
+    assert_eq!(of_message(calling(json!({ "a": "b<|im_end|>" }).to_string()), "tool_calls", 1), Some(Some(Defect::Garbled)));
+    assert_eq!(of_message(calling(format!(r#"{{"a": "{}"#, "tide ".repeat(99))), "length", 1), Some(Some(Defect::Loop)));
+    assert_eq!(of_message(calling(json!({ "a": "0 ".repeat(2_000) }).to_string()), "tool_calls", 1), Some(Option::None));
+}
+
+/// The defect of a response whose tool calls are valid.
+fn of_message(message: Value, finish: &str, tool_calls: u32) -> Option<Option<Defect>> {
+    let request = json!({ "model": "m", "messages": [{ "role": "user", "content": "Go on." }] });
+    let call = Api::Chat.read(request.to_string().into(), &ReadLimits::default()).unwrap();
+    let facts = Facts { finish_reason: Some(FinishReason::from_native(finish)), tool_calls, ..Facts::default() };
+    let body = json!({ "choices": [{ "index": 0, "message": message }] }).to_string().into();
+    let response = Response { body: &body, facts: &facts, tool_calls: Some(ToolVerdict::Valid), max_output: 1, has_format: true };
+    inspect(&call, &response).map(|inspection| inspection.defect)
 }
 
 #[test]

@@ -23,9 +23,24 @@ pub(super) fn repeated_tail(text: &str, least: usize) -> Option<Vec<&str>> {
     Some(phrases.filter(|phrase| !phrase.is_empty()).take(PHRASES).collect())
 }
 
+/// Whether a text of the prompt explains the repetition of one of these phrases. A short one is in any prompt, so it must stand out there.
+pub(super) fn asks_to_repeat(prompt: &str, phrases: &[&str], is_of_user: bool) -> bool {
+    let is_request =
+        || is_of_user && prompt.len() <= LONGEST_REQUEST && ["epeat", " times", "forever"].iter().any(|word| prompt.contains(word));
+    phrases.iter().filter(|phrase| prompt.contains(**phrase)).any(|phrase| {
+        let forms = [
+            format!("\"{phrase}\""),
+            format!("'{phrase}'"),
+            format!("{phrase} {phrase} {phrase}"),
+            format!("{phrase}, {phrase}, {phrase}"),
+        ];
+        phrase.len() >= LONG_PHRASE || is_request() || forms.iter().any(|form| prompt.contains(form))
+    })
+}
+
 /// The first replacement character, token of a chat template, or tool call in a template's markup.
 pub(super) fn leaked_marker(text: &str) -> Option<&str> {
-    let special = [("<|", "|>"), ("<｜", "｜>")].into_iter().find_map(|(open, close)| {
+    let special = [("<|", "|>"), ("<｜", "｜"), ("<|", ">"), ("<", "|>")].into_iter().find_map(|(open, close)| {
         text.match_indices(open).find_map(|(at, _)| {
             let rest = &text[at + open.len()..];
             let is_of_name = |one: &char| one.is_ascii_alphanumeric() || matches!(one, '_' | '▁');
@@ -33,12 +48,36 @@ pub(super) fn leaked_marker(text: &str) -> Option<&str> {
             (name >= 3 && rest[name..].starts_with(close)).then(|| &text[at..at + open.len() + name + close.len()])
         })
     });
-    special.or_else(|| MARKERS.into_iter().find(|marker| text.contains(marker)))
+    let without_start = || PAIRS.into_iter().find(|(start, end)| text.contains(end) && !text.contains(start)).map(|(_, end)| end);
+    special.or_else(|| MARKERS.into_iter().flatten().copied().find(|marker| text.contains(marker))).or_else(without_start)
 }
 
-/// Those of Gemma, Mistral, Qwen, Llama and GLM that are not of the form `<|name|>`.
-const MARKERS: [&str; 9] =
-    ["\u{fffd}", "<start_of_turn>", "<end_of_turn>", "[INST]", "[/INST]", "[TOOL_CALLS]", "<tool_call>", "<function=", "<arg_key>"];
+/// From the chat templates of the catalog's open models, where they have none of the forms `<|name|>`, `<｜name｜`, `<|name>` and `<name|>`.
+const MARKERS: [&[&str]; 8] = [
+    // Bytes that are no text, and the tokens of SentencePiece
+    &["\u{fffd}", "<unk>", "<pad>", "<bos>", "<eos>"],
+    // Gemma
+    &["<start_of_turn>", "<end_of_turn>"],
+    // Mistral
+    &["[INST]", "[/INST]", "[TOOL_CALLS]", "[TOOL_RESULTS]", "[AVAILABLE_TOOLS]", "[SYSTEM_PROMPT]"],
+    // Qwen, Llama, Hermes, Granite and MiMo
+    &["<tool_call>", "</tool_call>", "<tool_response>", "<function=", "<parameter="],
+    // GLM
+    &["<arg_key>", "<arg_value>", "[gMASK]"],
+    // MiniMax
+    &["<minimax:tool_call>", "]<]minimax[>[", "]~b]", "[e~["],
+    // Nemotron
+    &["<TOOLCALL>", "<SPECIAL_1"],
+    // Seed
+    &["<seed:tool_call>", "<seed:eos>"],
+];
+/// Some hosts put the reasoning into the text, between both. The end alone shows that the template has opened it, and no parser has closed it.
+const PAIRS: [(&str, &str); 5] =
+    [("<think>", "</think>"), ("<mm:think>", "</mm:think>"), ("<seed:think>", "</seed:think>"), ("[THINK]", "[/THINK]"), ("<s>", "</s>")];
+/// Bytes.
+const LONG_PHRASE: usize = 12;
+/// Bytes. A longer text has the words of such a request by chance.
+const LONGEST_REQUEST: usize = 2_000;
 const LONGEST_TOKEN: usize = 40;
 /// Bytes; a quarter of it is the longest phrase that is found.
 const TAIL: usize = 4_096;

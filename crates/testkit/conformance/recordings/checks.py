@@ -6,6 +6,7 @@ import dataclasses
 import datetime
 import itertools
 import re
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -27,6 +28,7 @@ CHECKS = {
     "tokens": "The generation record has the recorded counts",
     "vendor's cost": "Its cost is the one that the vendor reported",
     "price list": "Otherwise its cost is within 1 % of what genai-prices calculates",
+    "inspected": "The inspector of response quality finds no defect, except the true ones that are listed",
     "masking": "With all built-in detectors masking, an exchange without a finding stays as it is",
 }
 
@@ -276,3 +278,16 @@ def second_turn_differences(one: Exchange, recorded: Object, reply: Reply) -> li
         "order": order(theirs) == order(ours) or set(order(theirs)) != set(order(ours)) or bool(had.other),
     }
     return [f"{name}: {brief(theirs)} -> {brief(ours)}" for name in holds if not holds[name]]
+
+
+def inspections(edge: Edge, sent: list[tuple[Exchange, Reply]]) -> Iterator[Result]:
+    """An edge inspects after the delivery, so this waits until its counts stand still."""
+    ids = [(one, reply.headers.get("x-generation-id")) for one, reply in sent if reply.status == 200]
+    seen = None
+    while seen != (seen := sum(count for name, count in edge.counters().items() if name.startswith("inspected"))):
+        time.sleep(0.2)
+    has_defects = any(name.startswith("inspected") and name != "inspected:valid" for name in edge.counters())
+    for one, generation in ids:
+        notes = edge.call(f"/explain/{generation}", port=edge.operations_port)[2].decode() if has_defects else ""
+        story = f"{one.content.native_end} {short(one.content.text)!r} {short(one.content.calls)}"
+        yield Result("inspected", one.name, [f"{defect}: {story}" for defect in re.findall(r"has the defect `(\w+)`", notes)[:1]])

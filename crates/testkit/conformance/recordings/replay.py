@@ -32,7 +32,9 @@ from values import shape
 HERE = Path(__file__).parent
 MANUAL = HERE.parents[3] / "docs/recordings.md"
 TABLE = re.compile(r"^\| Vendor \| API \|.*\n(?:\|.*\n)+", re.MULTILINE)
-PARTS = ("same", "masking", "errors", "translated")
+PARTS = ("same", "masking", "errors", "translated", "inspected")
+# An edge samples no more of one endpoint at once.
+INSPECTED_AT_ONCE = 190
 
 
 @dataclass
@@ -81,6 +83,16 @@ class Group:
                     result = checks.masking(one, plain, sent[1], findings - before)
                 yield result
 
+    def inspected(self) -> Iterator[Result]:
+        # Without its request, nobody knows what a response should have been.
+        served = [one for one in self.exchanges if one.status == 200 and one.request and not one.content.error and one.api != "embeddings"]
+        for first in range(0, len(served), INSPECTED_AT_ONCE):
+            with gateway.start(self.setup, self.stand_in) as edge:
+                response_ids: dict[str, str] = {}
+                batch = served[first : first + INSPECTED_AT_ONCE]
+                sent = [(one, checks.send_recorded(edge, one, self.setup.name_of(one), response_ids)) for one in batch]
+                yield from checks.inspections(edge, [(one, both[1]) for one, both in sent if both])
+
     def errors(self) -> Iterator[Result]:
         by_wording = {re.sub(r"\W|\d|req_\w+", "", one.body)[:160]: one for one in self.exchanges if one.status != 200}
         for one in by_wording.values():
@@ -126,6 +138,7 @@ def measure(exchanges: list[Exchange], parts: list[str], per_shape: int) -> list
     warnings.simplefilter("ignore")
     group = Group(Setup(exchanges[0].vendor, exchanges[0].api), exchanges, stand_in())
     results = list(group.same_api("masking" in parts)) if {"same", "masking"} & set(parts) else []
+    results += group.inspected() if "inspected" in parts else []
     results += group.errors() if "errors" in parts else []
     results += group.translated(per_shape) if "translated" in parts else []
     print(f"{group.setup.vendor} {group.setup.api}: {len(exchanges)} exchanges", file=sys.stderr, flush=True)

@@ -48,9 +48,9 @@ impl ToolVerdict {
     }
 
     /// Judges the calls of a response by the request's `tools`, a JSON array. `None` if nothing can be judged: there is no call, there were too
-    /// many to keep, or the tools cannot be read. If a call cannot be judged with certainty and within the limits, it counts as valid.
+    /// many to keep, or the tools cannot be read. A schema that cannot be checked within the limits counts as met.
     pub fn of(tools: &str, calls: &ToolCalls) -> Option<Self> {
-        if calls.calls.is_empty() {
+        if calls.calls.is_empty() || calls.given_up {
             return None;
         }
         let tools: Vec<Tool<'_>> = tidegate_json::from_str(tools).ok()?;
@@ -70,7 +70,7 @@ pub fn violates_schema(schema: &Value, text: &str) -> bool {
     }
 }
 
-/// The calls of one response, joined from their deltas. If there are more than 64 KiB or 64 calls, none are kept.
+/// The calls of one response, joined from their deltas. Beyond 64 KiB or 64 calls, only their beginning is kept.
 #[derive(Debug, Default)]
 pub struct ToolCalls {
     calls: Vec<Called>,
@@ -100,7 +100,7 @@ impl ToolCalls {
     /// Reads a `tool_calls` array of the caller's dialect, from a whole response or a chunk. It was already checked as JSON.
     pub(crate) fn read(&mut self, array: &[u8]) {
         if self.read_chunks(array).is_err() {
-            self.give_up();
+            self.given_up = true;
         }
     }
 
@@ -170,18 +170,14 @@ impl ToolCalls {
         self.bytes += length;
         let same = |call: &Called| call.index == index && (id.is_empty() || call.id.is_empty() || call.id == id);
         let at = self.calls.iter().rposition(same).unwrap_or(self.calls.len());
-        if self.bytes > MOST_BYTES || at == MOST_CALLS {
-            self.give_up();
+        self.given_up = self.bytes > MOST_BYTES || at == MOST_CALLS;
+        if at == MOST_CALLS {
             return None;
         }
         if at == self.calls.len() {
             self.calls.push(Called { index, id: id.to_vec(), ..Called::default() });
         }
         self.calls.get_mut(at)
-    }
-
-    fn give_up(&mut self) {
-        *self = Self { given_up: true, ..Self::default() };
     }
 }
 

@@ -212,6 +212,16 @@ impl OfferedTools {
         call.raw_bytes(Field::Tools).map(|json| Self { api: Api::Chat, json: json.into() })
     }
 
+    /// Whether it has a tool that its vendor defines, or a namespace. The names and schemas of those are not all in the request.
+    pub fn has_other_kinds(&self) -> bool {
+        let is_function = |tool: &serde_json::Value| match tool["type"].as_str() {
+            Some(kind) => matches!(kind, "function" | "custom"),
+            None if self.api == Api::Gemini => tool.as_object().is_some_and(|tool| tool.keys().all(|name| name.starts_with("function"))),
+            None => true,
+        };
+        !tidegate_json::from_slice::<Vec<serde_json::Value>>(&self.json).is_ok_and(|tools| tools.iter().all(is_function))
+    }
+
     /// The tools as the JSON array of a chat request. This may translate them, so call it off the request path.
     pub fn as_chat(&self) -> Option<Cow<'_, str>> {
         let json = std::str::from_utf8(&self.json).ok()?;
