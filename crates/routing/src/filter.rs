@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::preferences::DataCollection;
-use crate::{Endpoint, EndpointIndex, Intent, ModelIndex, Preferences, Provider, Snapshot, Tier, TierChoice, Timestamp};
+use crate::{
+    Endpoint, EndpointIndex, Intent, ModelIndex, Needs, PoorQuality, Preferences, Provider, Snapshot, Tier, TierChoice, Timestamp,
+};
 
 /// An endpoint that cannot serve the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -189,6 +191,8 @@ pub(crate) struct Filtered {
     pub(crate) excluded: SmallVec<[Excluded; 4]>,
     /// The tier asked for exists, and only it may serve: `service_tier: flex`.
     pub(crate) tier_only: bool,
+    /// Some of `kept` may have an output limit below the request's.
+    pub(crate) lowers_output: bool,
 }
 
 /// Applies every filter that needs no health.
@@ -199,8 +203,10 @@ pub(crate) fn filter(snapshot: &Snapshot, model: ModelIndex, intent: &Intent) ->
     }
     let has_flex = || endpoints.iter().map(|at| snapshot.endpoint(*at)).any(|one| one.tier == Tier::Flex && !one.drained);
     let tier_only = intent.eligible_tiers == TierChoice::Flex && has_flex();
-    let mut filtered = Filtered { tier_only, ..Filtered::default() };
-    let filter = Filter { snapshot, intent, preferences: &intent.preferences, tier_only };
+    let gives_way = |poor: &PoorQuality| poor.gives_up > 0 && snapshot.endpoint(poor.endpoint).model() == model;
+    let lowers_output = intent.lowers_output || (intent.poor.iter().any(gives_way) && intent.preferences.order.is_empty());
+    let mut filtered = Filtered { tier_only, lowers_output, ..Filtered::default() };
+    let filter = Filter { snapshot, intent, preferences: &intent.preferences, tier_only, lowers_output };
     let distillable = snapshot.models().get(model.get()).is_some_and(|model| model.distillable());
     for at in endpoints {
         let endpoint = snapshot.endpoint(*at);
@@ -215,8 +221,8 @@ pub(crate) fn filter(snapshot: &Snapshot, model: ModelIndex, intent: &Intent) ->
     if !steering.is_empty() {
         filtered.prefer(snapshot, Exclusion::Steering, |endpoint| endpoint.parameters.contains(steering));
     }
-    let whole = u64::from(needs.prompt_tokens) + u64::from(needs.max_output.unwrap_or(0));
-    filtered.prefer(snapshot, Exclusion::TightContext, |one| whole <= u64::from(one.context_length));
+    let whole = |one: &Endpoint| u64::from(needs.prompt_tokens) + u64::from(needs.output_at(one));
+    filtered.prefer(snapshot, Exclusion::TightContext, |one| whole(one) <= u64::from(one.context_length));
     filtered
 }
 
@@ -225,7 +231,14 @@ impl Snapshot {
     pub fn exclusion(&self, endpoint: &Endpoint, preferences: &Preferences) -> Option<Exclusion> {
         let intent = Intent::new(endpoint.model(), Timestamp::MAX, 0);
         let distillable = self.models().get(endpoint.model().get()).is_some_and(|model| model.distillable());
-        Filter { snapshot: self, intent: &intent, preferences, tier_only: false }.exclusion(endpoint, distillable)
+        Filter { snapshot: self, intent: &intent, preferences, tier_only: false, lowers_output: false }.exclusion(endpoint, distillable)
+    }
+}
+
+impl Needs {
+    /// The request's output limit as this endpoint would get it; 0 without one.
+    pub(crate) fn output_at(&self, endpoint: &Endpoint) -> u32 {
+        self.max_output.unwrap_or(0).min(endpoint.max_output.unwrap_or(u32::MAX))
     }
 }
 
@@ -269,6 +282,7 @@ struct Filter<'a> {
     intent: &'a Intent,
     preferences: &'a Preferences,
     tier_only: bool,
+    lowers_output: bool,
 }
 
 impl Filter<'_> {
@@ -293,7 +307,7 @@ impl Filter<'_> {
             (preferences.quantizations.is_some_and(|accepted| !accepted.matches(endpoint.quantization)), Exclusion::Quantization),
             (preferences.max_price.is_some_and(|bound| bound.exceeded_by(&endpoint.price).is_some()), Exclusion::MaxPrice),
             (needs.prompt_tokens / MOST_OVERESTIMATED > endpoint.context_length, Exclusion::ContextLength),
-            (needs.max_output.is_some_and(|asked| endpoint.max_output.is_some_and(|most| asked > most)), Exclusion::OutputLength),
+            (!self.lowers_output && needs.output_at(endpoint) < needs.max_output.unwrap_or(0), Exclusion::OutputLength),
             (!endpoint.inputs.contains(needs.inputs), Exclusion::Inputs),
             (
                 preferences.require_parameters == Some(true) && !needs.parameters.required().missing_from(endpoint.parameters).is_empty(),

@@ -25,6 +25,11 @@ pub struct Intent {
     pub refusing: SmallVec<[(EndpointIndex, &'static str); 1]>,
     /// Endpoints whose responses to such requests are known to be poor.
     pub poor: Vec<PoorQuality>,
+    /// Endpoints that come after all others.
+    pub last_resort: Vec<EndpointIndex>,
+    /// An endpoint whose output limit is below the request's may serve it, after those with a higher one. Without this, it may only in
+    /// place of a poor one.
+    pub lowers_output: bool,
     /// The conversation it belongs to, if any.
     pub affinity: Option<Affinity>,
     /// The one endpoint that this request probes, whatever other endpoints could serve it; `None` for every request of a caller.
@@ -56,6 +61,8 @@ impl Intent {
             only_nearly: SmallVec::new(),
             refusing: SmallVec::new(),
             poor: Vec::new(),
+            last_resort: Vec::new(),
+            lowers_output: false,
             affinity: None,
             probed: None,
             mode: Mode::default(),

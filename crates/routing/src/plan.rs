@@ -38,7 +38,7 @@ use crate::id::mix;
 use crate::outcome::Outcome;
 use crate::record::{Choice, Chosen, Considered, Decision, Pick, Reason};
 use crate::{
-    AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, ProviderIndex, Settings, Snapshot, Strategy, Timestamp,
+    AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, PoorQuality, ProviderIndex, Settings, Snapshot, Strategy, Timestamp,
 };
 
 /// The state of one request's routing. Use it with the snapshot and health it was made with, even when newer ones exist.
@@ -143,8 +143,12 @@ impl Plan {
             if filtered.tier_only {
                 fallbacks = Fallbacks::None;
             }
+            let output_at = |endpoint: &EndpointIndex| intent.needs.output_at(snapshot.endpoint(*endpoint));
+            let highest_output = filtered.lowers_output.then(|| filtered.kept.iter().map(output_at).max()).flatten();
             for endpoint in filtered.kept {
-                candidates.push(Candidate::new(snapshot, &intent, at, endpoint));
+                let mut candidate = Candidate::new(snapshot, &intent, at, endpoint);
+                candidate.rank.nearly |= highest_output.is_some_and(|highest| output_at(&endpoint) < highest);
+                candidates.push(candidate);
             }
             excluded.extend_from_slice(&filtered.excluded);
         }
@@ -318,11 +322,25 @@ impl Plan {
         self.is_comparable
     }
 
-    /// Whether the request had no other endpoint like this one to go to. Its response then says nothing about which of them is better.
-    pub fn is_pinned_to(&self, endpoint: EndpointIndex) -> bool {
-        let Some(own) = self.candidates.iter().find(|one| one.endpoint == endpoint) else { return true };
-        let is_peer = |other: &&Candidate| other.model == own.model && Rank::is_alike(other.rank.value(false), own.rank.value(false));
-        self.is_ordered() || self.candidates.iter().filter(is_peer).count() < 2
+    /// Whether a finding against this endpoint would move the request to no other. Its response then says nothing about which of them is better.
+    pub fn is_pinned_to(&self, snapshot: &Snapshot, endpoint: EndpointIndex) -> bool {
+        let with_finding = || {
+            let poor = vec![PoorQuality { endpoint, gives_up: 100, misses_cache: false }];
+            Plan::new(snapshot, Intent { poor, ..self.intent.clone() })
+        };
+        self.is_ordered() || !(self.can_replace(endpoint) || with_finding().is_ok_and(|plan| plan.can_replace(endpoint)))
+    }
+
+    fn can_replace(&self, endpoint: EndpointIndex) -> bool {
+        let Some(own) = self.candidates.iter().find(|one| one.endpoint == endpoint) else { return false };
+        let is_peer = |other: &Candidate| other.model == own.model && Rank::can_replace(other.rank.value(false), own.rank.value(false));
+        self.candidates.iter().any(|other| other.endpoint != endpoint && is_peer(other))
+    }
+
+    /// Whether an endpoint has room for the prompt by its estimate, and is no last resort. A doubtful case has a plan too, for the provider to decide.
+    pub fn has_fitting_endpoint(&self, snapshot: &Snapshot) -> bool {
+        let fits = |endpoint| snapshot.endpoint(endpoint).context_length >= self.intent.needs.prompt_tokens;
+        self.candidates.iter().any(|one| fits(one.endpoint) && !self.intent.last_resort.contains(&one.endpoint))
     }
 
     /// Attempts made so far.

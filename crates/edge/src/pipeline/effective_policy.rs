@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use tidegate_routing::{Intent, ModelIndex, Plan, Preferences, Timestamp};
-use tidegate_wire::BedrockGuardrail;
+use tidegate_wire::{BedrockGuardrail, Call};
 
 use crate::active_config::auth::{Account, Restrictions};
 use crate::active_config::state::{RoutingState, Target, VendorName};
@@ -22,13 +22,40 @@ pub(crate) struct EffectivePolicy {
     pub(crate) bedrock_guardrail: Option<Arc<BedrockGuardrail>>,
     /// The snapshots and moving names that the request asks for. Most requests have none.
     pub(crate) vendor_names: Vec<VendorName>,
+    /// The fields that the call has only from its model's `default_parameters`. Known only while there are experiments.
+    defaulted: Option<Arc<Vec<String>>>,
 }
 
 impl EffectivePolicy {
     /// For a request that says nothing about providers.
     #[inline]
     pub(crate) fn of(account: &Account) -> Self {
-        Self { restrictions: Arc::clone(&account.restrictions), narrowed: None, bedrock_guardrail: None, vendor_names: Vec::new() }
+        Self {
+            restrictions: Arc::clone(&account.restrictions),
+            narrowed: None,
+            bedrock_guardrail: None,
+            vendor_names: Vec::new(),
+            defaulted: None,
+        }
+    }
+
+    /// The fields among `defaults` that the call has not set.
+    pub(crate) fn lacking(call: &Call, defaults: &str) -> Vec<String> {
+        let defaults: serde_json::Map<String, serde_json::Value> = tidegate_json::from_str(defaults).unwrap_or_default();
+        defaults.into_iter().map(|(name, _)| name).filter(|name| call.field(name).is_none()).collect()
+    }
+
+    pub(crate) fn note_defaulted(&mut self, fields: Option<Vec<String>>) {
+        self.defaulted = fields.map(Arc::new);
+    }
+
+    /// The call with the `default_parameters` of another model in place of those of its own. `None` if that changes nothing.
+    pub(crate) fn with_defaults_of(&self, model: &str, call: &Call, state: &RoutingState) -> Option<Call> {
+        let bare = self.defaulted.as_ref().and_then(|fields| call.clone().without_fields(fields).ok());
+        match state.default_parameters(|| Some(model)) {
+            Some(defaults) => bare.unwrap_or_else(|| call.clone()).with_preset(defaults).ok(),
+            None => bare,
+        }
     }
 
     /// Adds a `provider` object.

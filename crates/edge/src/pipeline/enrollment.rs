@@ -2,7 +2,7 @@
 
 use secrecy::ExposeSecret;
 use tidegate_quality::{Assignment, Variant};
-use tidegate_routing::ModelIndex;
+use tidegate_routing::{EndpointIndex, ModelIndex};
 use ulid::Ulid;
 
 use crate::active_config::auth::Caller;
@@ -21,6 +21,14 @@ pub(crate) struct Enrollment {
 impl Enrollment {
     pub(crate) fn experiment<'a>(&self, state: &'a RoutingState) -> &'a ActiveExperiment {
         &state.experiments[self.at]
+    }
+
+    /// Whether an endpoint belongs to its variant. Any other is a fallback.
+    pub(crate) fn is_own(&self, endpoint: EndpointIndex, state: &RoutingState) -> bool {
+        let experiment = self.experiment(state);
+        let is_tried = || experiment.tried_endpoints(self.model, state).contains(&endpoint);
+        state.endpoint(endpoint).model() == self.model
+            && (experiment.config.provider.is_none() || is_tried() == (self.assignment.variant == Variant::Candidate))
     }
 
     /// The id with variant, group and a check value in place of 38 of its random bits. The check value binds it to experiment and owner.

@@ -39,7 +39,9 @@ pub(crate) fn start(worker: &Arc<Worker>, context: &Arc<RequestContext>, enrollm
     worker.spawn_beside("shadow", async move {
         let (experiment, quality, assignment) = (shadow.experiment(), &shadow.worker.shared.quality, enrollment.assignment);
         let copy = Enrollment { assignment: assignment.on(Variant::Candidate), model: experiment.candidate, ..enrollment };
-        let Some(copied) = shadow.send(shadow.input().call.clone(), experiment.candidate, Some(copy)).await else {
+        let AttemptInput { call, policy, .. } = shadow.input();
+        let call = policy.with_defaults_of(&experiment.config.candidate, call, &shadow.context.state).unwrap_or_else(|| call.clone());
+        let Some(copied) = shadow.send(call, experiment.candidate, Some(copy)).await else {
             return quality.tally(id, |tally| tally.skipped += 1);
         };
         quality.tally(id, |tally| {

@@ -33,7 +33,8 @@ pub(super) struct Rank {
     listed: Option<u16>,
     tier: u8,
     /// Whether some of the request would be left out or replaced.
-    nearly: bool,
+    pub(super) nearly: bool,
+    is_last_resort: bool,
     provisioned: bool,
 }
 
@@ -79,7 +80,14 @@ impl Rank {
         };
         let missing = intent.needs.parameters.required().missing_from(endpoint.parameters);
         let nearly = !missing.is_empty() || intent.only_nearly.contains(&index);
-        Rank { model: if is_unpartitioned(intent) { 0 } else { model }, listed, tier, nearly, provisioned: endpoint.provisioned }
+        Rank {
+            model: if is_unpartitioned(intent) { 0 } else { model },
+            listed,
+            tier,
+            nearly,
+            is_last_resort: intent.last_resort.contains(&index),
+            provisioned: endpoint.provisioned,
+        }
     }
 
     /// Whether two [values](Self::value) differ at most in whether the throughput is provisioned.
@@ -87,19 +95,27 @@ impl Rank {
         one | 1 == other | 1
     }
 
+    /// Whether they differ at most in that, and in whether all of the request is served. An unusable response is worse than a changed request.
+    pub(super) fn can_replace(one: u32, other: u32) -> bool {
+        Self::is_alike(one | NEARLY, other | NEARLY)
+    }
+
     /// The rank as one number; lower numbers go first. An endpoint that was pushed to the end comes after those of all other models, unless the
     /// caller gave an explicit order.
     pub(super) fn value(self, pushed_to_the_end: bool) -> u32 {
         let model = u32::from(self.model) << 20;
         let tier = u32::from(self.tier) << 2;
-        let nearly = u32::from(self.nearly) << 3;
-        let (end, on_demand) = (u32::from(pushed_to_the_end), u32::from(!self.provisioned));
+        let nearly = if self.nearly { NEARLY } else { 0 };
+        let (end, on_demand) = (u32::from(pushed_to_the_end || self.is_last_resort), u32::from(!self.provisioned));
         match self.listed {
             Some(listed) => model | u32::from(listed) << 4 | nearly | tier | end << 1 | on_demand,
             None => end << 28 | model | nearly | tier | on_demand,
         }
     }
 }
+
+/// The bit of a rank's value.
+const NEARLY: u32 = 1 << 3;
 
 pub(super) fn is_unpartitioned(intent: &Intent) -> bool {
     intent.preferences.sort.is_some_and(|sort| sort.partition == Partition::None)

@@ -60,7 +60,7 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
     let table = Table { settings: scene.settings, considered };
     let mut rng = Rng::with_seed(mix(scene.seed ^ u64::from(scene.number).wrapping_mul(CHOICE_STRIDE)));
     if pool.iter().any(|at| considered[*at].poor | considered[*at].failing > 0) {
-        pool = without_worse(considered, &pool, &mut rng, |one, other| if other.poor < one.poor { f64::from(one.poor) } else { 0.0 });
+        pool = without_worse(considered, &pool, &mut rng, given_up_for_quality);
         if !scene.strategy.is_strict() {
             pool = without_worse(considered, &pool, &mut rng, given_up_for_failures);
         }
@@ -162,22 +162,26 @@ fn prefer(considered: &[Considered], pool: &mut Pool, fits: impl Fn(&Considered)
     }
 }
 
-/// Leaves out each endpoint for the percent of the requests that it `gives_up` to a better one of the same model and rank.
+/// Leaves out each endpoint for the percent of the requests that it `gives_up` to a better one of the same model.
 #[cold]
 fn without_worse(considered: &[Considered], pool: &Pool, rng: &mut Rng, gives_up: fn(&Considered, &Considered) -> f64) -> Pool {
     let mut stays = |one: &Considered| {
-        let is_peer = |other: &&Considered| other.gate == Gate::Open && other.model == one.model && Rank::is_alike(other.rank, one.rank);
+        let is_peer = |other: &&Considered| other.gate == Gate::Open && other.model == one.model;
         let percent = pool.iter().map(|at| &considered[*at]).filter(is_peer).map(|other| gives_up(one, other)).fold(0.0, f64::max);
         percent == 0.0 || chance(one, rng) * 100.0 >= percent
     };
     pool.iter().copied().filter(|at| stays(&considered[*at])).collect()
 }
 
+fn given_up_for_quality(one: &Considered, other: &Considered) -> f64 {
+    if other.poor < one.poor && Rank::can_replace(one.rank, other.rank) { f64::from(one.poor) } else { 0.0 }
+}
+
 /// Only a failure rate far above that of the `other` counts, because failures that all providers share are no reason to move. A probe stays.
 fn given_up_for_failures(one: &Considered, other: &Considered) -> f64 {
     let excess = f64::from(one.failing) - 2.0 * f64::from(other.failing);
     let part = (excess - TOLERATED_FAILURES) / (INTOLERABLE_FAILURES - TOLERATED_FAILURES);
-    if one.gate == Gate::Open { MOST_GIVEN_UP * part.clamp(0.0, 1.0) } else { 0.0 }
+    if one.gate == Gate::Open && Rank::is_alike(one.rank, other.rank) { MOST_GIVEN_UP * part.clamp(0.0, 1.0) } else { 0.0 }
 }
 
 /// Leaves out each slow endpoint for its share of the requests, if an endpoint that is not slow costs at most `slow_price_multiple` times as much.

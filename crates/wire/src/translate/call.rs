@@ -130,6 +130,28 @@ impl Call {
         }
     }
 
+    /// A conversation without these top-level fields of its chat form.
+    pub fn without_fields(self, names: &[String]) -> Result<Self, RequestError> {
+        let remove = |chat: &ChatCall| {
+            let mut body = Vec::with_capacity(chat.body().len());
+            let mut json = Json::new(&mut body);
+            json.open_object();
+            let copied = chat.outlined().checked().each_field(|name, value| {
+                if !names.iter().any(|removed| *removed == *name) {
+                    json.copy(&name, &value);
+                }
+            });
+            copied.map_err(not_json)?;
+            json.close_object();
+            chat.with_body(body.into())
+        };
+        match self {
+            Self::Chat(call) => remove(&call).map(Self::Chat),
+            Self::Native(call) => call.change_translation(remove).map(Self::Native),
+            Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => Ok(self),
+        }
+    }
+
     /// Whether it is a request of the Responses API whose last item asks for compaction.
     #[inline]
     pub fn has_compaction_trigger(&self) -> bool {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidegate_quality::Experiment;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
-use tidegate_routing::ModelIndex;
+use tidegate_routing::{EndpointIndex, ModelIndex};
 
 use super::RoutingState;
 use crate::active_config::auth::Caller;
@@ -22,6 +22,12 @@ pub(crate) struct ActiveExperiment {
 }
 
 impl ActiveExperiment {
+    /// The endpoints of `model` that the experiment tries, if it names a provider.
+    pub(crate) fn tried_endpoints(&self, model: ModelIndex, state: &RoutingState) -> Vec<EndpointIndex> {
+        let is_tried = |endpoint: &EndpointIndex| Some(&state.target(*endpoint).provider.info.slug) == self.config.provider.as_ref();
+        state.snapshot.endpoints_of(model).iter().copied().filter(|endpoint| model == self.candidate && is_tried(endpoint)).collect()
+    }
+
     /// `None` while a server has not yet listed the candidate.
     pub(super) fn of(config: &Experiment, state: &RoutingState) -> Option<Self> {
         let payer = config.shadow.as_ref().map(|shadow| {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidegate_ledger::Ending;
 use tidegate_quality::{Outcome, Variant};
-use tidegate_routing::Timestamp;
+use tidegate_routing::{Intent, Timestamp};
 use tidegate_runtime::telemetry::FinishedSpan;
 use tidegate_wire::{Facts, ToolCalls};
 use tokio::sync::oneshot;
@@ -63,6 +63,16 @@ impl Part {
     pub(crate) fn skip(&self, worker: &Worker, state: &RoutingState) {
         if let Some(enrollment) = self.enrollment() {
             worker.shared.quality.tally(enrollment.experiment(state).id, |tally| tally.skipped += 1);
+        }
+    }
+
+    /// What it means for routing. A candidate serves as it would if it were asked for, and is not passed over for its lower output limit.
+    #[cold]
+    pub(crate) fn shape(&self, intent: &mut Intent, state: &RoutingState) {
+        match self {
+            Self::Split(enrollment) if enrollment.assignment.variant == Variant::Candidate => intent.lowers_output = true,
+            Self::Split(enrollment) => intent.last_resort = enrollment.experiment(state).tried_endpoints(enrollment.model, state),
+            Self::Original(..) | Self::Copy(..) => {}
         }
     }
 
@@ -182,7 +192,7 @@ impl Generation {
         Some(Sampled {
             sampling,
             attempt: last.plan,
-            is_pinned: plan.is_pinned_to(last.plan.endpoint),
+            is_pinned: plan.is_pinned_to(&self.context.state.snapshot, last.plan.endpoint),
             is_comparable: plan.is_comparable(),
             has_format: !last.changes.iter().flatten().any(|change| change.field.contains("format")),
             is_estimated: bill.estimated,
@@ -194,11 +204,8 @@ impl Generation {
 
     fn outcome(&self, enrollment: Option<Enrollment>, end: End, bill: &Bill, now: Timestamp) -> Outcome {
         let state = &self.context.state;
-        let is_fallback = enrollment.zip(self.target()).is_some_and(|(enrollment, target)| {
-            let provider =
-                enrollment.experiment(state).config.provider.as_ref().filter(|_| enrollment.assignment.variant == Variant::Candidate);
-            target.model != state.model(enrollment.model).slug || provider.is_some_and(|slug| *slug != target.provider.info.slug)
-        });
+        let served_at = self.attempts.last().map(|note| note.plan.endpoint);
+        let is_fallback = enrollment.zip(served_at).is_some_and(|(enrollment, endpoint)| !enrollment.is_own(endpoint, state));
         // A client that leaves has a reason only if nothing has come.
         let has_failed =
             if end.ending == Ending::Cancelled { self.times.first_response_at.is_none() } else { end.ending != Ending::Completed };

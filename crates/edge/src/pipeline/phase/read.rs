@@ -89,6 +89,7 @@ pub(crate) async fn run<'a>(
     }
     let requested = hints.metadata_field.and_then(|_| requested(&call));
     let mut preset = None;
+    let mut defaulted = None;
     if let Some(defaults) = sender.as_sent().and_then(|as_sent| as_sent.defaults.as_ref()) {
         preset = named_preset(&call);
         call = defaults.iter().try_fold(call, |call, fields| call.with_preset(fields)).map_err(|error| rejected(error.into()))?;
@@ -100,10 +101,12 @@ pub(crate) async fn run<'a>(
         }
         // They fill in what neither the request nor its preset has set.
         if let Some(fields) = default_parameters(&state, &call) {
+            defaulted = (!state.experiments.is_empty()).then(|| EffectivePolicy::lacking(&call, fields));
             call = call.with_preset(fields).map_err(|error| rejected(error.into()))?;
         }
     }
     let mut policy = EffectivePolicy::of(&account);
+    policy.note_defaulted(defaulted);
     call.provider().map(|provider| policy.narrow_by_json(provider)).transpose().map_err(rejected)?;
     if let Some(options) = &arrived.bedrock {
         policy.narrow_by_bedrock(options);

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use smallvec::SmallVec;
+use smallvec::{SmallVec, smallvec};
 use tidegate_quality::{Action, Check, TurnKind};
 use tidegate_routing::{
-    Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality, ReasoningEffort,
+    Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality, Preferences, ReasoningEffort,
     TierChoice,
 };
 use tidegate_wire::{BedrockGuardrail, Call, ConverseRequest, Effort, RequestError, RequiredFeatures, Task};
@@ -33,22 +33,47 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<Box<Plan>, EdgeError
 /// Plans again if only the output limit excluded some endpoints. Agents send one limit for every model; each attempt lowers it to its own.
 #[cold]
 fn with_lower_output(request: &ModelRequest<'_>, why: NoRoute) -> Result<Box<Plan>, EdgeError> {
-    let too_short = why.excluded.iter().filter(|one| one.reason == Exclusion::OutputLength);
-    let limits: Vec<(EndpointIndex, u32)> =
-        too_short.filter_map(|one| Some((one.endpoint, request.state.endpoint(one.endpoint).max_output?))).collect();
-    let Some(highest) = limits.iter().map(|(_, limit)| *limit).max() else { return Err(no_route(request, why)) };
-    let mut intent = intent(request)?;
-    intent.needs.max_output = limits.iter().map(|(_, limit)| *limit).min();
-    intent.only_nearly.extend(limits.iter().filter(|(_, limit)| *limit < highest).map(|(endpoint, _)| *endpoint));
+    if why.excluded.iter().all(|one| one.reason != Exclusion::OutputLength) {
+        return Err(no_route(request, why));
+    }
+    let intent = Intent { lowers_output: true, ..intent(request)? };
     Plan::new(&request.state.snapshot, intent).map(Box::new).map_err(|why| no_route(request, why))
+}
+
+/// Whether routing would find an endpoint of `model` for the request, under its preferences narrowed by `narrowed`, and outside `last_resort`.
+pub(super) fn can_serve(request: &mut ModelRequest<'_>, model: ModelIndex, narrowed: Preferences, last_resort: Vec<EndpointIndex>) -> bool {
+    let asked = std::mem::replace(&mut request.models, smallvec![model]);
+    let constraints = constraints(request);
+    request.models = asked;
+    constraints.is_ok_and(|constraints| {
+        let preferences = Arc::new(Preferences::merge(&constraints.preferences, narrowed));
+        let intent = Intent { preferences, last_resort, lowers_output: true, ..constraints };
+        Plan::new(&request.state.snapshot, intent).is_ok_and(|plan| plan.has_fitting_endpoint(&request.state.snapshot))
+    })
 }
 
 #[inline(always)]
 fn intent(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
-    let ModelRequest { worker, state, call, models, variant_sort, .. } = request;
-    let defaults = &state.config.defaults;
+    let ModelRequest { worker, state, call, .. } = request;
     let sticky_endpoint = |key| worker.shared.affinity.get(key).and_then(|id| state.endpoint_by_id(id));
     let placement = |key| worker.shared.affinity.placement(key, (!request.session_named).then(|| &call.as_sent()[..]));
+    let mut intent = constraints(request)?;
+    // Set even before an endpoint is known: later requests must use the account whose prompt cache the first one warms.
+    intent.affinity = request.conversation.map(|key| Affinity { key, endpoint: sticky_endpoint(key), placement: placement(key) });
+    if worker.shared.quality.moves_traffic() {
+        intent.poor = poor_quality(request);
+    }
+    if let Some(part) = &request.part {
+        part.shape(&mut intent, state);
+    }
+    Ok(intent)
+}
+
+/// The part of the intent that depends only on the request and the configuration.
+#[inline(always)]
+fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
+    let ModelRequest { state, call, models, variant_sort, .. } = request;
+    let defaults = &state.config.defaults;
     let mut refusing = refusing(request);
     if defaults.refuse_unpriced {
         refusing.extend(unpriced(request)?);
@@ -70,9 +95,10 @@ fn intent(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         needs: needs_of(call),
         only_nearly,
         refusing,
-        poor: if worker.shared.quality.moves_traffic() { poor_quality(request) } else { Vec::new() },
-        // Set even before an endpoint is known: later requests must use the account whose prompt cache the first one warms.
-        affinity: request.conversation.map(|key| Affinity { key, endpoint: sticky_endpoint(key), placement: placement(key) }),
+        poor: Vec::new(),
+        last_resort: Vec::new(),
+        lowers_output: false,
+        affinity: None,
         probed: None,
         mode: request.caller.mode().unwrap_or(defaults.mode),
         deadline: request.received + request.timeout,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidegate_quality::Variant;
-use tidegate_routing::{Intent, ModelIndex, Needs, ParameterSet, Plan, Preferences};
+use tidegate_routing::{ModelIndex, Preferences};
 use tidegate_wire::{Call, Task};
 
 use super::main_model;
@@ -12,7 +12,7 @@ use crate::pipeline::enrollment::Enrollment;
 use crate::pipeline::generation::Part;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::phase::ModelRequest;
-use crate::pipeline::phase::route::needs_of;
+use crate::pipeline::phase::route::can_serve;
 use crate::pipeline::sampling::is_readable;
 use crate::pipeline::shadow;
 
@@ -49,9 +49,7 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
         if let Some(provider) = &experiment.config.provider {
             request.policy.narrow(Preferences { order: vec![provider.clone()], ..Preferences::default() });
         }
-        if let Some(fields) = state.default_parameters(|| Some(&experiment.config.candidate))
-            && let Ok(call) = request.call.clone().with_preset(fields)
-        {
+        if let Some(call) = request.policy.with_defaults_of(&experiment.config.candidate, &request.call, &state) {
             request.call = call;
         }
     }
@@ -72,16 +70,22 @@ fn class_of(request: &ModelRequest<'_>) -> Option<String> {
     Some(format!("auto/{}", slug.strip_prefix("auto/").or(default)?))
 }
 
-fn can_take_part(request: &ModelRequest<'_>, experiment: &ActiveExperiment, class: Option<&str>) -> Result<(), &'static str> {
-    let ModelRequest { state, policy, call, .. } = request;
+fn can_take_part(request: &mut ModelRequest<'_>, experiment: &ActiveExperiment, class: Option<&str>) -> Result<(), &'static str> {
+    let ModelRequest { state, policy, call, .. } = &*request;
     let candidate = experiment.candidate;
     let is_allowed_by =
         |class: &str| is_member(state, candidate, class) && policy.restrictions.allows_in_class(&state.snapshot, candidate, class);
     if !policy.allows(state, candidate) && !class.is_some_and(is_allowed_by) {
         return Err("the API key may not use the candidate");
     }
-    if experiment.config.provider.is_some() && !policy.preferences().order.is_empty() {
+    let order = &policy.preferences().order;
+    if experiment.config.provider.is_some() && *order != policy.restrictions.preferences.order {
         return Err("the request has its own order of providers");
+    }
+    let baseline = request.models[0];
+    let tried = experiment.tried_endpoints(baseline, state);
+    if !tried.is_empty() && order.first() == experiment.config.provider.as_ref() {
+        return Err("it goes to the candidate anyway");
     }
     if call.setting("previous_response_id").or(call.setting("conversation")).is_some() {
         return Err("the provider keeps the conversation");
@@ -90,17 +94,11 @@ fn can_take_part(request: &ModelRequest<'_>, experiment: &ActiveExperiment, clas
         return Err("it has server-side tools, stores its response, or is too complex to compare");
     }
     let only = Preferences { only: experiment.config.provider.iter().map(|slug| vec![slug.clone()]).collect(), ..Preferences::default() };
-    let preferences = Arc::new(Preferences::merge(policy.preferences(), only));
-    let needs = Needs { max_output: None, ..needs_of(call) };
-    let plan = Plan::new(&state.snapshot, Intent { preferences, needs, ..Intent::new(candidate, request.received + request.timeout, 0) });
-    let essential =
-        ParameterSet::from_names(call.parameters().filter(|name| matches!(*name, "tools" | "response_format" | "structured_outputs")));
-    let is_capable = |endpoint: &_| {
-        let endpoint = state.endpoint(*endpoint);
-        endpoint.parameters.contains(essential) && endpoint.context_length >= needs.prompt_tokens
-    };
-    if plan.is_err() || !state.snapshot.endpoints_of(candidate).iter().any(is_capable) || !state.model(candidate).serves(Task::Converse) {
+    if !state.model(candidate).serves(Task::Converse) || !can_serve(request, candidate, only, Vec::new()) {
         return Err("no endpoint of the candidate can serve it within its policy");
+    }
+    if !tried.is_empty() && !can_serve(request, baseline, Preferences::default(), tried) {
+        return Err("no other provider can serve it within its policy");
     }
     Ok(())
 }
