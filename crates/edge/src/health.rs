@@ -2,6 +2,7 @@
 
 pub(crate) mod affinity;
 pub(crate) mod conversations;
+pub(crate) mod copy_pace;
 pub(crate) mod failure;
 pub(crate) mod learned_quirks;
 mod missed_minutes;

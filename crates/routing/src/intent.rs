@@ -30,6 +30,8 @@ pub struct Intent {
     /// An endpoint whose output limit is below the request's may serve it, after those with a higher one. Without this, it may only in
     /// place of a poor one.
     pub lowers_output: bool,
+    /// Health learns nothing from its attempts, and they go only to endpoints that are plainly open.
+    pub is_unobserved: bool,
     /// The conversation it belongs to, if any.
     pub affinity: Option<Affinity>,
     /// The one endpoint that this request probes, whatever other endpoints could serve it; `None` for every request of a caller.
@@ -63,6 +65,7 @@ impl Intent {
             poor: Vec::new(),
             last_resort: Vec::new(),
             lowers_output: false,
+            is_unobserved: false,
             affinity: None,
             probed: None,
             mode: Mode::default(),

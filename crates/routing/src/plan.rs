@@ -38,7 +38,8 @@ use crate::id::mix;
 use crate::outcome::Outcome;
 use crate::record::{Choice, Chosen, Considered, Decision, Pick, Reason};
 use crate::{
-    AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, PoorQuality, ProviderIndex, Settings, Snapshot, Strategy, Timestamp,
+    AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, PoorQuality, ProviderIndex, Settings, Snapshot, Strategy,
+    Timestamp,
 };
 
 /// The state of one request's routing. Use it with the snapshot and health it was made with, even when newer ones exist.
@@ -271,6 +272,9 @@ impl Plan {
             account.accepted();
         }
         let (in_flight, mut watch) = (running.slot.in_flight(), running.watch);
+        if self.intent.is_unobserved {
+            return;
+        }
         let wait = self.watch_response(&mut watch, snapshot.settings(), health, attempt, after, now);
         self.store(attempt, watch);
         let learn = |state: &mut State| {
@@ -287,11 +291,34 @@ impl Plan {
         let Some(mut running) = self.running.take_if(is_it).or_else(|| self.waiting.take_if(is_it)) else {
             return;
         };
+        if !self.intent.is_unobserved {
+            self.observe(&mut running, snapshot, health, attempt, outcome, now);
+        }
+        let mut choices = self.decision.attempts.iter_mut().rev();
+        if let Some(choice) = choices.find(|choice| choice.number == attempt.number && choice.chosen.is_some()) {
+            choice.end = Some(outcome.end);
+        }
+        self.step(snapshot, attempt, outcome);
+    }
+
+    /// See [`Intent::is_unobserved`].
+    pub fn is_unobserved(&self) -> bool {
+        self.intent.is_unobserved
+    }
+
+    #[inline]
+    fn observe(
+        &self,
+        running: &mut Running,
+        snapshot: &Snapshot,
+        health: &Health,
+        attempt: &AttemptPlan,
+        outcome: &Outcome,
+        now: Timestamp,
+    ) {
         let (end, wait) = match outcome.end {
-            AttemptEnd::Success => {
-                (outcome.end, Some(self.watch_success(&mut running, snapshot.settings(), health, attempt, outcome, now)))
-            }
-            end => (self.watch_failure(&mut running, snapshot, health, attempt, end, now), None),
+            AttemptEnd::Success => (outcome.end, Some(self.watch_success(running, snapshot.settings(), health, attempt, outcome, now))),
+            end => (self.watch_failure(running, snapshot, health, attempt, end, now), None),
         };
         let context = Context {
             wait,
@@ -304,11 +331,6 @@ impl Plan {
         let observed = if end == outcome.end { outcome } else { &Outcome { end, ..*outcome } };
         health.observe(snapshot, attempt.endpoint, attempt.credential, observed, context, now);
         running.slot.probe_observed();
-        let mut choices = self.decision.attempts.iter_mut().rev();
-        if let Some(choice) = choices.find(|choice| choice.number == attempt.number && choice.chosen.is_some()) {
-            choice.end = Some(outcome.end);
-        }
-        self.step(snapshot, attempt, outcome);
     }
 
     /// The record so far.
@@ -432,7 +454,7 @@ impl Plan {
 
     /// Pays for the attempt at this considered candidate: the first one deposits into the model's retry budget, and retries take from it.
     fn pay(&mut self, at: usize, snapshot: &Snapshot, health: &Health, now: Timestamp) -> bool {
-        let Some(budget) = health.budget(self.intent.models[0]).filter(|_| !self.skips_retry_budget) else {
+        let Some(budget) = health.budget(self.intent.models[0]).filter(|_| !self.skips_retry_budget && !self.intent.is_unobserved) else {
             return true;
         };
         if self.attempts == 0 {

@@ -18,6 +18,7 @@ use tokio::sync::{Semaphore, mpsc};
 use super::sampler::Sampler;
 use crate::active_config::hash;
 use super::conversations::Conversations;
+use super::copy_pace::CopyPace;
 
 pub(crate) struct Quality {
     pub(crate) conversations: Conversations,
@@ -31,6 +32,7 @@ pub(crate) struct Quality {
     pub(crate) turns: Cache<u64, Turn>,
     /// For the copies of shadow traffic that run at once.
     pub(crate) shadows: Arc<Semaphore>,
+    pub(crate) copy_pace: CopyPace,
     /// Whether any finding changes routing.
     moves_traffic: AtomicBool,
     steering: ArcSwap<Steering>,
@@ -89,6 +91,7 @@ impl Quality {
             sampled_streams: Arc::default(),
             turns: Cache::builder().max_capacity(MAX_TURNS).build(),
             shadows: Arc::new(Semaphore::new(MAX_SHADOWS)),
+            copy_pace: CopyPace::default(),
             moves_traffic: AtomicBool::new(false),
             steering: ArcSwap::from_pointee(Steering::of(Directives::default(), !follows, !follows, None)),
             pending: Mutex::default(),

@@ -29,6 +29,7 @@ use crate::active_config::hash;
 use crate::active_config::state::{NameKind, RoutingState};
 use crate::context::{Arrived, Live, RequestContext, Retention};
 use crate::error::EdgeError;
+use crate::health::conversations::Identity;
 use crate::hints::Hints;
 use crate::net::reply::{Reply, UNKNOWN};
 use crate::pipeline::admit::Permit;
@@ -44,7 +45,6 @@ use crate::records::content::Captured;
 use crate::records::times::Times;
 use crate::spend::quota::{LimitHeaders, ReservationGuard};
 use crate::worker::Worker;
-use crate::health::conversations::Identity;
 
 /// A request between `read` and its first attempt. Dropping it releases its in-flight slot.
 ///
@@ -190,10 +190,12 @@ impl ModelRequest<'_> {
             captured: shared.archives(&self.caller).then(|| Box::new(Captured::of(call.body().clone()))),
         };
         let retention = Retention::of(self.policy.preferences());
-        let is_traced = self.account.rules.as_ref().is_some_and(|rules| rules.trace_content)
+        let whose_text = if let Some(Part::Copy { on_behalf_of, .. }) = self.part.as_deref() { on_behalf_of } else { &self.account };
+        let is_traced = whose_text.rules.as_ref().is_some_and(|rules| rules.trace_content)
             && retention != Retention::Nowhere
             && call.api().task() == Task::Converse
             && shared.telemetry.wants(admission.trace.context, TraceEnd::Well);
+        let traced_for = is_traced.then(|| Arc::clone(whose_text));
         let anthropic_beta = self.hints.anthropic_beta.take();
         let context = RequestContext {
             model: self.models[0],
@@ -205,7 +207,7 @@ impl ModelRequest<'_> {
             user: call.user().map(str::to_owned),
             preset: self.preset,
             request_bytes: self.request_bytes,
-            is_internal: matches!(self.part.as_deref(), Some(Part::Copy(..))),
+            is_internal: matches!(self.part.as_deref(), Some(Part::Copy { .. })),
             is_recorded: is_traced || self.part.as_deref().is_some_and(Part::is_recorded),
             retention,
             unpriced_name: self.policy.vendor_names.iter().find(|name| name.kind == NameKind::Unpriced).cloned().map(Box::new),
@@ -224,7 +226,7 @@ impl ModelRequest<'_> {
             generation.defer_charge(deferral);
         }
         if is_traced || self.part.is_some() {
-            generation.observe(&input, self.part, is_traced);
+            generation.observe(&input, self.part, traced_for);
         }
         (generation, input, headers)
     }

@@ -69,7 +69,7 @@ impl Shadow {
     /// `None` if nothing was sent.
     async fn send(&self, call: Call, model: ModelIndex, enrollment: Option<Enrollment>) -> Option<Ended> {
         let (experiment, quality, (sender, ended)) = (self.experiment(), &self.worker.shared.quality, oneshot::channel());
-        let (state, payer, part) = (&self.context.state, experiment.payer.as_ref()?, Part::Copy(enrollment, sender));
+        let (state, payer, part) = (&self.context.state, experiment.payer.as_ref()?, Part::Copy { enrollment, on_behalf_of: self.context.caller.account(), ended: sender });
         let provider = experiment.config.provider.as_deref().filter(|_| enrollment.is_some());
         let sent =
             Box::pin(internal::run(&self.worker, Internal { state, payer, original: self.input(), conversation: self.context.conversation, call, model, provider, part })).await;

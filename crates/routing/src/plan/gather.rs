@@ -101,6 +101,9 @@ impl Plan {
                 entry.gate = Gate::Crowded;
             }
         }
+        if self.intent.is_unobserved && entry.gate != Gate::Open {
+            entry.gate = Gate::Full;
+        }
         entry.rank = candidate.rank.value(reading.misses_bounds);
         entry
     }

@@ -158,6 +158,11 @@ impl Plan {
         let check = match progress {
             Progress::Queued | Progress::Waiting if left.is_zero() => Check::Abandon(Abandoned::Timeout),
             Progress::Queued => Check::Wait(RECHECK),
+            Progress::Waiting if self.intent.is_unobserved => Check::Wait(left),
+            Progress::Streaming { last_chunk, idle_timeout } if self.intent.is_unobserved => {
+                let left = idle_timeout.saturating_mul(LONE_STALL).saturating_sub(now.since(last_chunk));
+                return if left.is_zero() { Check::Abandon(Abandoned::Stalled) } else { Check::Wait(left) };
+            }
             Progress::Waiting => self.check_start(&mut watch, snapshot, health, attempt, &scopes, now),
             Progress::Streaming { last_chunk, idle_timeout } => {
                 let check = self.check_stream(&mut watch, snapshot, health, attempt, (last_chunk, idle_timeout), now);

@@ -195,7 +195,12 @@ impl Generation {
             }
         }
         tell_recovery(&self.context.state, &current.plan, known);
-        self.context.state.target(current.plan.endpoint).metrics.attempt(end);
+        let target = self.context.state.target(current.plan.endpoint);
+        if !self.is_copy() {
+            target.metrics.attempt(end);
+        } else if let Some(rate) = details.rate {
+            self.worker.shared.quality.copy_pace.headers(target.id, rate, now);
+        }
         let has_responded = current.first_token.is_some();
         let note = AttemptNote {
             end,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidegate_ledger::Ending;
 use tidegate_quality::{Outcome, Variant};
-use tidegate_routing::{Intent, Timestamp};
+use tidegate_routing::{AttemptEnd, Intent, Timestamp};
 use tidegate_runtime::telemetry::FinishedSpan;
 use tidegate_wire::{Facts, ToolCalls};
 use tokio::sync::oneshot;
@@ -25,6 +25,7 @@ use crate::spend::bill::Bill;
 use crate::worker::Worker;
 use std::sync::atomic::Ordering;
 use crate::health::quality::SampledStream;
+use crate::active_config::auth::Account;
 
 #[derive(Default)]
 pub(super) struct Observed {
@@ -32,8 +33,8 @@ pub(super) struct Observed {
     sampling: Sampling,
     _place: Option<SampledStream>,
     part: Option<Box<Part>>,
-    /// Its span gets the request and the response.
-    is_traced: bool,
+    /// Set if its span gets the request and the response: the account whose guardrails mask them.
+    traced_for: Option<Arc<Account>>,
 }
 
 /// A request's part in an experiment.
@@ -42,7 +43,7 @@ pub(crate) enum Part {
     /// It is copied once it has ended.
     Original(Enrollment, StartCopy),
     /// The gateway's own: a copy, or without an enrollment the question to a judge.
-    Copy(Option<Enrollment>, oneshot::Sender<Ended>),
+    Copy { enrollment: Option<Enrollment>, on_behalf_of: Arc<Account>, ended: oneshot::Sender<Ended> },
 }
 
 /// Gets an original that has ended, and whether its response is complete.
@@ -72,29 +73,36 @@ impl Part {
         match self {
             Self::Split(enrollment) if enrollment.assignment.variant == Variant::Candidate => intent.lowers_output = true,
             Self::Split(enrollment) => intent.last_resort = enrollment.experiment(state).tried_endpoints(enrollment.model, state),
-            Self::Original(..) | Self::Copy(..) => {}
+            Self::Copy { .. } => intent.is_unobserved = true,
+            Self::Original(..) => {}
         }
     }
 
     fn enrollment(&self) -> Option<Enrollment> {
         match self {
             Self::Split(enrollment) | Self::Original(enrollment, _) => Some(*enrollment),
-            Self::Copy(enrollment, _) => *enrollment,
+            Self::Copy { enrollment, .. } => *enrollment,
         }
     }
 }
 
 impl Generation {
     /// For a request that is in an experiment or whose content is traced, before its first attempt.
-    pub(crate) fn observe(&mut self, input: &Arc<AttemptInput>, part: Option<Box<Part>>, is_traced: bool) {
+    pub(crate) fn observe(&mut self, input: &Arc<AttemptInput>, part: Option<Box<Part>>, traced_for: Option<Arc<Account>>) {
         let recording = self.context.is_recorded.then(|| Recording::begin(&self.worker.shared, input, true)).flatten();
-        self.observed = Some(Box::new(Observed { recording, part, is_traced, ..Observed::default() }));
+        self.observed = Some(Box::new(Observed { recording, part, traced_for, ..Observed::default() }));
+    }
+
+    /// Whether it is a copy of shadow traffic, or a question to its judge.
+    #[inline]
+    pub(super) fn is_copy(&self) -> bool {
+        self.context.is_internal && self.plan.as_ref().is_some_and(|plan| plan.is_unobserved())
     }
 
     /// See [`Part::skip`].
     #[cold]
     pub(super) fn leave_experiment(&mut self) {
-        if let Some(part) = self.observed.as_mut().and_then(|observed| observed.part.take_if(|part| !matches!(**part, Part::Copy(..)))) {
+        if let Some(part) = self.observed.as_mut().and_then(|observed| observed.part.take_if(|part| !matches!(**part, Part::Copy { .. }))) {
             part.skip(&self.worker, &self.context.state);
         }
     }
@@ -143,13 +151,13 @@ impl Generation {
         span: Option<FinishedSpan>,
         now: Timestamp,
     ) {
-        let (Observed { recording, sampling, part, is_traced, .. }, shared) = (observed, &self.worker.shared);
+        let (Observed { recording, sampling, part, traced_for, .. }, shared) = (observed, &self.worker.shared);
         let (recording, enrollment) = (recording.map(Arc::new), part.as_deref().and_then(Part::enrollment));
         let is_complete = end.ending == Ending::Completed;
         if let Some(span) = span {
-            match recording.clone().filter(|_| is_traced).zip(shared.quality.inspections.try_reserve().ok()) {
-                Some((recording, place)) => {
-                    let (shared, account) = (Arc::clone(shared), self.context.caller.account());
+            match recording.clone().zip(traced_for).zip(shared.quality.inspections.try_reserve().ok()) {
+                Some(((recording, account), place)) => {
+                    let shared = Arc::clone(shared);
                     let finish_reason = is_complete.then(|| facts.finish_reason.map_or("stop", |reason| reason.as_str()));
                     place.send(Box::new(move || trace::export_with_content(&shared, span, &account, &recording, finish_reason)));
                 }
@@ -182,8 +190,10 @@ impl Generation {
             }
             Part::Original(..) if end.ending == Ending::Cancelled => {}
             Part::Original(enrollment, start_copy) => start_copy(&self.worker, &self.context, enrollment, ended, is_complete),
+            // Dropping the sender says that nothing was served for want of room, which is no error of the candidate.
+            Part::Copy { .. } if self.attempts.last().is_none_or(|last| had_no_room(last.end)) => {}
             // The receiver is gone if the edge stops.
-            Part::Copy(_, waiting) => drop(waiting.send(ended)),
+            Part::Copy { ended: waiting, .. } => drop(waiting.send(ended)),
         }
     }
 
@@ -217,4 +227,8 @@ impl Generation {
             first_token: since_sent(self.times.first_response_at.filter(|_| self.context.streamed)),
         }
     }
+}
+
+fn had_no_room(end: AttemptEnd) -> bool {
+    matches!(end, AttemptEnd::RateLimited | AttemptEnd::OverLimit)
 }

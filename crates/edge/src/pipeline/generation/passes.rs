@@ -75,7 +75,10 @@ impl Generation {
         if let Some(passes) = &mut self.passes {
             passes.held.retain(|(number, _)| *number != attempt.number);
         }
-        if failed.end == AttemptEnd::RateLimited {
+        if failed.end == AttemptEnd::RateLimited && !self.context.state.experiments.is_empty() {
+            self.worker.shared.quality.copy_pace.throttled(self.context.state.target(attempt.endpoint).id, self.now());
+        }
+        if failed.end == AttemptEnd::RateLimited && !self.is_copy() {
             let (state, asked) = (&self.context.state, failed.details.retry_after);
             let block = asked.unwrap_or(state.snapshot.settings().rate_limit_block).min(state.snapshot.settings().retry_after_cap);
             state.target(attempt.endpoint).limits.get_or_init(Box::default).rejected(attempt.credential, block);

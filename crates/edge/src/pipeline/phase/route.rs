@@ -5,8 +5,8 @@ use std::sync::Arc;
 use smallvec::{SmallVec, smallvec};
 use tidegate_quality::{Action, Check, TurnKind};
 use tidegate_routing::{
-    Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality, Preferences, ReasoningEffort,
-    TierChoice,
+    Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality, Preferences,
+    ReasoningEffort, TierChoice,
 };
 use tidegate_wire::{BedrockGuardrail, Call, ConverseRequest, Effort, RequestError, RequiredFeatures, Task};
 
@@ -98,6 +98,7 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         poor: Vec::new(),
         last_resort: Vec::new(),
         lowers_output: false,
+        is_unobserved: false,
         affinity: None,
         probed: None,
         mode: request.caller.mode().unwrap_or(defaults.mode),
