@@ -45,7 +45,7 @@ impl Transcript {
             separator = next_separator;
         };
         let mut calls = texts.tool_calls().map(|(before, name)| (before, format!("Tool call: {name}"))).peekable();
-        for TextRef { index, text, info } in texts.iter() {
+        for TextRef { index, text, info } in texts.with_literals() {
             while let Some((_, call)) = calls.next_if(|(before, _)| *before <= index) {
                 append("assistant", &call, "\n");
             }
@@ -62,30 +62,46 @@ impl Transcript {
         Self(messages)
     }
 
-    /// The newest messages that fit into about `bytes`. No message takes more than half, unless it is the only one. Mask them first:
-    /// a value that is cut is not found.
+    /// Shortens it to about `bytes`. The first and the newest messages stay, and a long one loses its middle, because a question stands at either
+    /// end. The last message of the user gets the most room. Mask them first: a value that is cut is not found.
     #[must_use]
-    pub fn bounded(self, bytes: usize) -> Self {
-        let (mut room, each) = (bytes, if self.0.len() > 1 { bytes / 2 } else { bytes });
-        let mut kept = Vec::new();
-        for Message { role, mut content } in self.0.into_iter().rev() {
-            if room < MESSAGE_BYTES {
-                break;
-            }
-            if content.len() > room.min(each) {
-                content.truncate(content.floor_char_boundary(room.min(each)));
-                content.push_str(" [truncated]");
-            }
-            room = room.saturating_sub(content.len() + MESSAGE_BYTES);
-            kept.push(Message { role, content });
+    pub fn bounded(mut self, bytes: usize) -> Self {
+        let question = self.0.iter().rposition(|message| message.role == "user");
+        let newest = self.0.len().saturating_sub(bytes / LEAST_BYTES);
+        let all = std::mem::take(&mut self.0).into_iter().enumerate();
+        let kept = all.filter(|(at, _)| *at < FIRST_MESSAGES || *at >= newest || Some(*at) == question);
+        let mut kept: Vec<(usize, Message)> =
+            kept.map(|(at, message)| (if Some(at) == question { QUESTION_WEIGHT } else { 1 }, message)).collect();
+
+        let mut room = bytes.saturating_sub(kept.len() * MESSAGE_BYTES);
+        let mut weights: usize = kept.iter().map(|(weight, _)| weight).sum();
+        // What a short message does not need goes to the longer ones.
+        let mut by_need: Vec<&mut (usize, Message)> = kept.iter_mut().collect();
+        by_need.sort_by_key(|(weight, message)| message.content.len() / weight);
+        for (weight, message) in by_need {
+            let own = (room * *weight / weights).min(message.content.len());
+            shorten(&mut message.content, own);
+            room -= own;
+            weights -= *weight;
         }
-        kept.reverse();
-        Self(kept)
+        Self(kept.into_iter().map(|(_, message)| message).collect())
+    }
+}
+
+fn shorten(text: &mut String, bytes: usize) {
+    if text.len() > bytes {
+        let middle = text.floor_char_boundary(bytes / 2)..text.ceil_char_boundary(text.len() - bytes / 2);
+        text.replace_range(middle, " [truncated] ");
     }
 }
 
 /// What a message takes besides its text.
 const MESSAGE_BYTES: usize = 64;
+/// With less for each message, older ones are left out.
+const LEAST_BYTES: usize = 512;
+/// The system prompt and the task.
+const FIRST_MESSAGES: usize = 2;
+const QUESTION_WEIGHT: usize = 16;
 
 #[cfg(test)]
 mod tests {
@@ -96,8 +112,11 @@ mod tests {
 
     #[test]
     fn an_earlier_tool_call_has_its_name_in_every_api() {
-        let (name, input, path) =
-            ("delete", json!({"path": "a"}), InPath { model: "m".into(), stream: false, framing: Framing::Events, ..InPath::default() });
+        let (name, input, path) = (
+            "delete",
+            json!({"path": "a", "dry": false}),
+            InPath { model: "m".into(), stream: false, framing: Framing::Events, ..InPath::default() },
+        );
         let call = json!({"id": "1", "type": "function", "function": {"name": name, "arguments": input.to_string()}});
         let block = json!({"type": "tool_use", "id": "1", "name": name, "input": input});
         let item = json!({"type": "function_call", "call_id": "1", "name": name, "arguments": input.to_string()});
@@ -110,19 +129,24 @@ mod tests {
             let call = api.read_at(&path, body.to_string().into(), &ReadLimits::default()).unwrap();
             assert_eq!(
                 Transcript::of_request(&call).0,
-                [Message { role: "assistant", content: "Tool call: delete\npath: a".into() }],
+                [Message { role: "assistant", content: "Tool call: delete\npath: a\ndry: false".into() }],
                 "{api:?}"
             );
         }
     }
 
     #[test]
-    fn the_newest_messages_are_kept_and_long_ones_are_cut() {
+    fn the_task_and_the_question_survive_any_length() {
         let message = |role, content: &str| Message { role, content: content.to_owned() };
-        let long = format!("{}secret{}", "é".repeat(98), "x".repeat(1_000));
-        let all = Transcript(vec![message("system", "old"), message("user", &long), message("assistant", &"y".repeat(20))]);
-        let kept = all.bounded(400).0;
-        assert_eq!(kept.iter().map(|message| message.role).collect::<Vec<_>>(), ["user", "assistant"]);
-        assert!(kept[0].content.ends_with("ésecr [truncated]"), "{kept:?}");
+        let question = format!("Documents: {} Who signed?", "é".repeat(7_000));
+        let short = Transcript(vec![message("system", "Be brief."), message("user", &question)]);
+        assert_eq!(short.clone().bounded(16_384), short);
+
+        let steps = (0..400).map(|at| message(["assistant", "tool"][at % 2], &format!("{}{at}", "x".repeat(3_000))));
+        let kept = Transcript(short.0.into_iter().chain(steps).collect()).bounded(16_384).0;
+        assert!(kept.iter().map(|message| message.content.len()).sum::<usize>() <= 16_384);
+        assert_eq!(kept[0].content, "Be brief.");
+        assert!(kept[1].content.starts_with("Documents") && kept[1].content.ends_with("Who signed?") && kept[1].content.len() > 4_000);
+        assert!(kept[kept.len() - 1].content.ends_with("x399"));
     }
 }

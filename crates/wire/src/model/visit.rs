@@ -166,16 +166,25 @@ impl Texts {
         let mut texts = self.entries.iter().flat_map(|entry| self.leaves(entry).map(move |leaf| (entry, leaf)));
         (0..self.count).map(move |index| {
             let (entry, (span, form)) = texts.next().expect("`push` has counted the same leaves");
-            let json = self.json(entry);
-            // The document was checked, so a string needs no second search for its end.
-            let text = match span.of(json) {
-                [b'"', inner @ .., b'"'] => {
-                    StringToken::new(span.start + 1, span.end - 1, memchr::memchr(b'\\', inner).is_some()).decode(json)
-                }
-                _ => span.text(json).into(),
-            };
-            TextRef { index, text, info: TextInfo { form, ..entry.info } }
+            self.text(index, entry, span, form)
         })
+    }
+
+    /// Like [`Texts::iter`], with `true`, `false` and `null` in arguments and results too. Each has the index of the first text in its JSON value.
+    pub fn with_literals(&self) -> impl Iterator<Item = TextRef<'_>> {
+        let leaves = self.entries.iter().flat_map(|entry| self.leaves(entry).with_literals().map(move |leaf| (entry, leaf)));
+        leaves.map(|(entry, (span, form))| self.text(entry.first, entry, span, form))
+    }
+
+    #[inline]
+    fn text(&self, index: usize, entry: &Entry, span: Span, form: TextForm) -> TextRef<'_> {
+        let json = self.json(entry);
+        // The document was checked, so a string needs no second search for its end.
+        let text = match span.of(json) {
+            [b'"', inner @ .., b'"'] => StringToken::new(span.start + 1, span.end - 1, memchr::memchr(b'\\', inner).is_some()).decode(json),
+            _ => span.text(json).into(),
+        };
+        TextRef { index, text, info: TextInfo { form, ..entry.info } }
     }
 
     /// Replaces the text with this [`TextRef::index`]. The last replacement counts.
