@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tidegate_capacity::{Flow, Priority};
 use tidegate_ledger::Rate;
 use tidegate_routing::{AttemptPlan, ModelIndex, Preferences};
+use tidegate_runtime::telemetry::TraceContext;
 use tidegate_wire::{Api, BedrockGuardrail, InPath, PaidOptions};
 
 use crate::active_config::auth::Caller;
@@ -136,6 +137,8 @@ pub(crate) struct Arrived {
     /// What else the path says.
     pub(crate) path: InPath,
     pub(crate) bedrock: Option<Box<BedrockOptions>>,
+    /// The client's span, for that of a rejection. Read only if there is a collector.
+    pub(crate) traceparent: Option<TraceContext>,
 }
 
 /// What a request of Bedrock's API demands of the provider that serves it.

@@ -79,7 +79,15 @@ use receive::Sender;
 pub(crate) fn arrive(shared: &Shared, api: Api) -> Arrived {
     let created_us = shared.clock.unix_micros();
     let id = shared.generations.new_id(created_us, fastrand::u128(..));
-    Arrived { id, created_ms: created_us / 1_000, region: Arc::clone(&shared.region), api, path: InPath::default(), bedrock: None }
+    Arrived {
+        id,
+        created_ms: created_us / 1_000,
+        region: Arc::clone(&shared.region),
+        api,
+        path: InPath::default(),
+        bedrock: None,
+        traceparent: None,
+    }
 }
 
 /// Serves a request of any API. A rejection before the first attempt is returned as an error; later failures become the response.

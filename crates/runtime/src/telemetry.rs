@@ -22,7 +22,7 @@ use prometheus::Registry;
 use tracing_subscriber::layer::Layer;
 
 pub use context::{TraceContext, parse_traceparent};
-pub use opentelemetry::{Key, KeyValue, Value};
+pub use opentelemetry::{Array, Key, KeyValue, Value};
 pub use span::{FinishedSpan, SpanEvent, SpanKind, TraceEnd};
 
 use crate::logging::BoxedLayer;
@@ -173,6 +173,12 @@ impl Telemetry {
             Some(exporting) => root.sampled_at(exporting.sample_ratio),
             None => root,
         }
+    }
+
+    /// Whether there is a collector.
+    #[inline]
+    pub fn is_exporting(&self) -> bool {
+        self.exporting.is_some()
     }
 
     /// Whether the spans of this request are to be recorded; ask before building them.

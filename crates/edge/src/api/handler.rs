@@ -126,7 +126,10 @@ impl Service for Worker {
 pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mut request: Request) -> Reply {
     let shared = &worker.shared;
     let called = detect_api::api_of(&request.head, below(request.head.path()));
-    let arrived = pipeline::arrive(shared, called.unwrap_or_default());
+    let mut arrived = pipeline::arrive(shared, called.unwrap_or_default());
+    if shared.telemetry.is_exporting() {
+        arrived.traceparent = request.head.fields.text("traceparent").and_then(tidegate_runtime::telemetry::parse_traceparent);
+    }
     if arrived.api == Api::Gemini {
         detect_api::take_key(&mut request.head);
     }

@@ -46,6 +46,7 @@ impl Attempt {
             api: Api::Mcp,
             path: InPath::default(),
             bedrock: None,
+            traceparent: None,
         };
         let request = RelayedRequest {
             worker: &client.worker,

@@ -11,12 +11,14 @@ use tidegate_http::Fields;
 use tidegate_ledger::Ending;
 use tidegate_quality::{Message, Transcript};
 use tidegate_routing::{AttemptEnd, Timestamp};
-use tidegate_runtime::telemetry::{FinishedSpan, KeyValue, SpanKind, Telemetry, TraceContext, TraceEnd, parse_traceparent};
+use tidegate_runtime::telemetry::{self, Array, FinishedSpan, KeyValue, SpanKind, Telemetry, TraceContext, TraceEnd, parse_traceparent};
 use tidegate_wire::{Api, Facts};
 
 use super::recording::{Recording, masked};
-use crate::active_config::auth::Account;
+use crate::active_config::auth::{Account, Caller};
 use crate::active_config::rules::Guardrails;
+use crate::context::Arrived;
+use crate::error::Fault;
 use crate::pipeline::generation::Generation;
 use crate::records::finished::End;
 use crate::shared::Shared;
@@ -67,7 +69,7 @@ pub(crate) fn export_attempts(generation: &Generation, end: End, facts: &Facts, 
     for note in generation.attempts() {
         let target = generation.context.state.target(note.plan.endpoint);
         let mut attributes = vec![
-            KeyValue::new("gen_ai.operation.name", operation(generation)),
+            KeyValue::new("gen_ai.operation.name", operation(generation.context.arrived.api)),
             KeyValue::new("gen_ai.provider.name", target.provider.info.slug.clone()),
             KeyValue::new("gen_ai.request.model", target.upstream_model.clone()),
             KeyValue::new("server.address", target.provider.origin.host.clone()),
@@ -82,7 +84,7 @@ pub(crate) fn export_attempts(generation: &Generation, end: End, facts: &Facts, 
             context: note.trace,
             parent_span_id: Some(trace.context.span_id()),
             parent_is_remote: false,
-            name: format!("{} {}", operation(generation), target.model).into(),
+            name: format!("{} {}", operation(generation.context.arrived.api), target.model).into(),
             kind: SpanKind::Client,
             start_unix_micros: unix(note.sent),
             duration: note.duration,
@@ -129,13 +131,49 @@ pub(crate) fn export_with_content(
 /// Of the texts of a request, and of a response.
 const CONTENT_BYTES: usize = 16 * 1024;
 
-/// The conventions have no names for images and audio, and allow custom ones.
-fn operation(generation: &Generation) -> &'static str {
-    match generation.context.arrived.api {
-        api @ (Api::Media(_) | Api::PassThrough | Api::Realtime) => api.as_str(),
+/// The conventions have no names for reranking, images and audio, and allow custom ones.
+fn operation(api: Api) -> &'static str {
+    match api {
+        Api::Chat | Api::Responses | Api::Messages => "chat",
+        Api::Gemini => "generate_content",
+        Api::Completions => "text_completion",
+        Api::Embeddings => "embeddings",
         Api::Mcp => "execute_tool",
-        _ => "chat",
+        Api::Rerank => "rerank",
+        Api::Media(_) | Api::PassThrough | Api::Realtime => api.as_str(),
     }
+}
+
+/// Exports the span of a request that has ended before it was admitted, if anybody wants it.
+pub(crate) fn export_rejection(shared: &Shared, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, fault: &Fault) {
+    let context = shared.telemetry.begin(arrived.traceparent, &mut fastrand::Rng::with_seed(fastrand::u64(..)));
+    if !shared.telemetry.wants(context, TraceEnd::Failed) {
+        return;
+    }
+    let operation = operation(arrived.api);
+    let mut attributes = vec![
+        KeyValue::new("gen_ai.operation.name", operation),
+        KeyValue::new("gen_ai.response.id", arrived.id.to_string()),
+        KeyValue::new("http.response.status_code", i64::from(fault.status)),
+        KeyValue::new("tidegate.attempts", 0),
+    ];
+    attributes.extend(caller.map(|caller| KeyValue::new("tidegate.key", caller.name.to_string())));
+    // A name that no model has may be any text of the client's.
+    let state = shared.state.load();
+    let model = model.and_then(|name| state.snapshot.model(name)).map(|model| &state.model(model).slug);
+    attributes.extend(model.map(|slug| KeyValue::new("gen_ai.request.model", slug.to_string())));
+    shared.telemetry.record(FinishedSpan {
+        context,
+        parent_span_id: arrived.traceparent.map(|parent| parent.span_id()),
+        parent_is_remote: arrived.traceparent.is_some(),
+        name: model.map_or_else(|| operation.into(), |slug| format!("{operation} {slug}").into()),
+        kind: SpanKind::Server,
+        start_unix_micros: arrived.created_ms * 1000,
+        duration: Duration::from_millis(shared.clock.unix_millis().saturating_sub(arrived.created_ms)),
+        attributes,
+        events: Vec::new(),
+        error: Some(fault.label()),
+    });
 }
 
 fn server_span(
@@ -150,7 +188,7 @@ fn server_span(
     let asked = &generation.context.state.model(generation.context.model).slug;
     let count = |tokens: u64| i64::try_from(tokens).unwrap_or(i64::MAX);
     let mut attributes = vec![
-        KeyValue::new("gen_ai.operation.name", operation(generation)),
+        KeyValue::new("gen_ai.operation.name", operation(generation.context.arrived.api)),
         KeyValue::new("gen_ai.request.model", asked.to_string()),
         KeyValue::new("gen_ai.response.id", generation.context.arrived.id.to_string()),
         KeyValue::new("gen_ai.usage.input_tokens", count(bill.usage.prompt_tokens)),
@@ -167,13 +205,14 @@ fn server_span(
         attributes.push(KeyValue::new("gen_ai.response.model", target.model.to_string()));
     }
     if let Some(reason) = facts.finish_reason {
-        attributes.push(KeyValue::new("gen_ai.response.finish_reasons", reason.as_str()));
+        let reasons = telemetry::Value::Array(Array::String(vec![reason.as_str().into()]));
+        attributes.push(KeyValue::new("gen_ai.response.finish_reasons", reasons));
     }
     FinishedSpan {
         context: trace.context,
         parent_span_id: trace.caller.map(|caller| caller.span_id()),
         parent_is_remote: trace.caller.is_some(),
-        name: format!("{} {asked}", operation(generation)).into(),
+        name: format!("{} {asked}", operation(generation.context.arrived.api)).into(),
         kind: SpanKind::Server,
         start_unix_micros: started,
         duration: elapsed,
