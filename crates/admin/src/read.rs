@@ -17,6 +17,8 @@ mod quality;
 mod requests;
 mod usage;
 
+use std::collections::BTreeSet;
+
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 
@@ -49,8 +51,8 @@ pub trait ReadSource: Clone + Send + Sync + 'static {
     fn health(&self) -> Result<Health>;
     /// The configured models and their endpoints.
     fn models(&self) -> Result<ModelList>;
-    /// The reports of splits and shadow traffic.
-    fn experiments(&self) -> Result<ExperimentList>;
+    /// The reports of splits and shadow traffic. With `only`, they have just the requests of these workspaces.
+    fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList>;
 
     /// Usage totals.
     fn usage(&self, query: UsageQuery) -> impl Future<Output = Result<UsageReport>> + Send;
@@ -132,7 +134,7 @@ async fn models<S: ReadSource>(State(source): State<S>) -> Result<Json<ModelList
 }
 
 async fn experiments<S: ReadSource>(State(source): State<S>) -> Result<Json<ExperimentList>> {
-    source.experiments().map(Json)
+    source.experiments(None).map(Json)
 }
 
 async fn usage<S: ReadSource>(State(source): State<S>, Query(query): Query<UsageQuery>) -> Result<Json<UsageReport>> {

@@ -36,8 +36,8 @@ pub trait Source: Send + Sync + 'static {
     fn price_history(&self) -> Option<Arc<PriceHistory>>;
     /// The present health of endpoints.
     fn health(&self) -> Result<Health>;
-    /// The reports of splits and shadow traffic.
-    fn experiments(&self) -> Result<ExperimentList>;
+    /// The reports of splits and shadow traffic. With `only`, they have just the requests of these workspaces.
+    fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList>;
     /// Fills `slots` with the minutes or hours of an endpoint in a region, from the one numbered `first` on.
     fn uptime(&self, endpoint: &str, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]);
 

@@ -1,14 +1,16 @@
 //! Everything that is concluded from the reports of edges, and its stored form.
 //!
-//! The stored form is a set of small JSON records, so that a change rewrites only one. Baselines are not stored: a new leader learns them again.
+//! Baselines are not stored: a new leader learns them again.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::experiment::{Experiment, ExperimentReport, Feedback, Progress, Stop, Tally};
+use crate::experiment::{Experiment, ExperimentReport, Feedback, Progress, Slice, Stop, Tally};
 use crate::finding::Finding;
+use crate::hash;
 use crate::monitor::Monitor;
+use crate::record::{Entry, Record};
 use crate::sample::Sample;
 use crate::validity::{ValidResponses, Validity};
 
@@ -18,8 +20,10 @@ use crate::validity::{ValidResponses, Validity};
 pub struct Report {
     /// Oldest first.
     pub samples: Vec<Sample>,
-    /// By [`Experiment::id`].
+    /// By [`Experiment::id`]. Only below feature level 5.
     pub tallies: BTreeMap<u64, Tally>,
+    /// By a hash of the slice.
+    pub slices: BTreeMap<u64, (Slice, Tally)>,
     /// Oldest first.
     pub feedback: Vec<Feedback>,
 }
@@ -32,15 +36,10 @@ pub struct Directives {
     pub findings: Vec<Finding>,
     /// By [`Experiment::id`].
     pub stops: BTreeMap<u64, Stop>,
-}
-
-/// A change of the stored form.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
-    /// `KIND/ID`.
-    pub key: String,
-    /// JSON; empty to delete the record.
-    pub value: Vec<u8>,
+    /// The experiments that have begun below feature level 5. They keep that time's definition of a conversation, and so their assignment.
+    pub earlier: BTreeSet<u64>,
+    /// By the hash of a name: the micro-dollars that former experiments of that name have spent.
+    pub spent_before: BTreeMap<u64, u64>,
 }
 
 /// The state of the leader, or of an edge without one.
@@ -52,11 +51,16 @@ pub struct Analysis {
     validity: BTreeMap<u64, Validity>,
     progress: BTreeMap<u64, Progress>,
     stops: BTreeMap<u64, Stop>,
+    /// As in [`Directives`], like the next.
+    earlier: BTreeSet<u64>,
+    spent_before: BTreeMap<u64, u64>,
+    /// The records of feature level 5 may be written.
+    is_finalized: bool,
     /// The version of each record, and when it was handed out.
     written: BTreeMap<String, (u64, u64)>,
     ticked_ms: u64,
-    /// Counts up with each change of `stops`.
-    stops_version: u64,
+    /// Counts up with each change of the directives about experiments.
+    experiments_version: u64,
 }
 
 impl Report {
@@ -66,7 +70,14 @@ impl Report {
     /// Whether there is nothing to send.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.samples.is_empty() && self.tallies.is_empty() && self.feedback.is_empty()
+        self.samples.is_empty() && self.tallies.is_empty() && self.slices.is_empty() && self.feedback.is_empty()
+    }
+
+    /// The tally of a slice. Without room for another, it is that of all further workspaces.
+    pub fn tally(&mut self, slice: Slice) -> &mut Tally {
+        let has_room = self.slices.len() < MAX_NAMED_SLICES || self.slices.contains_key(&slice.id());
+        let slice = if has_room { slice } else { slice.without_workspace() };
+        &mut self.slices.entry(slice.id()).or_insert_with(|| (slice, Tally::default())).1
     }
 
     /// Takes out as much as fits into one message.
@@ -75,6 +86,7 @@ impl Report {
         Self {
             samples: self.samples.drain(..self.samples.len().min(MESSAGE_ITEMS)).collect(),
             tallies: std::mem::take(&mut self.tallies),
+            slices: std::iter::from_fn(|| self.slices.pop_first()).take(MAX_TALLIES).collect(),
             feedback: self.feedback.drain(..self.feedback.len().min(MESSAGE_ITEMS)).collect(),
         }
     }
@@ -85,6 +97,11 @@ impl Report {
         self.samples.drain(..self.samples.len().saturating_sub(Self::MAX_ITEMS));
         self.feedback.extend(later.feedback);
         self.feedback.truncate(Self::MAX_ITEMS);
+        for (slice, tally) in later.slices.into_values() {
+            if self.slices.len() < MAX_NAMED_SLICES + MAX_TALLIES || self.slices.contains_key(&slice.without_workspace().id()) {
+                self.tally(slice).merge(&tally);
+            }
+        }
         for (id, tally) in later.tallies {
             if self.tallies.len() < MAX_TALLIES || self.tallies.contains_key(&id) {
                 self.tallies.entry(id).or_default().merge(&tally);
@@ -93,12 +110,24 @@ impl Report {
     }
 }
 
-impl Record {
-    /// Whether edges act on the record with this key.
-    #[must_use]
-    pub fn is_directive(key: &str) -> bool {
-        key.starts_with("finding/") || key.starts_with("stop/")
+impl Directives {
+    /// Reads them from the stored form.
+    pub fn read<'a>(records: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Self {
+        let (directives, others): (Vec<_>, Vec<_>) = records.into_iter().partition(|(key, _)| Record::is_directive(key));
+        let earlier = others.into_iter().filter_map(|(key, _)| Record::parse(key)).filter(|(kind, _)| *kind == "progress");
+        Self { earlier: earlier.map(|(_, id)| id).collect(), ..Analysis::restore(directives, 0).directives() }
     }
+
+    /// The limit under which edges send the copies of shadow traffic, in micro-dollars. Its counter goes by the experiment's name.
+    #[must_use]
+    pub fn limit_of(&self, experiment: &Experiment) -> u64 {
+        limit_of(&self.spent_before, experiment)
+    }
+}
+
+fn limit_of(spent_before: &BTreeMap<u64, u64>, experiment: &Experiment) -> u64 {
+    let before = spent_before.get(&hash::of_text(&experiment.name)).copied().unwrap_or_default();
+    experiment.shadow.as_ref().map_or(0, |shadow| shadow.budget.saturating_add(before))
 }
 
 impl Analysis {
@@ -106,20 +135,27 @@ impl Analysis {
     pub fn restore<'a>(records: impl IntoIterator<Item = (&'a str, &'a [u8])>, now_ms: u64) -> Self {
         let (mut analysis, mut findings) = (Self::default(), Vec::new());
         for (key, json) in records {
-            let Some((kind, Ok(id))) = key.split_once('/').map(|(kind, id)| (kind, u64::from_str_radix(id, 16))) else { continue };
+            let Some((kind, id)) = Record::parse(key) else { continue };
+            analysis.is_finalized |= matches!(kind, "experiment" | "slice" | "feedback" | "spent");
             match kind {
                 "finding" => findings.extend(tidegate_json::from_slice::<Finding>(json).ok()),
                 "incident" => analysis.incidents.extend(tidegate_json::from_slice::<Finding>(json).ok()),
                 "validity" => analysis.validity.extend(tidegate_json::from_slice(json).ok().map(|value| (id, value))),
-                "progress" => analysis.progress.extend(tidegate_json::from_slice(json).ok().map(|value| (id, value))),
+                "spent" => analysis.spent_before.extend(tidegate_json::from_slice(json).ok().map(|value: u64| (id, value))),
                 "stop" => analysis.stops.extend(tidegate_json::from_slice(json).ok().map(|value| (id, value))),
-                _ => {}
+                _ => Progress::restore(&mut analysis.progress, kind, id, json),
             }
         }
         analysis.incidents.make_contiguous().sort_by_key(|incident| incident.ended_ms);
         analysis.monitor.adopt(findings, now_ms);
+        analysis.earlier = analysis.progress.iter().filter(|(_, progress)| progress.is_earlier()).map(|(id, _)| *id).collect();
         analysis.written = analysis.entries(now_ms).map(|entry| (entry.key, (entry.version, now_ms))).collect();
         analysis
+    }
+
+    /// From now on, it may store what needs feature level 5.
+    pub fn finalize(&mut self) {
+        self.is_finalized = true;
     }
 
     /// Takes a report. The data of an experiment that is not among `experiments` is dropped.
@@ -133,20 +169,29 @@ impl Analysis {
             }
         }
         self.incidents.extend(self.monitor.take_ended());
-        for experiment in experiments {
-            let id = experiment.id();
-            for feedback in report.feedback.iter().filter(|feedback| feedback.experiment == id) {
-                self.progress.entry(id).or_default().add_feedback(feedback);
-            }
-            let Some(tally) = report.tallies.get(&id) else { continue };
-            let progress = self.progress.entry(id).or_default();
-            progress.add(tally, now_ms);
-            if !self.stops.get(&id).is_some_and(|stop| stop.holds(experiment))
-                && let Some(stop) = progress.stop(experiment, now_ms)
-            {
-                self.stops.insert(id, stop);
-                self.stops_version += 1;
-            }
+        experiments.iter().for_each(|experiment| self.take_of(experiment, report, now_ms));
+    }
+
+    fn take_of(&mut self, experiment: &Experiment, report: &Report, now_ms: u64) {
+        let id = experiment.id();
+        let present = experiment.slice("");
+        let sliced = report.slices.values().filter(|(slice, _)| slice.experiment == id).map(|(slice, tally)| (slice, tally));
+        let tallies: Vec<(&Slice, &Tally)> = sliced.chain(report.tallies.get(&id).map(|tally| (&present, tally))).collect();
+        let feedback: Vec<&Feedback> = report.feedback.iter().filter(|feedback| feedback.experiment == id).collect();
+        if tallies.is_empty() && feedback.is_empty() {
+            return;
+        }
+        let progress = self.progress.entry(id).or_default();
+        progress.follow(experiment, now_ms);
+        tallies.iter().for_each(|(slice, tally)| progress.add(self.is_finalized.then_some(*slice), tally, now_ms));
+        feedback.iter().for_each(|feedback| progress.add_feedback(feedback, self.is_finalized, now_ms));
+        self.experiments_version += u64::from(progress.is_earlier() && self.earlier.insert(id));
+        if !tallies.is_empty()
+            && !self.stops.get(&id).is_some_and(|stop| stop.holds(experiment))
+            && let Some(stop) = progress.stop(experiment, limit_of(&self.spent_before, experiment), now_ms)
+        {
+            self.stops.insert(id, stop);
+            self.experiments_version += 1;
         }
     }
 
@@ -165,28 +210,41 @@ impl Analysis {
             validity.total().is_some()
         });
         let configured: BTreeMap<u64, &Experiment> = experiments.iter().map(|experiment| (experiment.id(), experiment)).collect();
-        self.progress.retain(|id, _| configured.contains_key(id));
+        for (id, progress) in self.progress.extract_if(.., |id, _| !configured.contains_key(id)) {
+            self.earlier.remove(&id);
+            self.experiments_version += 1;
+            if self.is_finalized && progress.spent() > 0.0 {
+                *self.spent_before.entry(hash::of_text(progress.name())).or_default() += (progress.spent() * 1e6).ceil() as u64;
+            }
+        }
+        while self.spent_before.len() > MAX_NAMES {
+            self.spent_before.pop_first();
+        }
+        self.progress.iter_mut().for_each(|(id, progress)| progress.follow(configured[id], now_ms));
         let lifted = self.stops.extract_if(.., |id, stop| !configured.get(id).is_some_and(|experiment| stop.holds(experiment))).count();
-        self.stops_version += lifted as u64;
+        self.experiments_version += lifted as u64;
         true
     }
 
     /// Changes whenever the directives do.
     #[must_use]
     pub fn version(&self) -> u64 {
-        self.monitor.version() + self.stops_version
+        self.monitor.version() + self.experiments_version
     }
 
     /// What edges are to act on.
     #[must_use]
     pub fn directives(&self) -> Directives {
-        Directives { findings: self.monitor.findings().cloned().collect(), stops: self.stops.clone() }
+        let findings = self.monitor.findings().cloned().collect();
+        Directives { findings, stops: self.stops.clone(), earlier: self.earlier.clone(), spent_before: self.spent_before.clone() }
     }
 
     /// Replaces its own conclusions by those of the leader.
     pub fn adopt(&mut self, directives: Directives, now_ms: u64) {
         self.monitor.adopt(directives.findings, now_ms);
         self.stops = directives.stops;
+        self.earlier = directives.earlier;
+        self.spent_before = directives.spent_before;
     }
 
     /// The open findings, and then those that have ended, newest first.
@@ -202,8 +260,21 @@ impl Analysis {
     /// What an experiment has shown so far.
     #[must_use]
     pub fn report(&self, experiment: &Experiment, now_ms: u64) -> ExperimentReport {
+        self.report_of(experiment, None, now_ms)
+    }
+
+    /// The reports of all experiments by name, or `only` of those that include these workspaces, with their requests alone.
+    #[must_use]
+    pub fn reports(&self, experiments: &[Experiment], only: Option<&BTreeSet<String>>, now_ms: u64) -> Vec<ExperimentReport> {
+        let is_shown = |experiment: &&Experiment| only.is_none_or(|only| only.iter().any(|name| experiment.includes(Some(name))));
+        let mut reports: Vec<_> = experiments.iter().filter(is_shown).map(|experiment| self.report_of(experiment, only, now_ms)).collect();
+        reports.sort_by(|a, b| a.name.cmp(&b.name));
+        reports
+    }
+
+    fn report_of(&self, experiment: &Experiment, only: Option<&BTreeSet<String>>, now_ms: u64) -> ExperimentReport {
         let id = experiment.id();
-        self.progress.get(&id).unwrap_or(&Progress::default()).report(experiment, self.stops.get(&id), now_ms)
+        self.progress.get(&id).unwrap_or(&Progress::default()).report(experiment, self.stops.get(&id), only, now_ms)
     }
 
     /// The records that are due to be written or deleted. `stored` has the keys of the stored form, in case a former leader wrote one late.
@@ -240,26 +311,9 @@ impl Analysis {
             let samples = validity.total().map_or(0, |total| total.samples);
             Entry::of("validity", *id, samples, pause(samples * 50), validity)
         });
-        let progress = self
-            .progress
-            .iter()
-            .map(move |(id, one)| Entry::of("progress", *id, one.version, pause(now_ms.saturating_sub(one.first_ms) / 30), one));
-        findings.chain(stops).chain(incidents).chain(validity).chain(progress)
-    }
-}
-
-/// A record before it is serialized.
-struct Entry<'a> {
-    key: String,
-    version: u64,
-    /// The least time between two writes.
-    pause_ms: u64,
-    json: Box<dyn Fn() -> Vec<u8> + 'a>,
-}
-
-impl<'a> Entry<'a> {
-    fn of(kind: &str, id: u64, version: u64, pause_ms: u64, value: &'a impl Serialize) -> Self {
-        Self { key: format!("{kind}/{id:016x}"), version, pause_ms, json: Box::new(move || serde_json::to_vec(value).unwrap_or_default()) }
+        let progress = self.progress.iter().flat_map(move |(id, one)| one.entries(*id, self.is_finalized, now_ms));
+        let spent = self.spent_before.iter().map(|(name, spent)| Entry::of("spent", *name, *spent, 0, spent));
+        findings.chain(stops).chain(spent).chain(incidents).chain(validity).chain(progress)
     }
 }
 
@@ -270,3 +324,7 @@ const INCIDENTS_KEPT_MS: u64 = 90 * 86_400_000;
 const MAX_ENDPOINTS: usize = 20_000;
 /// Twice the experiments of a configuration, for the time in which it changes.
 const MAX_TALLIES: usize = 64;
+/// Of a report.
+const MAX_NAMED_SLICES: usize = 128;
+/// Of shadow traffic that has ended.
+const MAX_NAMES: usize = 256;

@@ -1,17 +1,21 @@
 //! An experiment compares a candidate model with the one that clients ask for, by a split or by shadow traffic.
 
+mod conclusion;
 mod estimate;
+mod given;
 mod progress;
 mod report;
 mod sketch;
+mod stop;
 mod tally;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::conclusion::Conclusion;
 pub(crate) use self::progress::Progress;
-pub use self::progress::Stop;
 pub use self::report::{Comparison, ExperimentReport, Saving, Status, Unit, VariantSize, Verdict};
-pub use self::tally::{Outcome, Tally};
+pub use self::stop::Stop;
+pub use self::tally::{Outcome, Slice, Tally};
 use crate::hash;
 
 /// One entry of `experiments`, with names as they are written there.
@@ -88,6 +92,12 @@ pub struct Feedback {
     pub group: u8,
     /// The generation's id.
     pub generation: String,
+    /// When the generation began, which says under which share.
+    #[serde(default)]
+    pub created_ms: u64,
+    /// That of its owner; empty without one.
+    #[serde(default)]
+    pub workspace: String,
     /// A name and a value; `None` is a complaint.
     pub score: Option<(String, f64)>,
     /// When an edge received it. Reports of different edges can arrive in another order.
@@ -100,6 +110,16 @@ impl Experiment {
     pub fn id(&self) -> u64 {
         let names = [&*self.name, &self.model, &self.candidate, self.provider.as_deref().unwrap_or_default()];
         hash::of_numbers(names.map(hash::of_text).into_iter().chain([u64::from(self.shadow.is_some())]))
+    }
+
+    /// Where a workspace's requests are counted now. The name is empty for those without one.
+    #[must_use]
+    pub fn slice(&self, workspace: &str) -> Slice {
+        Slice { experiment: self.id(), share: self.share_ppm(), workspace: workspace.to_owned() }
+    }
+
+    fn share_ppm(&self) -> u32 {
+        (self.share * 1e6).round() as u32
     }
 
     /// Whether the requests of a workspace take part.

@@ -14,20 +14,22 @@ mod hash;
 mod inspect;
 mod interval;
 mod monitor;
+mod record;
 mod sample;
 mod transcript;
 mod validity;
 
-pub use analysis::{Analysis, Directives, Record, Report};
+pub use analysis::{Analysis, Directives, Report};
 pub use experiment::{
-    Assignment, Comparison, Experiment, ExperimentReport, Feedback, Limits, Outcome, Saving, Shadow, Status, Stop, Tally, Unit, Variant,
-    VariantSize, Verdict,
+    Assignment, Comparison, Conclusion, Experiment, ExperimentReport, Feedback, Limits, Outcome, Saving, Shadow, Slice, Status, Stop,
+    Tally, Unit, Variant, VariantSize, Verdict,
 };
 pub use finding::{Action, Example, Finding};
 pub use hash::mix;
 pub use inspect::{Inspection, Response, inspect};
 pub use interval::Estimate;
 pub use monitor::Monitor;
+pub use record::Record;
 pub use sample::{Check, Defect, Inspected, Sample, TurnKind};
 pub use transcript::{Message, Transcript};
 pub use validity::ValidResponses;

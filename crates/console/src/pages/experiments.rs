@@ -12,7 +12,7 @@ use crate::csv;
 use crate::ui::{self, format};
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let data = cx.data.source.experiments()?;
+    let data = cx.data.source.experiments(None)?;
     let advice =
         "Compare a cheaper model with the one you use, on your own traffic. Start from a model's page, or add `experiments` to your file.";
     cx.respond(&data, Some(as_csv), || Page {

@@ -214,7 +214,7 @@ impl Source for Fixture {
         Ok(Health { table, overrides: Vec::new() })
     }
 
-    fn experiments(&self) -> Result<ExperimentList> {
+    fn experiments(&self, _: Option<&BTreeSet<String>>) -> Result<ExperimentList> {
         Ok(ExperimentList { scope: "mesh", experiments: Vec::new() })
     }
 

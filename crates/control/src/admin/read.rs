@@ -1,5 +1,7 @@
 //! The shared read routes on a control node. They show this node's state and need no leader.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 use tidegate_admin::read::{
     BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailureList, FailureQuery, FileList, Health, Model, ModelEndpoint,
@@ -40,8 +42,8 @@ impl ReadSource for Admin {
         Ok(Health { table: fleet.table(), overrides: overrides.collect() })
     }
 
-    fn experiments(&self) -> Result<ExperimentList> {
-        Ok(self.fleet()?.experiments())
+    fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList> {
+        Ok(self.fleet()?.experiments(only))
     }
 
     async fn capacity(&self) -> CapacityReport {

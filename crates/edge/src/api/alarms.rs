@@ -80,7 +80,7 @@ impl Collector for AlarmGauges {
         }
         super::operations::quality_table(&shared, &state).fill(&self.findings);
         self.stopped.reset();
-        for split in state.experiments.iter().filter(|experiment| experiment.payer.is_none()) {
+        for split in state.experiments.iter().filter(|experiment| !experiment.is_shadow()) {
             self.stopped.with_label_values(&[&split.config.name]).set(shared.quality.steering().is_stopped(split.id, &split.config).into());
         }
         let families =

@@ -13,6 +13,7 @@ mod status;
 mod stored;
 mod usage;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tidegate_admin::Permission::{self, Public};
@@ -104,11 +105,9 @@ impl ReadSource for EdgeSource {
         Ok(health::health(&self.shared))
     }
 
-    fn experiments(&self) -> Result<ExperimentList> {
+    fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList> {
         let (state, own, now_ms) = (self.shared.state.load(), self.shared.quality.own(), self.shared.clock.unix_millis());
-        let mut experiments: Vec<_> = state.config.policies.experiments.iter().map(|experiment| own.report(experiment, now_ms)).collect();
-        experiments.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(ExperimentList { scope: "edge", experiments })
+        Ok(ExperimentList { scope: "edge", experiments: own.reports(&state.config.policies.experiments, only, now_ms) })
     }
 
     async fn capacity(&self) -> CapacityReport {

@@ -11,14 +11,14 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use moka::sync::Cache;
 use parking_lot::{Mutex, MutexGuard};
-use tidegate_quality::{Action, Analysis, Check, Directives, Experiment, Feedback, Finding, Report, Sample, Tally, TurnKind};
+use tidegate_quality::{Action, Analysis, Check, Directives, Experiment, Feedback, Finding, Report, Sample, Slice, Tally, TurnKind};
 use tidegate_routing::{CredentialIndex, Timestamp};
 use tokio::sync::{Semaphore, mpsc};
 
-use super::sampler::Sampler;
-use crate::active_config::hash;
 use super::conversations::Conversations;
 use super::copy_pace::CopyPace;
+use super::sampler::Sampler;
+use crate::active_config::hash;
 
 pub(crate) struct Quality {
     pub(crate) conversations: Conversations,
@@ -71,8 +71,8 @@ pub(crate) struct Steering {
     pub(crate) directives: Directives,
     /// By endpoint: the position of each finding, and the hash of its tenant.
     by_endpoint: HashMap<u64, Vec<(usize, Option<u64>)>>,
-    /// False until an edge of a mesh has heard which splits are stopped.
-    allows_splits: bool,
+    /// False until an edge of a mesh has heard which splits are stopped, now or before a restart.
+    pub(crate) allows_splits: bool,
     /// False while nobody adds up what the regions spend.
     allows_shadows: bool,
     /// Of the edge's own analysis, if it comes from that.
@@ -110,7 +110,8 @@ impl Quality {
     /// A stream that is kept takes twice the memory, so only a part of the `in_flight` requests may be.
     pub(crate) fn sample_stream(&self, in_flight: usize) -> Option<SampledStream> {
         let others = self.sampled_streams.fetch_add(1, Ordering::Relaxed);
-        Some(SampledStream(Arc::clone(&self.sampled_streams))).filter(|_| others < (in_flight / SAMPLED_STREAMS_ONE_IN).max(LEAST_SAMPLED_STREAMS))
+        Some(SampledStream(Arc::clone(&self.sampled_streams)))
+            .filter(|_| others < (in_flight / SAMPLED_STREAMS_ONE_IN).max(LEAST_SAMPLED_STREAMS))
     }
 
     pub(crate) fn running_shadows(&self) -> usize {
@@ -130,9 +131,13 @@ impl Quality {
         self.pending.lock().samples.push(sample);
     }
 
-    /// Changes the tally of the experiment with this id.
-    pub(crate) fn tally(&self, experiment: u64, change: impl FnOnce(&mut Tally)) {
-        change(self.pending.lock().tallies.entry(experiment).or_default());
+    /// Changes the tally of an experiment. Below feature level 5, there is no slice.
+    pub(crate) fn tally(&self, experiment: u64, slice: Option<Slice>, change: impl FnOnce(&mut Tally)) {
+        let mut pending = self.pending.lock();
+        change(match slice {
+            Some(slice) => pending.tally(slice),
+            None => pending.tallies.entry(experiment).or_default(),
+        });
     }
 
     /// False if too much is waiting already.
@@ -158,17 +163,23 @@ impl Quality {
         self.steer(Steering::of(directives, true, true, None));
     }
 
+    /// Takes the directives that an earlier process has heard.
+    pub(crate) fn recall(&self, directives: Directives, now_ms: u64) {
+        let mut own = self.own.lock();
+        own.adopt(directives.clone(), now_ms);
+        self.steer(Steering::of(directives, true, false, None));
+    }
+
     /// Analyzes what has happened since the last step, and queues it for the control node.
     pub(crate) fn step(&self, experiments: &[Experiment], now: Timestamp, now_ms: u64) {
         let mut report = std::mem::take(&mut *self.pending.lock());
         let mut own = self.own.lock();
         own.take(&report, experiments, now_ms);
         own.tick(experiments, now_ms);
-        let heard = *self.heard.lock();
-        let is_led = heard.is_some_and(|heard| now.since(heard) <= BELIEVED);
+        let is_led = self.heard.lock().is_some_and(|heard| now.since(heard) <= BELIEVED);
         if !is_led && self.steering.load().version != Some(own.version()) {
             let is_standalone = self.unsent.is_none();
-            self.steer(Steering::of(own.directives(), is_standalone || heard.is_some(), is_standalone, Some(own.version())));
+            self.steer(Steering::of(own.directives(), self.steering.load().allows_splits, is_standalone, Some(own.version())));
         }
         if let Some(unsent) = &self.unsent {
             // By the time that there is a leader again, they would say nothing about the present.
@@ -198,7 +209,8 @@ impl Steering {
     /// The findings about an endpoint that apply to a tenant's request of one kind.
     pub(crate) fn findings(&self, endpoint: u64, tenant: u64, check: Check, kind: TurnKind) -> impl Iterator<Item = &Finding> {
         let own = self.by_endpoint.get(&endpoint).into_iter().flatten().filter(move |(_, only)| only.is_none_or(|only| only == tenant));
-        own.map(|(at, _)| &self.directives.findings[*at]).filter(move |finding| (finding.check == check && finding.kind.covers(kind)) || finding.check == Check::Cache)
+        own.map(|(at, _)| &self.directives.findings[*at])
+            .filter(move |finding| (finding.check == check && finding.kind.covers(kind)) || finding.check == Check::Cache)
     }
 
     pub(crate) fn is_stopped(&self, id: u64, experiment: &Experiment) -> bool {

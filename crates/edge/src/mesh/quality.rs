@@ -1,11 +1,15 @@
-//! The tasks behind the quality of responses: one inspects, and one analyzes. A standalone edge keeps its analysis in its ledger's directory.
+//! The tasks behind the quality of responses: one inspects, and one analyzes. A standalone edge keeps its analysis in its ledger's directory,
+//! and an edge of a mesh the last directives in its state directory.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_quality::Analysis;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tidegate_proto::FeatureLevel;
+use tidegate_quality::{Analysis, Directives};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::Shutdown;
 use tokio::sync::mpsc::Receiver;
@@ -31,27 +35,31 @@ pub(crate) async fn inspect(mut queue: Receiver<Inspection>, stop: Shutdown) {
 
 /// Reads what an earlier process has kept. To be called before the first request.
 pub(crate) fn restore(shared: &Shared) {
-    let Some(path) = file(shared).filter(|path| path.exists()) else { return };
-    let text = tidegate_runtime::text_file::read(&path).map_err(|error| error.to_string());
-    match text.and_then(|text| tidegate_json::from_str::<BTreeMap<String, String>>(&text).map_err(|error| error.to_string())) {
-        Ok(records) => {
-            *shared.quality.own() =
-                Analysis::restore(records.iter().map(|(key, json)| (&**key, json.as_bytes())), shared.clock.unix_millis());
-            step(shared);
-        }
-        Err(error) => {
-            tracing::warn!(path = %path.display(), error, "findings and experiments start anew, because their file cannot be read")
-        }
+    let now_ms = shared.clock.unix_millis();
+    if let Some(records) = file(shared).and_then(read::<BTreeMap<String, String>>) {
+        *shared.quality.own() = Analysis::restore(records.iter().map(|(key, json)| (&**key, json.as_bytes())), now_ms);
+        step(shared);
     }
+    if let Some(directives) = directives_file(shared).and_then(read) {
+        shared.quality.recall(directives, now_ms);
+    }
+}
+
+fn read<T: DeserializeOwned>(path: PathBuf) -> Option<T> {
+    let text = tidegate_runtime::text_file::read(Some(&path).filter(|path| path.exists())?).map_err(|error| error.to_string());
+    let warn = |error: &String| tracing::warn!(path = %path.display(), error, "findings and experiments start anew, because their file cannot be read");
+    text.and_then(|text| tidegate_json::from_str(&text).map_err(|error| error.to_string())).inspect_err(warn).ok()
 }
 
 /// Analyzes four times a second, until `stop`.
 pub(crate) async fn analyze(shared: Arc<Shared>, stop: Shutdown) {
     let (path, mut saved, mut is_failing) = (file(&shared), (0, 0), false);
+    let mut kept = None;
     while !stop.is_requested() {
         // The timeout only ends the wait.
         let _ = tokio::time::timeout(STEP_EVERY, stop.requested()).await;
         step(&shared);
+        keep_directives(&shared, &mut kept).await;
         let Some(path) = path.clone() else { continue };
         let records = {
             let (mut own, now_ms) = (shared.quality.own(), shared.clock.unix_millis());
@@ -73,15 +81,36 @@ pub(crate) async fn analyze(shared: Arc<Shared>, stop: Shutdown) {
     }
 }
 
+/// Writes them if they differ from those that were `kept`.
+async fn keep_directives(shared: &Shared, kept: &mut Option<Directives>) {
+    let Some(path) = directives_file(shared) else { return };
+    let steering = Arc::clone(&shared.quality.steering());
+    if !steering.allows_splits || kept.as_ref() == Some(&steering.directives) {
+        return;
+    }
+    *kept = Some(steering.directives.clone());
+    let written = tokio::task::spawn_blocking(move || save(&path, &steering.directives)).await.unwrap_or_else(|error| Err(error.into()));
+    if let Err(error) = written {
+        tracing::warn!(%error, "findings and splits cannot be saved in `control.state_dir`, and would not survive a restart without the control plane");
+    }
+}
+
 fn step(shared: &Shared) {
+    if shared.may_store(FeatureLevel::V5) {
+        shared.quality.own().finalize();
+    }
     shared.quality.step(&shared.state.load().config.policies.experiments, Timestamp(shared.clock.micros()), shared.clock.unix_millis());
 }
 
-fn file(shared: &Shared) -> Option<std::path::PathBuf> {
+fn file(shared: &Shared) -> Option<PathBuf> {
     shared.config.ledger.directory.as_ref().filter(|_| shared.config.control.is_none()).map(|directory| directory.join("quality.json"))
 }
 
-fn save(path: &Path, records: &BTreeMap<String, String>) -> std::io::Result<()> {
+fn directives_file(shared: &Shared) -> Option<PathBuf> {
+    Some(shared.config.control.as_ref()?.state_dir.as_ref()?.join("directives.json"))
+}
+
+fn save(path: &Path, records: &impl Serialize) -> std::io::Result<()> {
     let partial = path.with_extension("partial");
     std::fs::write(&partial, serde_json::to_vec(records)?)?;
     std::fs::File::open(&partial)?.sync_all()?;

@@ -1,26 +1,36 @@
 //! A request's place in an experiment, and the generation id that carries it to whichever edge gets the feedback.
 
+use std::sync::Arc;
+
 use secrecy::ExposeSecret;
-use tidegate_quality::{Assignment, Variant};
+use tidegate_quality::{Assignment, Tally, Variant};
 use tidegate_routing::{EndpointIndex, ModelIndex};
 use ulid::Ulid;
 
 use crate::active_config::auth::Caller;
 use crate::active_config::hash;
 use crate::active_config::state::{ActiveExperiment, RoutingState};
+use crate::shared::Shared;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct Enrollment {
     /// The position in the experiments of the request's configuration.
     pub(crate) at: usize,
     pub(crate) assignment: Assignment,
     /// The model that is to serve it. Any other is a fallback, which counts as an error.
     pub(crate) model: ModelIndex,
+    /// The client's, also for a copy.
+    pub(crate) workspace: Option<Arc<str>>,
 }
 
 impl Enrollment {
     pub(crate) fn experiment<'a>(&self, state: &'a RoutingState) -> &'a ActiveExperiment {
         &state.experiments[self.at]
+    }
+
+    /// Changes the tally that it counts in.
+    pub(crate) fn tally(&self, shared: &Shared, state: &RoutingState, change: impl FnOnce(&mut Tally)) {
+        self.experiment(state).tally(shared, self.workspace.as_deref(), change);
     }
 
     /// Whether an endpoint belongs to its variant. Any other is a fallback.
@@ -42,7 +52,7 @@ impl Enrollment {
 /// The split, variant and group of a generation, if its id was stamped for this owner.
 pub(crate) fn stamped<'a>(id: &str, state: &'a RoutingState, owner: &Caller) -> Option<(&'a ActiveExperiment, Variant, u8)> {
     let (id, workspace) = (parse(id)?, owner.account().workspace.clone());
-    let mut splits = state.experiments.iter().filter(|one| one.payer.is_none() && one.config.includes(workspace.as_deref()));
+    let mut splits = state.experiments.iter().filter(|one| !one.is_shadow() && one.config.includes(workspace.as_deref()));
     let split = splits.find(|split| check(id & !CHECK_BITS, split, state, owner) == id & CHECK_BITS)?;
     let place = (id >> PLACE_SHIFT) as u8;
     Some((split, if place & 0x20 == 0 { Variant::Baseline } else { Variant::Candidate }, place & 0x1f))

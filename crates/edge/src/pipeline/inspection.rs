@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tidegate_proto::FeatureLevel;
 use tidegate_quality::{Check, Inspected, Response, Sample, TurnKind, inspect};
 use tidegate_routing::{AttemptPlan, Timestamp};
 use tidegate_wire::{Facts, FinishReason, ToolVerdict};
@@ -13,7 +14,6 @@ use crate::active_config::hash;
 use crate::context::RequestContext;
 use crate::health::quality::Turn;
 use crate::shared::Shared;
-use tidegate_proto::FeatureLevel;
 
 /// A complete response.
 pub(crate) struct Case {
@@ -71,10 +71,8 @@ impl Case {
         let body = (wanted.inspection && self.writes_only_text()).then(|| recording.body()).flatten();
         let inspection =
             body.as_ref().and_then(|body| inspect(call, &Response { body, facts, tool_calls, max_output, has_format: sampled.has_format }));
-        if let Some((enrollment, inspection)) = enrollment.zip(inspection) {
-            shared
-                .quality
-                .tally(enrollment.experiment(state).id, |tally| tally.add_inspected(enrollment.assignment, inspection.defect.is_none()));
+        if let Some((enrollment, inspection)) = enrollment.as_ref().zip(inspection) {
+            enrollment.tally(shared, state, |tally| tally.add_inspected(enrollment.assignment, inspection.defect.is_none()));
         }
         // A copy would give its tenant a second vote.
         if context.is_internal || (inspection.is_none() && cache_hit.is_none()) {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use tidegate_quality::{Transcript, Variant};
+use tidegate_quality::{Tally, Transcript, Variant};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::{Api, Call, ReadLimits};
 use tokio::sync::oneshot;
@@ -31,33 +31,37 @@ struct Shadow {
 
 /// Starts the copy of an original that has ended, if there is room for it.
 pub(crate) fn start(worker: &Arc<Worker>, context: &Arc<RequestContext>, enrollment: Enrollment, original: Ended, is_complete: bool) {
-    let (quality, id) = (&worker.shared.quality, enrollment.experiment(&context.state).id);
-    let (Ok(place), Some(recording)) = (Arc::clone(&quality.shadows).try_acquire_owned(), original.recording) else {
-        return quality.tally(id, |tally| tally.skipped += 1);
+    let (Ok(place), Some(recording)) = (Arc::clone(&worker.shared.quality.shadows).try_acquire_owned(), original.recording) else {
+        return enrollment.tally(&worker.shared, &context.state, |tally| tally.skipped += 1);
     };
     let shadow = Shadow { worker: Arc::clone(worker), context: Arc::clone(context), enrollment, original: recording };
     worker.spawn_beside("shadow", async move {
-        let (experiment, quality, assignment) = (shadow.experiment(), &shadow.worker.shared.quality, enrollment.assignment);
-        let copy = Enrollment { assignment: assignment.on(Variant::Candidate), model: experiment.candidate, ..enrollment };
+        let experiment = shadow.experiment();
+        let assignment = shadow.enrollment.assignment;
+        let copy = Enrollment { assignment: assignment.on(Variant::Candidate), model: experiment.candidate, ..shadow.enrollment.clone() };
         let AttemptInput { call, policy, .. } = shadow.input();
         let call = policy.with_defaults_of(&experiment.config.candidate, call, &shadow.context.state).unwrap_or_else(|| call.clone());
         let Some(copied) = shadow.send(call, experiment.candidate, Some(copy)).await else {
-            return quality.tally(id, |tally| tally.skipped += 1);
+            return shadow.tally(|tally| tally.skipped += 1);
         };
-        quality.tally(id, |tally| {
+        shadow.tally(|tally| {
             tally.add(assignment, original.outcome);
-            tally.add(copy.assignment, copied.outcome);
+            tally.add(assignment.on(Variant::Candidate), copied.outcome);
         });
         if let Some(copied) = copied.recording.filter(|_| is_complete && !copied.outcome.is_error)
             && let Some(winner) = shadow.judge(copied).await
         {
-            quality.tally(id, |tally| tally.add_verdict(assignment, winner));
+            shadow.tally(|tally| tally.add_verdict(assignment, winner));
         }
         drop(place);
     });
 }
 
 impl Shadow {
+    fn tally(&self, change: impl FnOnce(&mut Tally)) {
+        self.enrollment.tally(&self.worker.shared, &self.context.state, change);
+    }
+
     fn experiment(&self) -> &ActiveExperiment {
         self.enrollment.experiment(&self.context.state)
     }
@@ -68,11 +72,21 @@ impl Shadow {
 
     /// `None` if nothing was sent.
     async fn send(&self, call: Call, model: ModelIndex, enrollment: Option<Enrollment>) -> Option<Ended> {
-        let (experiment, quality, (sender, ended)) = (self.experiment(), &self.worker.shared.quality, oneshot::channel());
-        let (state, payer, part) = (&self.context.state, experiment.payer.as_ref()?, Part::Copy { enrollment, on_behalf_of: self.context.caller.account(), ended: sender });
-        let provider = experiment.config.provider.as_deref().filter(|_| enrollment.is_some());
-        let sent =
-            Box::pin(internal::run(&self.worker, Internal { state, payer, original: self.input(), conversation: self.context.conversation, call, model, provider, part })).await;
+        let experiment = self.experiment();
+        let quality = &self.worker.shared.quality;
+        let limit = quality.steering().directives.limit_of(&experiment.config);
+        let (sender, ended) = oneshot::channel();
+        let internal = Internal {
+            state: &self.context.state,
+            payer: &experiment.payer(limit),
+            original: self.input(),
+            conversation: self.context.conversation,
+            call,
+            model,
+            provider: experiment.config.provider.as_deref().filter(|_| enrollment.is_some()),
+            part: Part::Copy { enrollment, on_behalf_of: self.context.caller.account(), ended: sender },
+        };
+        let sent = Box::pin(internal::run(&self.worker, internal)).await;
         // One large request does not end it. While other copies run, their reservations may be all that fills the budget.
         let budget = experiment.config.shadow.as_ref().map_or(0, |shadow| shadow.budget);
         if let Err(EdgeError::Quota(refused)) = &sent
@@ -80,11 +94,11 @@ impl Shadow {
             && refused.refusal.remaining <= (budget / 10).cast_signed()
             && quality.running_shadows() == 1
         {
-            quality.tally(experiment.id, |tally| tally.exhausted_budget = budget);
+            self.tally(|tally| tally.exhausted_budget = limit);
         }
         sent.inspect_err(|error| tracing::debug!(?error, experiment = experiment.config.name, "shadow traffic was not sent")).ok()?;
         let ended = ended.await.ok()?;
-        quality.tally(experiment.id, |tally| tally.spent += ended.outcome.cost);
+        self.tally(|tally| tally.spent += ended.outcome.cost);
         Some(ended)
     }
 

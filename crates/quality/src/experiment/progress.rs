@@ -1,141 +1,239 @@
-//! The data of one experiment, and the rules by which it stops.
+//! The data of one experiment, by share and workspace, and its records.
+//!
+//! Below feature level 5 there is only one tally, in the record `progress`. An experiment that has begun so keeps it as its first period.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::estimate::{Metric, Pair};
-use super::tally::Tally;
+use super::given::{Chunk, Given};
+use super::tally::{Slice, Tally};
 use super::{Experiment, Feedback};
 use crate::hash;
+use crate::record::Entry;
 
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    pub(super) head: Head,
+    unsliced: Option<Unsliced>,
+    slices: BTreeMap<u64, Sliced>,
+    given: Given,
+    /// Since `recent_ms`, by share. Weeks of good data would hide a new fault.
+    recent: BTreeMap<u32, Tally>,
+    recent_ms: u64,
+    /// When the last feedback came.
+    feedback_ms: u64,
+}
+
+/// The record `experiment`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Progress {
-    pub(super) tally: Tally,
+pub(super) struct Head {
+    name: String,
     /// When the first and the last request were reported.
-    pub(crate) first_ms: u64,
+    pub(super) first_ms: u64,
     pub(super) last_ms: u64,
     /// Scores whose name found no room.
     pub(super) ignored_scores: u64,
+    /// Each share, with the time from which it was in force. The oldest first.
+    shares: Vec<(u64, u32)>,
+    /// US dollars in the periods that were dropped.
+    dropped_spent: f64,
     /// Counts up with each change.
-    pub(crate) version: u64,
-    /// Since `recent_ms`. Weeks of good data would hide a new fault in the whole tally.
-    #[serde(skip)]
-    recent: Tally,
-    #[serde(skip)]
-    recent_ms: u64,
-    /// The newer and the older values of feedback with their times, so that a repeat can replace them.
-    #[serde(skip)]
-    given: [HashMap<u64, (f64, u64)>; 2],
+    version: u64,
 }
 
-/// Why an experiment has stopped.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stop {
-    /// For people.
-    pub reason: String,
-    /// When.
-    pub at_ms: u64,
-    /// Hash of the limits or the budget. With others, the experiment runs again.
-    bounds: u64,
+/// The record `progress`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Unsliced {
+    tally: Tally,
+    first_ms: u64,
+    last_ms: u64,
+    ignored_scores: u64,
+    version: u64,
 }
 
-impl Stop {
-    /// Whether it holds for the experiment as it is configured now.
-    #[must_use]
-    pub fn holds(&self, experiment: &Experiment) -> bool {
-        self.bounds == bounds(experiment)
-    }
+/// The record `slice`.
+#[derive(Debug, Serialize, Deserialize)]
+struct Sliced {
+    slice: Slice,
+    tally: Tally,
+    version: u64,
 }
 
 impl Progress {
-    pub(crate) fn add(&mut self, tally: &Tally, now_ms: u64) {
-        if now_ms.saturating_sub(self.recent_ms) >= RECENT_MS {
-            (self.recent, self.recent_ms) = (Tally::default(), now_ms);
+    /// Takes a record of the stored form, if it is one of an experiment.
+    pub(crate) fn restore(all: &mut BTreeMap<u64, Self>, kind: &str, id: u64, json: &[u8]) {
+        match kind {
+            "experiment" if let Ok(head) = tidegate_json::from_slice(json) => all.entry(id).or_default().head = head,
+            "progress" if let Ok(unsliced) = tidegate_json::from_slice::<Unsliced>(json) => {
+                let progress = all.entry(id).or_default();
+                if progress.head.version == 0 {
+                    let Unsliced { first_ms, last_ms, ignored_scores, .. } = unsliced;
+                    progress.head = Head { first_ms, last_ms, ignored_scores, ..Head::default() };
+                }
+                progress.unsliced = Some(unsliced);
+            }
+            "slice" if let Ok(sliced) = tidegate_json::from_slice::<Sliced>(json) => {
+                all.entry(sliced.slice.experiment).or_default().slices.insert(id, sliced);
+            }
+            "feedback" if let Ok(chunk) = tidegate_json::from_slice::<Chunk>(json) => {
+                all.entry(chunk.experiment).or_default().given.restore(chunk);
+            }
+            _ => {}
         }
-        self.tally.merge(tally);
-        self.recent.merge(tally);
-        if !tally.baseline.is_empty() || !tally.candidate.is_empty() || tally.eligible > 0 {
-            self.first_ms = if self.first_ms == 0 { now_ms } else { self.first_ms };
-            self.last_ms = now_ms;
-        }
-        self.version += 1;
     }
 
-    pub(crate) fn add_feedback(&mut self, feedback: &Feedback) {
-        self.version += 1;
+    pub(crate) fn entries(&self, id: u64, is_finalized: bool, now_ms: u64) -> impl Iterator<Item = Entry<'_>> {
+        // Young data changes most, and somebody is probably watching it. Feedback cannot be measured again.
+        let longest_ms = if now_ms.saturating_sub(self.feedback_ms) < 60_000 { 5_000 } else { 60_000 };
+        let pause_ms = (now_ms.saturating_sub(self.head.first_ms) / 30).clamp(1_000, longest_ms);
+        let unsliced = self.unsliced.iter().map(move |one| Entry::of("progress", id, one.version, pause_ms, one));
+        let slices = self.slices.iter().map(move |(id, one)| Entry::of("slice", *id, one.version, pause_ms, one));
+        let chunks = self.given.chunks();
+        let chunks =
+            chunks.map(move |one| Entry::of("feedback", hash::of_numbers([id, one.number]), one.values.len() as u64, pause_ms, one));
+        let head = Entry::of("experiment", id, self.head.version, pause_ms, &self.head);
+        unsliced.chain([head].into_iter().chain(slices).chain(chunks).filter(move |_| is_finalized))
+    }
+
+    /// Notes how it is configured now.
+    pub(crate) fn follow(&mut self, experiment: &Experiment, now_ms: u64) {
+        let Head { name, shares, version, .. } = &mut self.head;
+        if shares.last().is_none_or(|(_, share)| *share != experiment.share_ppm()) {
+            name.clone_from(&experiment.name);
+            shares.push((now_ms, experiment.share_ppm()));
+            shares.drain(..shares.len().saturating_sub(MAX_SLICES));
+            *version += 1;
+        }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.head.name
+    }
+
+    /// Whether it has begun below feature level 5.
+    pub(crate) fn is_earlier(&self) -> bool {
+        self.unsliced.is_some()
+    }
+
+    /// Without a slice, it goes into the one tally.
+    pub(crate) fn add(&mut self, slice: Option<&Slice>, tally: &Tally, now_ms: u64) {
+        if now_ms.saturating_sub(self.recent_ms) >= RECENT_MS {
+            self.recent.clear();
+            self.recent_ms = now_ms;
+        }
+        self.recent.entry(slice.map_or(u32::MAX, |slice| slice.share)).or_default().merge(tally);
+        if !tally.baseline.is_empty() || !tally.candidate.is_empty() || tally.eligible > 0 {
+            self.head.first_ms = if self.head.first_ms == 0 { now_ms } else { self.head.first_ms };
+            self.head.last_ms = now_ms;
+        }
+        let own = self.change(slice);
+        own.merge(tally);
+        if slice.is_none() {
+            own.eligible_cost = 0.0;
+        }
+    }
+
+    pub(crate) fn add_feedback(&mut self, feedback: &Feedback, is_finalized: bool, now_ms: u64) {
         let (name, value) = feedback.score.as_ref().map_or(("", 1.0), |(name, value)| (name, *value));
-        let names = self.tally.score_names();
-        if !name.is_empty() && names.len() >= MAX_SCORES && !names.contains(name) {
-            self.ignored_scores += 1;
+        let slice = self.slice_of(feedback).filter(|_| is_finalized);
+        let is_new_name =
+            !name.is_empty() && !self.tallies().any(|tally| tally.ranges.contains_key(name) || tally.score_names().contains(name));
+        if is_new_name && self.tallies().flat_map(Tally::score_names).collect::<BTreeSet<_>>().len() >= MAX_SCORES {
+            self.head.ignored_scores += 1;
+            self.change(slice.as_ref());
             return;
         }
-        if self.given[0].len() >= MAX_GIVEN {
-            self.given = [HashMap::new(), std::mem::take(&mut self.given[0])];
-        }
         let key = hash::of_numbers([&*feedback.generation, name].map(hash::of_text));
-        let before = self.given.iter().find_map(|given| given.get(&key)).copied();
+        let before = self.given.get(key);
         if before.is_some_and(|(_, at_ms)| at_ms > feedback.at_ms) {
             return;
         }
-        self.given[0].insert(key, (value, feedback.at_ms));
-        let group = self.tally.group(feedback.variant, feedback.group);
+        self.given.insert(feedback.experiment, key, value, feedback.at_ms);
+        self.feedback_ms = now_ms;
+        let tally = self.change(slice.as_ref());
+        if !name.is_empty() && slice.is_some() {
+            tally.widen(name, (value, value));
+        }
+        let group = tally.group(feedback.variant, feedback.group);
         let sum = if name.is_empty() { &mut group.complaints } else { group.scores.entry(name.to_owned()).or_default() };
-        match before {
+        match before.filter(|_| sum.1 > 0) {
             Some((before, _)) => sum.0 += value - before,
             None => sum.add(value),
         }
     }
 
-    /// Whether the experiment must stop now.
-    pub(crate) fn stop(&self, experiment: &Experiment, now_ms: u64) -> Option<Stop> {
-        let reason = match &experiment.shadow {
-            Some(shadow) => (self.tally.spent * 1e6 >= shadow.budget as f64 || self.tally.exhausted_budget >= shadow.budget)
-                .then(|| "the budget is spent".to_owned()),
-            None => breach(&self.tally, experiment).or_else(|| breach(&self.recent, experiment)),
-        };
-        Some(Stop { reason: reason?, at_ms: now_ms, bounds: bounds(experiment) })
-    }
-}
-
-/// The first limit that the candidate exceeds beyond doubt.
-fn breach(tally: &Tally, Experiment { limits, .. }: &Experiment) -> Option<String> {
-    let checks = [
-        (Metric::Errors, ("errors", limits.errors), "errors", 10.0),
-        (Metric::Invalid, ("invalid", limits.invalid), "invalid responses", 10.0),
-        (Metric::Latency, ("latency", limits.latency), "the response time", 30.0),
-        (Metric::Cost, ("cost", limits.cost), "the cost per conversation", 50.0),
-    ];
-    checks.into_iter().find_map(|(metric, (name, limit), what, least)| {
-        let (pair, is_share) = (Pair::of(tally, metric), matches!(metric, Metric::Errors | Metric::Invalid));
-        if pair.conversations() < least {
-            // With a high share, there may never be a baseline.
-            let own = (is_share && pair.candidate.conversations >= least).then(|| pair.estimate(&pair.candidate, BEYOND_DOUBT))?;
-            let reason = format!("{what} are at {:.0}% without a baseline, and `limits.{name}` is {limit}", own.value * 100.0);
-            return (own.low > ASSUMED_BASELINE + limit && pair.baseline.value <= ASSUMED_BASELINE).then_some(reason);
+    /// `None` for a generation from the time of the one tally.
+    fn slice_of(&self, feedback: &Feedback) -> Option<Slice> {
+        if self.unsliced.as_ref().is_some_and(|unsliced| feedback.created_ms <= unsliced.last_ms) {
+            return None;
         }
-        let change = pair.change(BEYOND_DOUBT).filter(|change| change.low > limit)?.value;
-        Some(match metric {
-            Metric::Errors | Metric::Invalid => format!("{what} rose by {:.1} points, and `limits.{name}` is {limit}", change * 100.0),
-            _ => format!("{what} is {change:.2} times the baseline's, and `limits.{name}` is {limit}"),
-        })
-    })
-}
+        let shares = &self.head.shares;
+        let (_, share) = shares.iter().rfind(|(from_ms, _)| *from_ms <= feedback.created_ms).or(shares.first())?;
+        Some(Slice { experiment: feedback.experiment, share: *share, workspace: feedback.workspace.clone() })
+    }
 
-fn bounds(Experiment { limits, shadow, .. }: &Experiment) -> u64 {
-    match shadow {
-        Some(shadow) => shadow.budget,
-        None => hash::of_numbers([limits.errors, limits.invalid, limits.latency, limits.cost].map(f64::to_bits)),
+    /// The tally that is about to change.
+    fn change(&mut self, slice: Option<&Slice>) -> &mut Tally {
+        self.head.version += 1;
+        let Some(slice) = slice else {
+            let Head { first_ms, last_ms, ignored_scores, .. } = self.head;
+            let unsliced = self.unsliced.get_or_insert_default();
+            if self.slices.is_empty() {
+                unsliced.first_ms = first_ms;
+                unsliced.last_ms = last_ms;
+            }
+            unsliced.ignored_scores = ignored_scores;
+            unsliced.version += 1;
+            return &mut unsliced.tally;
+        };
+        let has_room = self.slices.len() < MAX_NAMED_SLICES || self.slices.contains_key(&slice.id());
+        let slice = if has_room { slice.clone() } else { slice.without_workspace() };
+        if self.slices.len() >= MAX_SLICES && !self.slices.contains_key(&slice.id()) {
+            self.drop_oldest_period();
+        }
+        let sliced = self.slices.entry(slice.id()).or_insert_with(|| Sliced { slice, tally: Tally::default(), version: 0 });
+        sliced.version = self.head.version;
+        &mut sliced.tally
+    }
+
+    fn drop_oldest_period(&mut self) {
+        let last_used = |share: &u32| self.head.shares.iter().rposition(|(_, own)| own == share);
+        let oldest = self.slices.values().map(|sliced| sliced.slice.share).min_by_key(last_used);
+        let dropped = self.slices.extract_if(.., |_, sliced| Some(sliced.slice.share) == oldest);
+        self.head.dropped_spent += dropped.map(|(_, sliced)| sliced.tally.spent).sum::<f64>();
+    }
+
+    pub(super) fn tallies(&self) -> impl Iterator<Item = &Tally> {
+        self.unsliced.iter().map(|unsliced| &unsliced.tally).chain(self.slices.values().map(|sliced| &sliced.tally))
+    }
+
+    /// US dollars for shadow traffic.
+    pub(crate) fn spent(&self) -> f64 {
+        self.tallies().map(|tally| tally.spent).sum::<f64>() + self.head.dropped_spent
+    }
+
+    /// One tally for each share, of all workspaces or `only` of some.
+    pub(super) fn periods(&self, only: Option<&BTreeSet<String>>) -> Vec<Tally> {
+        let mut periods = BTreeMap::<u32, Tally>::new();
+        for Sliced { slice, tally, .. } in self.slices.values().filter(|one| only.is_none_or(|only| only.contains(&one.slice.workspace))) {
+            periods.entry(slice.share).or_default().merge(tally);
+        }
+        self.unsliced.iter().filter(|_| only.is_none()).map(|unsliced| unsliced.tally.clone()).chain(periods.into_values()).collect()
+    }
+
+    /// The periods of up to an hour.
+    pub(super) fn recent(&self) -> Vec<Tally> {
+        self.recent.values().cloned().collect()
     }
 }
 
-/// Standard errors. Far more than in a report, because limits are checked again and again.
-const BEYOND_DOUBT: f64 = 4.0;
-/// The share of errors, and of invalid responses, that a baseline without enough data is assumed to have.
-const ASSUMED_BASELINE: f64 = 0.2;
 const RECENT_MS: u64 = 3_600_000;
-/// With more, the data would not fit into one entry of the log.
+/// With more, a slice would not fit into one entry of the log.
 const MAX_SCORES: usize = 4;
-/// About 3 MB.
-const MAX_GIVEN: usize = 50_000;
+/// Each has up to 48 KB.
+const MAX_SLICES: usize = 32;
+/// The others are for all further workspaces together, under further shares.
+const MAX_NAMED_SLICES: usize = 24;

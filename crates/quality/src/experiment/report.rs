@@ -1,11 +1,13 @@
 //! The report of an experiment, for the admin API, the CLI and the console.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
-use super::Experiment;
-use super::estimate::{Metric, Pair};
-use super::progress::{Progress, Stop};
-use super::tally::Groups;
+use super::estimate::{Metric, Pair, Ratio};
+use super::progress::Progress;
+use super::tally::{Groups, Tally};
+use super::{Conclusion, Experiment, Stop};
 use crate::interval::Estimate;
 
 /// What an experiment has shown so far.
@@ -30,7 +32,13 @@ pub struct ExperimentReport {
     pub candidate: VariantSize,
     /// One for each metric.
     pub comparisons: Vec<Comparison>,
-    /// Null without enough data.
+    /// What they add up to. A release before 0.4.0 has none.
+    #[serde(default)]
+    pub conclusion: Option<Conclusion>,
+    /// The YAML that gives the candidate all of the traffic. Null unless it is good enough, and has less.
+    #[serde(default)]
+    pub promotion: Option<String>,
+    /// Null without enough data, or with less than a day of it.
     pub monthly_saving: Option<Saving>,
     /// Requests that did not take part: the candidate could not serve them, or shadow traffic had no room.
     pub skipped: u64,
@@ -130,16 +138,27 @@ pub struct Saving {
 }
 
 impl Progress {
-    pub(crate) fn report(&self, experiment: &Experiment, stop: Option<&Stop>, now_ms: u64) -> ExperimentReport {
-        let (tally, shadow) = (&self.tally, experiment.shadow.as_ref());
+    /// Of all workspaces, or `only` of some. That has nothing of the others.
+    pub(crate) fn report(
+        &self,
+        experiment: &Experiment,
+        stop: Option<&Stop>,
+        only: Option<&BTreeSet<String>>,
+        now_ms: u64,
+    ) -> ExperimentReport {
+        let shadow = experiment.shadow.as_ref();
+        let periods = &self.periods(only);
+        let mut tally = Tally::default();
+        periods.iter().for_each(|period| tally.merge(period));
         let (status, reason) = match (shadow, stop.filter(|stop| stop.holds(experiment))) {
+            (None, Some(_)) if only.is_some() => (Status::Stopped, Some("the candidate has exceeded a limit".to_owned())),
             (None, Some(stop)) => (Status::Stopped, Some(stop.reason.clone())),
             (Some(_), Some(stop)) => (Status::Ended, Some(stop.reason.clone())),
             (Some(shadow), None) if now_ms / 1_000 >= shadow.until => (Status::Ended, Some("its end date has passed".to_owned())),
             (_, None) => (Status::Running, None),
         };
         // A copy that fails costs nothing, and has no fallback that would.
-        let has_cost = shadow.is_none() || Pair::of(tally, Metric::Errors).difference(Z).low <= MAX_FAILED_COPIES;
+        let has_cost = shadow.is_none() || Pair::of(periods, Metric::Errors).difference(Z).low <= MAX_FAILED_COPIES;
         let mut metrics: Vec<_> = has_cost.then_some(Metric::Cost).into_iter().chain([Metric::Latency]).collect();
         metrics.extend(tally.baseline.values().any(|group| group.first_token.1 > 0).then_some(Metric::FirstToken));
         metrics.extend([Metric::Errors, Metric::Invalid]);
@@ -147,34 +166,56 @@ impl Progress {
         metrics.extend(shadow.and_then(|shadow| shadow.judge.as_ref()).map(|_| Metric::Judge));
         metrics.extend(tally.score_names().into_iter().map(Metric::Score));
         let at = experiment.provider.as_ref().map(|provider| format!(" at {provider}")).unwrap_or_default();
+        let pairs: Vec<Pair<'_>> = metrics.iter().map(|metric| Pair::of(periods, *metric)).collect();
+        let comparisons: Vec<Comparison> =
+            metrics.iter().zip(&pairs).map(|(metric, pair)| Comparison::of(*metric, pair, experiment)).collect();
+        let baseline = VariantSize::of(experiment.model.clone(), &tally.baseline);
+        let candidate = VariantSize::of(format!("{}{at}", experiment.candidate), &tally.candidate);
+        let conversations = candidate.conversations + if shadow.is_some() { 0 } else { baseline.conversations };
+        let measured: Vec<_> = comparisons.iter().zip(pairs.iter().map(Pair::conversations)).collect();
+        let conclusion = Conclusion::of(experiment, &measured, status == Status::Stopped, conversations, LEAST_CONVERSATIONS);
+        let can_be_promoted = conclusion == Conclusion::GoodEnough && only.is_none() && (shadow.is_some() || experiment.share < 1.0);
+        let included = |only: &BTreeSet<String>| only.iter().filter(|name| experiment.includes(Some(name))).cloned().collect();
         ExperimentReport {
             name: experiment.name.clone(),
             kind: if shadow.is_some() { "shadow" } else { "split" }.to_owned(),
             status,
             reason,
             share: experiment.share,
-            workspaces: experiment.workspaces.clone(),
-            baseline: VariantSize::of(experiment.model.clone(), &tally.baseline),
-            candidate: VariantSize::of(format!("{}{at}", experiment.candidate), &tally.candidate),
-            comparisons: metrics.into_iter().map(|metric| Comparison::of(metric, &Pair::of(tally, metric), experiment)).collect(),
-            monthly_saving: self.saving(experiment).filter(|_| has_cost),
+            workspaces: only.map_or_else(|| experiment.workspaces.clone(), included),
+            baseline,
+            candidate,
+            comparisons,
+            conclusion: Some(conclusion),
+            promotion: can_be_promoted.then(|| experiment.promotion()),
+            monthly_saving: self.saving(experiment, periods).filter(|_| has_cost),
             skipped: tally.skipped,
-            ignored_scores: self.ignored_scores,
+            ignored_scores: if only.is_some() { 0 } else { self.head.ignored_scores },
             judged: shadow.and_then(|shadow| shadow.judge.as_ref()).map(|_| tally.candidate.values().map(|group| group.judge.1).sum()),
-            spent_usd: shadow.map(|_| tally.spent),
-            budget_usd: shadow.map(|shadow| shadow.budget as f64 / 1e6),
+            spent_usd: shadow.map(|_| if only.is_some() { tally.spent } else { self.spent() }),
+            budget_usd: shadow.filter(|_| only.is_none()).map(|shadow| shadow.budget as f64 / 1e6),
         }
     }
 
-    fn saving(&self, experiment: &Experiment) -> Option<Saving> {
-        let cost = Some(Pair::of(&self.tally, Metric::Cost)).filter(|cost| cost.conversations() >= LEAST_CONVERSATIONS)?;
-        let conversations = match experiment.shadow {
-            None => cost.baseline.count + cost.candidate.count,
-            Some(_) => cost.baseline.count * (self.tally.eligible as f64 / requests(&self.tally.baseline) as f64).max(1.0),
+    /// What the traffic would cost at the baseline, times the part of it that the candidate saves.
+    fn saving(&self, experiment: &Experiment, periods: &[Tally]) -> Option<Saving> {
+        let cost = Some(Pair::of(periods, Metric::Cost))
+            .filter(|cost| cost.conversations() >= LEAST_CONVERSATIONS && cost.baseline.value > 0.0)?;
+        let from_seconds = Some(self.head.last_ms.saturating_sub(self.head.first_ms) / 1_000).filter(|seconds| *seconds >= DAY_SECONDS)?;
+        let at_baseline = |period: &Tally| {
+            let [baseline, candidate] = [&period.baseline, &period.candidate].map(|groups| Ratio::of(groups, Metric::Cost));
+            let own = baseline.value * baseline.count;
+            match experiment.shadow {
+                Some(_) if period.eligible_cost > 0.0 => period.eligible_cost,
+                Some(_) => own * (period.eligible as f64 / requests(&period.baseline).max(1) as f64).max(1.0),
+                None if baseline.conversations >= LEAST_CONVERSATIONS || cost.candidate.value <= 0.0 => {
+                    own + baseline.value * candidate.count
+                }
+                None => own + candidate.value * candidate.count * cost.baseline.value / cost.candidate.value,
+            }
         };
-        let from_seconds = (self.last_ms.saturating_sub(self.first_ms) / 1_000).max(1);
-        let per_month = conversations * MONTH_SECONDS / from_seconds as f64;
-        Some(Saving { usd: cost.difference(Z).map(|more| -more * per_month), from_seconds })
+        let monthly = periods.iter().map(at_baseline).sum::<f64>() * (30 * DAY_SECONDS) as f64 / from_seconds as f64;
+        Some(Saving { usd: cost.difference(Z).map(|more| monthly * (-more / cost.baseline.value).min(1.0)), from_seconds })
     }
 }
 
@@ -184,7 +225,7 @@ impl ExperimentReport {
     pub fn setup(&self) -> String {
         let whose =
             if self.workspaces.iter().any(|name| name == "*") { String::new() } else { format!(" in {}", self.workspaces.join(", ")) };
-        let (kind, verb) = if self.budget_usd.is_some() { ("Shadow traffic", "are copied") } else { ("A split", "go") };
+        let (kind, verb) = if self.kind == "shadow" { ("Shadow traffic", "are copied") } else { ("A split", "go") };
         let percent = (self.share * 1e4).round() / 100.0;
         format!("{kind}: {percent}% of the conversations with {}{whose} {verb} to {}.", self.baseline.model, self.candidate.model)
     }
@@ -192,13 +233,14 @@ impl ExperimentReport {
     /// The monthly saving, as a sentence.
     #[must_use]
     pub fn saving_text(&self) -> String {
-        let Some(Saving { usd, from_seconds }) = self.monthly_saving else { return "Monthly saving: not enough data.".to_owned() };
+        let Some(Saving { usd, from_seconds }) = self.monthly_saving else {
+            return "Monthly saving: not enough data. It takes at least a day of traffic.".to_owned();
+        };
         let dollars = |usd: f64| format!("{}${}", if usd < 0.0 { "-" } else { "" }, significant(usd.abs()));
-        let time = match from_seconds {
-            ..120 => format!("{from_seconds} s"),
-            120..7_200 => format!("{} minutes", from_seconds / 60),
-            7_200..172_800 => format!("{} hours", from_seconds / 3_600),
-            _ => format!("{} days", from_seconds / 86_400),
+        let time = if from_seconds < 2 * DAY_SECONDS {
+            format!("{} hours", from_seconds / 3_600)
+        } else {
+            format!("{} days", from_seconds / DAY_SECONDS)
         };
         let (value, low, high) = (dollars(usd.value), dollars(usd.low), dollars(usd.high));
         format!("Monthly saving with only the candidate: {value} ({low} to {high}), extrapolated from {time} of traffic.")
@@ -246,7 +288,7 @@ impl Comparison {
             Metric::Judge => ("judge".into(), format!("Preferred by the model {judge}"), Unit::Share),
             Metric::Score(name) => (format!("score:{name}"), format!("Score: {name}"), Unit::Score),
         };
-        let estimate = |one: &super::estimate::Ratio| (one.conversations >= LEAST_CONVERSATIONS).then(|| pair.estimate(one, Z));
+        let estimate = |one: &Ratio| (one.conversations >= LEAST_CONVERSATIONS).then(|| pair.estimate(one, Z));
         let (baseline, candidate) = (estimate(&pair.baseline), estimate(&pair.candidate));
         let change = baseline.and(candidate).and_then(|_| pair.change(Z));
         let same = if matches!(unit, Unit::Usd | Unit::Seconds) { 1.0 } else { 0.0 };
@@ -321,4 +363,5 @@ const Z: f64 = 2.04;
 const LEAST_CONVERSATIONS: f64 = 50.0;
 /// Share of the copies, beyond that of the originals.
 const MAX_FAILED_COPIES: f64 = 0.05;
-const MONTH_SECONDS: f64 = 30.0 * 86_400.0;
+/// Less says little about a month, because traffic follows the hours of the day.
+const DAY_SECONDS: u64 = 86_400;

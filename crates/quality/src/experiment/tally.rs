@@ -7,6 +7,27 @@ use serde::{Deserialize, Serialize};
 
 use super::sketch::Sketch;
 use super::{Assignment, GROUPS, Variant};
+use crate::hash;
+
+/// The requests of an experiment that one tally is of.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Slice {
+    pub(crate) experiment: u64,
+    /// Millionths. Variants are compared only under the same share, because the traffic of another time may be different.
+    pub(super) share: u32,
+    /// Empty for requests without one, and for those of the workspaces that found no room.
+    pub(super) workspace: String,
+}
+
+impl Slice {
+    pub(crate) fn without_workspace(&self) -> Self {
+        Self { workspace: String::new(), ..*self }
+    }
+
+    pub(crate) fn id(&self) -> u64 {
+        hash::of_numbers([self.experiment, self.share.into(), hash::of_text(&self.workspace)])
+    }
+}
 
 /// Everything that was measured.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -16,12 +37,22 @@ pub struct Tally {
     pub(super) candidate: Groups,
     /// Requests that shadow traffic could have copied at a share of 1.
     pub eligible: u64,
+    /// US dollars for those.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub eligible_cost: f64,
     /// Requests within the share that did not take part.
     pub skipped: u64,
     /// US dollars for shadow traffic and its judge.
     pub spent: f64,
     /// An edge has found no room in the budget of this many micro-dollars.
     pub exhausted_budget: u64,
+    /// The lowest and the highest value of each score.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) ranges: BTreeMap<String, (f64, f64)>,
+}
+
+fn is_zero(value: &f64) -> bool {
+    *value == 0.0
 }
 
 pub(super) type Groups = BTreeMap<u8, Group>;
@@ -51,7 +82,7 @@ pub(super) struct Sum(pub(super) f64, pub(super) u64);
 pub struct Outcome {
     /// US dollars.
     pub cost: f64,
-    /// It failed, or a fallback served it.
+    /// It failed, was filtered, or a fallback served it.
     pub is_error: bool,
     /// To the end of the response; `None` if that did not come.
     pub latency: Option<Duration>,
@@ -89,9 +120,16 @@ impl Tally {
             groups.iter().for_each(|(number, group)| self.group(variant, *number).merge(group));
         }
         self.eligible += other.eligible;
+        self.eligible_cost += other.eligible_cost;
+        other.ranges.iter().for_each(|(name, range)| self.widen(name, *range));
         self.skipped += other.skipped;
         self.spent += other.spent;
         self.exhausted_budget = self.exhausted_budget.max(other.exhausted_budget);
+    }
+
+    pub(super) fn widen(&mut self, score: &str, (low, high): (f64, f64)) {
+        let range = self.ranges.entry(score.to_owned()).or_insert((low, high));
+        *range = (range.0.min(low), range.1.max(high));
     }
 
     pub(super) fn group(&mut self, variant: Variant, number: u8) -> &mut Group {
@@ -105,7 +143,6 @@ impl Tally {
 }
 
 impl Group {
-    /// Scores and complaints come as feedback, and are in no edge's tally.
     fn merge(&mut self, other: &Self) {
         self.conversations.merge(&other.conversations);
         let pairs = [
@@ -114,13 +151,19 @@ impl Group {
             (&mut self.latency, other.latency),
             (&mut self.first_token, other.first_token),
             (&mut self.invalid, other.invalid),
+            (&mut self.complaints, other.complaints),
             (&mut self.judge, other.judge),
         ];
-        pairs.into_iter().for_each(|(own, other)| *own = Sum(own.0 + other.0, own.1 + other.1));
+        pairs.into_iter().for_each(|(own, other)| own.merge(other));
+        other.scores.iter().for_each(|(name, sum)| self.scores.entry(name.clone()).or_default().merge(*sum));
     }
 }
 
 impl Sum {
+    fn merge(&mut self, other: Self) {
+        *self = Self(self.0 + other.0, self.1 + other.1);
+    }
+
     pub(super) fn add(&mut self, value: f64) {
         *self = Self(self.0 + value, self.1 + 1);
     }

@@ -174,5 +174,5 @@ impl Validator<'_> {
     }
 }
 
-/// Each has up to 48 KB in the replicated state.
+/// Each has about 50 KB in the replicated state for each of its workspaces and shares, and up to 3 MB in all.
 const MAX_EXPERIMENTS: usize = 32;

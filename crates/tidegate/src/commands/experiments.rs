@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use tidegate_quality::{Comparison, ExperimentReport, VariantSize};
+use tidegate_quality::{Comparison, Conclusion, ExperimentReport, VariantSize};
 
 use crate::admin_client::{AdminClient, ControlPlane};
 use crate::output::{Output, table};
@@ -13,6 +13,7 @@ use crate::output::{Output, table};
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Prints cost, latency, errors, invalid responses and scores of both models, each with its 95% confidence interval, and the monthly saving.
+The conclusion says whether the candidate is good enough, worse, or needs more data.
 Without a control node on this machine, it asks the edge at http://127.0.0.1:9090. See docs/experiments.md for how to start one.
 
 Examples:
@@ -61,6 +62,9 @@ fn render(report: &ExperimentReport) -> String {
     let head = ["", &report.baseline.model, &report.candidate.model, "change", "candidate is"];
     let rows = table(&head, sizes.into_iter().chain(report.comparisons.iter().map(row)));
     let reason = report.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-    let end = [report.saving_text()].into_iter().chain(report.notes()).collect::<Vec<_>>().join("\n");
+    let conclusion = report.conclusion.iter().map(Conclusion::text);
+    let promotion =
+        report.promotion.iter().map(|yaml| format!("\nTo give the candidate all of this traffic, apply:\n\n{}", yaml.trim_end()));
+    let end = conclusion.chain([report.saving_text()]).chain(report.notes()).chain(promotion).collect::<Vec<_>>().join("\n");
     format!("{} ({}{reason})\n{}\n\n{rows}\n{end}", report.name, report.status.as_str(), report.setup())
 }

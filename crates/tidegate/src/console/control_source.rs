@@ -134,8 +134,8 @@ impl Source for ControlSource {
         self.admin.health()
     }
 
-    fn experiments(&self) -> Result<ExperimentList> {
-        self.admin.experiments()
+    fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList> {
+        self.admin.experiments(only)
     }
 
     fn uptime(&self, endpoint: &str, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {

@@ -131,8 +131,8 @@ impl Source for StandaloneSource {
         self.edge.health()
     }
 
-    fn experiments(&self) -> Result<ExperimentList> {
-        self.edge.experiments()
+    fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList> {
+        self.edge.experiments(only)
     }
 
     fn uptime(&self, endpoint: &str, _: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {

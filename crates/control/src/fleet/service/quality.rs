@@ -1,12 +1,13 @@
 //! Carries the edges' reports of quality to the leader, whose analysis goes into the health entries of the log. Every node reads it from there.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tidegate_admin::read::{ExperimentList, QualityTable};
 use tidegate_proto::v1::QualityReport;
 use tidegate_proto::{FeatureLevel, Kind};
-use tidegate_quality::{Analysis, Experiment, Record, Report};
+use tidegate_quality::{Analysis, Directives, Experiment, Record, Report};
 use tidegate_routing::EndpointId;
 
 use super::clients::Clients;
@@ -34,13 +35,13 @@ impl FleetService {
             .filter(|json| !json.is_empty() && (self.inner.peers.leader)() != Leader::Unknown)
     }
 
-    /// The reports of all experiments, as of the log.
+    /// The reports of all experiments, as of the log. With `only`, they have just the requests of these workspaces.
     #[must_use]
-    pub fn experiments(&self) -> ExperimentList {
+    pub fn experiments(&self, only: Option<&BTreeSet<String>>) -> ExperimentList {
         let (state, now_ms) = (self.inner.peers.published.load(), self.inner.clock.unix_millis());
-        let analysis = Analysis::restore(state.health().quality(), now_ms);
+        let analysis = Analysis::restore(state.health().quality().filter(|(key, _)| Record::is_in_reports(key)), now_ms);
         let configured = self.inner.quality.lock().experiments(&state);
-        ExperimentList { scope: "mesh", experiments: configured.iter().map(|experiment| analysis.report(experiment, now_ms)).collect() }
+        ExperimentList { scope: "mesh", experiments: analysis.reports(&configured, only, now_ms) }
     }
 }
 
@@ -64,7 +65,7 @@ impl Quality {
         if health.has_quality_of(&self.directives.0) && !self.directives.1.is_empty() {
             return false;
         }
-        let directives = Analysis::restore(health.quality().filter(|(key, _)| Record::is_directive(key)), 0).directives();
+        let directives = Directives::read(health.quality());
         let json = Bytes::from(serde_json::to_vec(&directives).unwrap_or_default());
         std::mem::replace(&mut self.directives, (health.clone(), json)).1 != self.directives.1
     }
@@ -117,6 +118,9 @@ impl Inner {
         let (mut quality, now_ms) = (self.quality.lock(), self.clock.unix_millis());
         let (experiments, report) = (quality.experiments(state), std::mem::take(&mut quality.pending));
         let analysis = quality.analysis.get_or_insert_with(|| Analysis::restore(state.health().quality(), now_ms));
+        if state.feature_level() >= FeatureLevel::V5 {
+            analysis.finalize();
+        }
         let version = analysis.version();
         analysis.take(&report, &experiments, now_ms);
         if !analysis.tick(&experiments, now_ms) && analysis.version() == version {
@@ -131,7 +135,7 @@ impl Inner {
 }
 
 pub(super) fn table(health: &Health, configured: &ConfiguredFleet) -> QualityTable {
-    let analysis = Analysis::restore(health.quality().filter(|(key, _)| !key.starts_with("progress/")), 0);
+    let analysis = Analysis::restore(health.quality().filter(|(key, _)| Record::is_of_endpoints(key)), 0);
     let names = |id| configured.get(EndpointId(id)).map(|endpoint| (endpoint.name.clone(), endpoint.provider.clone()));
     QualityTable::of(analysis.findings(), analysis.valid_responses(), names)
 }

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use tidegate_quality::Experiment;
+use tidegate_proto::FeatureLevel;
+use tidegate_quality::{Experiment, Tally};
 use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_routing::{EndpointIndex, ModelIndex};
 
 use super::RoutingState;
 use crate::active_config::auth::Caller;
+use crate::shared::Shared;
 
 pub(crate) struct ActiveExperiment {
     pub(crate) config: Experiment,
@@ -17,11 +19,25 @@ pub(crate) struct ActiveExperiment {
     pub(crate) model: Option<ModelIndex>,
     pub(crate) candidate: ModelIndex,
     pub(crate) judge: Option<ModelIndex>,
-    /// Who pays for shadow traffic; `None` for a split.
-    pub(crate) payer: Option<Arc<Caller>>,
 }
 
 impl ActiveExperiment {
+    pub(crate) fn is_shadow(&self) -> bool {
+        self.config.shadow.is_some()
+    }
+
+    /// Who pays for shadow traffic, up to `limit` micro-dollars.
+    pub(crate) fn payer(&self, limit: u64) -> Arc<Caller> {
+        let limit = Limit::new(Scope::Key, Dimension::Spend(Window::Total), limit);
+        Arc::new(Caller::of_gateway(&tidegate_ledger::shadow_key(&self.config.name), limit))
+    }
+
+    /// Changes its tally of a workspace's requests.
+    pub(crate) fn tally(&self, shared: &Shared, workspace: Option<&str>, change: impl FnOnce(&mut Tally)) {
+        let slice = shared.may_store(FeatureLevel::V5).then(|| self.config.slice(workspace.unwrap_or_default()));
+        shared.quality.tally(self.id, slice, change);
+    }
+
     /// The endpoints of `model` that the experiment tries, if it names a provider.
     pub(crate) fn tried_endpoints(&self, model: ModelIndex, state: &RoutingState) -> Vec<EndpointIndex> {
         let is_tried = |endpoint: &EndpointIndex| Some(&state.target(*endpoint).provider.info.slug) == self.config.provider.as_ref();
@@ -30,16 +46,11 @@ impl ActiveExperiment {
 
     /// `None` while a server has not yet listed the candidate.
     pub(super) fn of(config: &Experiment, state: &RoutingState) -> Option<Self> {
-        let payer = config.shadow.as_ref().map(|shadow| {
-            let budget = Limit::new(Scope::Key, Dimension::Spend(Window::Total), shadow.budget);
-            Arc::new(Caller::of_gateway(&tidegate_ledger::shadow_key(&config.name), budget))
-        });
         Some(Self {
             id: config.id(),
             model: state.snapshot.model(&config.model),
             candidate: state.snapshot.model(&config.candidate)?,
             judge: config.shadow.as_ref().and_then(|shadow| state.snapshot.model(shadow.judge.as_ref()?)),
-            payer,
             config: config.clone(),
         })
     }

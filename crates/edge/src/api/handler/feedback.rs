@@ -48,9 +48,20 @@ pub(super) async fn respond(shared: &Arc<Shared>, connection: &ConnectionInfo, r
     let score = score.map(|score| (score.name, score.value));
     if let Some((split, variant, group)) = split {
         let at_ms = shared.clock.unix_millis();
+        let created_ms = enrollment::parse(&id).map_or(at_ms, |id| ulid::Ulid(id).timestamp_ms());
         let mut each = category.iter().map(|_| None).chain(score.iter().cloned().map(Some));
         if !each.all(|score| {
-            shared.quality.add_feedback(Feedback { experiment: split.id, variant, group, generation: id.clone(), score, at_ms })
+            let workspace = account.workspace.as_deref().unwrap_or_default().to_owned();
+            shared.quality.add_feedback(Feedback {
+                experiment: split.id,
+                variant,
+                group,
+                generation: id.clone(),
+                created_ms,
+                workspace,
+                score,
+                at_ms,
+            })
         }) {
             return Err(unavailable("This edge has too much feedback waiting for the control plane. Try again shortly."));
         }

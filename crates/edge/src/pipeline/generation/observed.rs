@@ -1,6 +1,7 @@
 //! What a generation keeps for the work that follows its delivery: inspection, experiments, and traces with content. Most have none of it.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,12 +9,14 @@ use tidegate_ledger::Ending;
 use tidegate_quality::{Outcome, Variant};
 use tidegate_routing::{AttemptEnd, Intent, Timestamp};
 use tidegate_runtime::telemetry::FinishedSpan;
-use tidegate_wire::{Facts, ToolCalls};
+use tidegate_wire::{Facts, FinishReason, ToolCalls};
 use tokio::sync::oneshot;
 
 use super::Generation;
+use crate::active_config::auth::Account;
 use crate::active_config::state::RoutingState;
 use crate::context::RequestContext;
+use crate::health::quality::SampledStream;
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::enrollment::Enrollment;
 use crate::pipeline::inspection::{Case, Sampled};
@@ -23,9 +26,6 @@ use crate::pipeline::trace;
 use crate::records::finished::End;
 use crate::spend::bill::Bill;
 use crate::worker::Worker;
-use std::sync::atomic::Ordering;
-use crate::health::quality::SampledStream;
-use crate::active_config::auth::Account;
 
 #[derive(Default)]
 pub(super) struct Observed {
@@ -40,10 +40,16 @@ pub(super) struct Observed {
 /// A request's part in an experiment.
 pub(crate) enum Part {
     Split(Enrollment),
+    /// It would be copied at a higher share.
+    Eligible(Enrollment),
     /// It is copied once it has ended.
     Original(Enrollment, StartCopy),
     /// The gateway's own: a copy, or without an enrollment the question to a judge.
-    Copy { enrollment: Option<Enrollment>, on_behalf_of: Arc<Account>, ended: oneshot::Sender<Ended> },
+    Copy {
+        enrollment: Option<Enrollment>,
+        on_behalf_of: Arc<Account>,
+        ended: oneshot::Sender<Ended>,
+    },
 }
 
 /// Gets an original that has ended, and whether its response is complete.
@@ -57,13 +63,13 @@ pub(crate) struct Ended {
 
 impl Part {
     pub(crate) fn is_recorded(&self) -> bool {
-        !matches!(self, Self::Split(_))
+        !matches!(self, Self::Split(_) | Self::Eligible(_))
     }
 
     /// A limit of the caller has changed where the request goes. That is no fault of a variant.
     pub(crate) fn skip(&self, worker: &Worker, state: &RoutingState) {
         if let Some(enrollment) = self.enrollment() {
-            worker.shared.quality.tally(enrollment.experiment(state).id, |tally| tally.skipped += 1);
+            enrollment.tally(&worker.shared, state, |tally| tally.skipped += 1);
         }
     }
 
@@ -74,14 +80,16 @@ impl Part {
             Self::Split(enrollment) if enrollment.assignment.variant == Variant::Candidate => intent.lowers_output = true,
             Self::Split(enrollment) => intent.last_resort = enrollment.experiment(state).tried_endpoints(enrollment.model, state),
             Self::Copy { .. } => intent.is_unobserved = true,
-            Self::Original(..) => {}
+            Self::Eligible(_) | Self::Original(..) => {}
         }
     }
 
-    fn enrollment(&self) -> Option<Enrollment> {
+    /// `None` if its response is in no comparison.
+    fn enrollment(&self) -> Option<&Enrollment> {
         match self {
-            Self::Split(enrollment) | Self::Original(enrollment, _) => Some(*enrollment),
-            Self::Copy { enrollment, .. } => *enrollment,
+            Self::Split(enrollment) | Self::Original(enrollment, _) => Some(enrollment),
+            Self::Eligible(_) => None,
+            Self::Copy { enrollment, .. } => enrollment.as_ref(),
         }
     }
 }
@@ -152,7 +160,7 @@ impl Generation {
         now: Timestamp,
     ) {
         let (Observed { recording, sampling, part, traced_for, .. }, shared) = (observed, &self.worker.shared);
-        let (recording, enrollment) = (recording.map(Arc::new), part.as_deref().and_then(Part::enrollment));
+        let (recording, enrollment) = (recording.map(Arc::new), part.as_deref().and_then(Part::enrollment).cloned());
         let is_complete = end.ending == Ending::Completed;
         if let Some(span) = span {
             match recording.clone().zip(traced_for).zip(shared.quality.inspections.try_reserve().ok()) {
@@ -174,20 +182,29 @@ impl Generation {
                 recording,
                 facts: facts.clone(),
                 sampled,
-                enrollment,
+                enrollment: enrollment.clone(),
             };
             // What finds no room is not inspected.
             let _ = shared.quality.inspections.try_send(Box::new(move || case.inspect()));
         }
         // A hit of the response cache says nothing about a model.
         let Some(part) = part.filter(|_| self.plan.is_some()) else { return };
-        let ended = Ended { outcome: self.outcome(enrollment, end, bill, now), recording };
+        let state = &self.context.state;
+        let ended = Ended { outcome: self.outcome(enrollment.as_ref(), (end, facts, bill), now), recording };
+        if let Part::Eligible(enrollment) | Part::Original(enrollment, _) = &*part {
+            enrollment.tally(shared, state, |tally| {
+                tally.eligible += 1;
+                tally.eligible_cost += ended.outcome.cost;
+            });
+        }
+        let was_at_candidate = |enrollment: &Enrollment| {
+            let tried = enrollment.experiment(state).tried_endpoints(enrollment.model, state);
+            self.attempts.last().is_some_and(|last| tried.contains(&last.plan.endpoint))
+        };
         match *part {
-            Part::Split(enrollment) => {
-                shared
-                    .quality
-                    .tally(enrollment.experiment(&self.context.state).id, |tally| tally.add(enrollment.assignment, ended.outcome));
-            }
+            Part::Split(enrollment) => enrollment.tally(shared, state, |tally| tally.add(enrollment.assignment, ended.outcome)),
+            Part::Eligible(_) => {}
+            Part::Original(enrollment, _) if was_at_candidate(&enrollment) => enrollment.tally(shared, state, |tally| tally.skipped += 1),
             Part::Original(..) if end.ending == Ending::Cancelled => {}
             Part::Original(enrollment, start_copy) => start_copy(&self.worker, &self.context, enrollment, ended, is_complete),
             // Dropping the sender says that nothing was served for want of room, which is no error of the candidate.
@@ -212,7 +229,7 @@ impl Generation {
         })
     }
 
-    fn outcome(&self, enrollment: Option<Enrollment>, end: End, bill: &Bill, now: Timestamp) -> Outcome {
+    fn outcome(&self, enrollment: Option<&Enrollment>, (end, facts, bill): (End, &Facts, &Bill), now: Timestamp) -> Outcome {
         let state = &self.context.state;
         let served_at = self.attempts.last().map(|note| note.plan.endpoint);
         let is_fallback = enrollment.zip(served_at).is_some_and(|(enrollment, endpoint)| !enrollment.is_own(endpoint, state));
@@ -222,7 +239,7 @@ impl Generation {
         let since_sent = |at: Option<Timestamp>| -> Option<Duration> { Some(at? - self.times.sent?) };
         Outcome {
             cost: bill.charge.total.approximate_usd(),
-            is_error: has_failed || is_fallback,
+            is_error: has_failed || is_fallback || matches!(facts.finish_reason, Some(FinishReason::ContentFilter | FinishReason::Error)),
             latency: since_sent((end.ending == Ending::Completed).then_some(now)),
             first_token: since_sent(self.times.first_response_at.filter(|_| self.context.streamed)),
         }

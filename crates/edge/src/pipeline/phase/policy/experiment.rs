@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use tidegate_proto::FeatureLevel;
 use tidegate_quality::Variant;
 use tidegate_routing::{ModelIndex, Preferences};
 use tidegate_wire::{Call, Task};
 
 use super::main_model;
 use crate::active_config::state::{ActiveExperiment, RoutingState};
+use crate::health::conversations::Identity;
 use crate::pipeline::enrollment::Enrollment;
 use crate::pipeline::generation::Part;
 use crate::pipeline::model_name::ModelName;
@@ -29,18 +31,19 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
     if !request.is_of_class {
         request.identify_conversation(None);
     }
-    let assignment = experiment.config.assign(request.conversation_id);
+    let is_earlier = !worker.shared.may_store(FeatureLevel::V5) || quality.steering().directives.earlier.contains(&experiment.id);
+    let assignment = experiment.config.assign(if is_earlier { earlier_conversation(request) } else { request.conversation_id });
+    let workspace = request.account.workspace.clone();
     let (name, is_chosen) = (&experiment.config.name, assignment.variant == Variant::Candidate);
     // Both variants are held to the same conditions, or the baseline would get the harder requests.
     if let Err(reason) = can_take_part(request, experiment, class.as_deref()) {
-        quality.tally(experiment.id, |tally| tally.skipped += u64::from(is_chosen));
+        experiment.tally(&worker.shared, workspace.as_deref(), |tally| tally.skipped += u64::from(is_chosen));
         return request.note(format!("experiment {name}: skipped, because {reason}"));
     }
-    let enrollment = Enrollment { at, assignment, model: request.models[0] };
-    if experiment.payer.is_some() {
-        quality.tally(experiment.id, |tally| tally.eligible += 1);
-        request.part = is_chosen
-            .then(|| Box::new(Part::Original(Enrollment { assignment: assignment.on(Variant::Baseline), ..enrollment }, shadow::start)));
+    let enrollment = Enrollment { at, assignment, model: request.models[0], workspace };
+    if experiment.is_shadow() {
+        let enrollment = Enrollment { assignment: assignment.on(Variant::Baseline), ..enrollment };
+        request.part = Some(Box::new(if is_chosen { Part::Original(enrollment, shadow::start) } else { Part::Eligible(enrollment) }));
         return;
     }
     if is_chosen {
@@ -61,6 +64,12 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
     request.note(format!("experiment {name}: {variant}, {}", state.model(enrollment.model).slug));
     request.filter().header("x-tidegate-experiment", &format!("{name}={variant}"));
     request.part = Some(Box::new(Part::Split(enrollment)));
+}
+
+/// The ID of the conversation as releases before 0.4.0 have it.
+fn earlier_conversation(ModelRequest { call, hints, caller, .. }: &ModelRequest<'_>) -> u64 {
+    let session = call.session_id().or(hints.session.as_deref());
+    session.map_or_else(|| Identity::Content(call.earlier_conversation_hash()), Identity::Session).id(caller.salt)
 }
 
 /// `auto/NAME`, if the request names a class.
@@ -90,7 +99,7 @@ fn can_take_part(request: &mut ModelRequest<'_>, experiment: &ActiveExperiment, 
     if call.setting("previous_response_id").or(call.setting("conversation")).is_some() {
         return Err("the provider keeps the conversation");
     }
-    if experiment.payer.is_some() && (has_side_effects(call) || !is_readable(call)) {
+    if experiment.is_shadow() && (has_side_effects(call) || !is_readable(call)) {
         return Err("it has server-side tools, stores its response, or is too complex to compare");
     }
     let only = Preferences { only: experiment.config.provider.iter().map(|slug| vec![slug.clone()]).collect(), ..Preferences::default() };
