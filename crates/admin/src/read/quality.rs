@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use tidegate_quality::{Action, Check, Defect, Estimate, ExperimentReport, Finding, ValidResponses};
+use tidegate_quality::{Action, Check, Defect, Estimate, Example, ExperimentReport, Finding, ValidResponses};
 
 /// What inspected responses show: on a control node those of the mesh, on an edge its own.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
@@ -30,6 +30,8 @@ pub struct FindingRow {
     pub action: Action,
     /// The evidence, for people.
     pub description: String,
+    /// Some responses that have led to it.
+    pub examples: Vec<Example>,
     /// The highest share of failures that the baseline makes plausible.
     pub expected: f64,
     /// Unix milliseconds.
@@ -74,13 +76,24 @@ impl QualityTable {
             let (endpoint, provider) = names(finding.endpoint)?;
             let Finding { check, defect, expected, since_ms, ended_ms, .. } = *finding;
             let (tenant, action, description) = (finding.tenant.clone(), finding.action()?, finding.describe());
-            Some(FindingRow { endpoint, provider, check, defect, tenant, action, description, expected, since_ms, ended_ms })
+            let examples = finding.examples.clone();
+            Some(FindingRow { endpoint, provider, check, defect, tenant, action, description, examples, expected, since_ms, ended_ms })
         };
         let endpoint = |(id, counts): (u64, ValidResponses)| {
             let (endpoint, provider) = names(id)?;
             Some(ValidRow { endpoint, provider, counts, share: counts.share(), cost_per_valid_usd: counts.cost_per_valid() })
         };
-        let mut table = Self { findings: findings.filter_map(finding).collect(), endpoints: valid.filter_map(endpoint).collect() };
+        let findings: Vec<&Finding> = findings.collect();
+        // An endpoint that fails in every kind of turn has a finding for each.
+        let is_covered = |one: &Finding| {
+            let is_alike = |other: &Finding| (other.endpoint, other.check, &other.tenant) == (one.endpoint, one.check, &one.tenant);
+            let moves_it = |other: &Finding| other.kind < one.kind && other.ended_ms.is_none() && (other.is_confirmed || !one.is_confirmed);
+            one.ended_ms.is_none() && findings.iter().any(|other| is_alike(other) && other.is_pinned == one.is_pinned && moves_it(other))
+        };
+        let mut table = Self {
+            findings: findings.iter().copied().filter(|one| !is_covered(one)).filter_map(finding).collect(),
+            endpoints: valid.filter_map(endpoint).collect(),
+        };
         // Once an endpoint is demoted for everybody, a tenant's comparison no longer decides where its requests go.
         let is_open = |row: &FindingRow, action| row.ended_ms.is_none() && row.action == action;
         let demoted = table.findings.iter().filter(|row| is_open(row, Action::Demote) && row.tenant.is_none());
@@ -107,6 +120,12 @@ impl QualityTable {
             let scope = if row.tenant.is_some() { "tenant" } else { "all" };
             gauge.with_label_values(&[&*row.provider, &row.endpoint, row.check.as_str(), row.action.as_str(), scope]).inc();
         }
+    }
+
+    /// The endpoints that are demoted now, each with the only tenant for whom it is, if any.
+    pub fn demotions(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+        let demoted = self.findings.iter().filter(|row| row.ended_ms.is_none() && row.action == Action::Demote);
+        demoted.map(|row| (&*row.endpoint, row.tenant.as_deref()))
     }
 
     /// The counts of one endpoint.

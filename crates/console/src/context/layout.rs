@@ -25,7 +25,7 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
         &[
             ("Models", &["/models", "/compare", "/media"], Right::Read),
             ("Rankings", &["/rankings"], Right::Read),
-            ("Experiments", &["/experiments"], Right::ReadMesh),
+            ("Experiments", &["/experiments"], Right::AllDetails),
             ("Playground", &["/playground"], Right::Read),
         ],
     ),

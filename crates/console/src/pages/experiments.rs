@@ -1,23 +1,32 @@
 //! The Experiments page: the report of each split and shadow.
 
+use std::collections::BTreeSet;
+
 use axum::response::Response;
 use maud::{Markup, html};
 use tidegate_admin::Result;
 use tidegate_admin::read::ExperimentList;
-use tidegate_quality::{Comparison, Estimate, ExperimentReport, Status, VariantSize, Verdict};
+use tidegate_quality::{Comparison, Conclusion, Estimate, ExperimentReport, Status, VariantSize, Verdict};
 
-use crate::access::Right;
+use crate::access::{Right, Scope};
 use crate::context::{Context, Page};
 use crate::csv;
 use crate::ui::{self, format};
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let data = cx.data.source.experiments(None)?;
+    let catalog = cx.catalog()?;
+    let in_scope = catalog.teams.iter().filter(|team| cx.scope.contains(&Scope::of(Some(&team.organisation), team.workspace.as_deref())));
+    let only: Option<BTreeSet<String>> = (!cx.scope.is_mesh()).then(|| in_scope.filter_map(|team| team.workspace.clone()).collect());
+    let data = cx.data.source.experiments(only.as_ref())?;
     let advice =
         "Compare a cheaper model with the one you use, on your own traffic. Start from a model's page, or add `experiments` to your file.";
     cx.respond(&data, Some(as_csv), || Page {
         title: "Experiments".into(),
-        note: if data.scope == "edge" { "The requests of this edge".into() } else { String::new() },
+        note: match only {
+            Some(_) => format!("The requests of {}", cx.scope.label()),
+            None if data.scope == "edge" => "The requests of this edge".into(),
+            None => String::new(),
+        },
         controls: html! { @if cx.may(Right::Operate) { a.button href=(cx.link(EDITOR)) { "New experiment" } } },
         body: html! {
             div.stack #live data-live {
@@ -60,11 +69,26 @@ fn card(cx: &Context<'_>, report: &ExperimentReport) -> Markup {
                 @if cx.may(Right::Operate) { a.button href=(cx.link(EDITOR).with("name", &report.name)) { "Change…" } }
             }
             p { (ui::state(class, status)) @if let Some(reason) = &report.reason { ": " (ui::message(reason)) } ". " (report.setup()) }
+            (report.conclusion.as_ref().map(conclusion).unwrap_or_default())
             (ui::table(&format!("Report of {}", report.name), rows))
             p { strong { (report.saving_text()) } }
             p.note { "Under each value is its 95% confidence interval." @for note in report.notes() { " " (note) } }
+            @if let Some(yaml) = &report.promotion {
+                h3 { "Promote the candidate" }
+                p { "This gives it all of the traffic, with the baseline as its fallback. Clients keep the name that they use." }
+                pre tabindex="0" role="region" aria-label={ "Change that promotes " (report.name) } { code { (yaml) } }
+            }
         }
     }
+}
+
+fn conclusion(conclusion: &Conclusion) -> Markup {
+    let class = match conclusion {
+        Conclusion::GoodEnough => "ok",
+        Conclusion::Worse { .. } => "bad",
+        Conclusion::NeedsData { .. } => "none",
+    };
+    html! { div class={ "notice " (class) } { (ui::state(class, "")) p.text { strong { (conclusion.text()) } } } }
 }
 
 fn row(comparison: &Comparison) -> Markup {

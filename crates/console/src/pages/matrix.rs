@@ -10,7 +10,9 @@ use tidegate_admin::read::{FailureList, Health, HealthRow, ProviderState, UNNAME
 use tidegate_routing::{ObservedState, StateReason};
 
 use super::impact::Impact;
+use super::quality;
 use crate::catalog::{Catalog, Offer};
+use crate::context::Context;
 use crate::data::Uptime;
 use crate::params::{Choice, choice};
 use crate::source::Resolution;
@@ -31,6 +33,8 @@ pub(super) struct Present<'a> {
     overrides: Vec<&'a OverrideView>,
     /// By provider.
     unusable: HashMap<&'a str, Vec<Unusable>>,
+    /// The endpoints that lose traffic for their unusable responses.
+    demoted: Vec<&'a str>,
     /// Whether any edge is there to observe providers.
     is_observed: bool,
 }
@@ -42,8 +46,19 @@ impl<'a> Present<'a> {
             rows,
             overrides: health.overrides.iter().map(|entry| &entry.spec).collect(),
             unusable: HashMap::default(),
+            demoted: health.table.quality.demotions().filter(|(_, tenant)| tenant.is_none()).map(|(endpoint, _)| endpoint).collect(),
             is_observed: true,
         }
+    }
+
+    /// With the demotions for single tenants that the viewer may know of.
+    pub(super) fn for_viewer(cx: &Context<'_>, health: &'a Health) -> Self {
+        let visible = health.table.quality.demotions().filter(|(_, tenant)| quality::is_visible(cx, *tenant));
+        Self { demoted: visible.map(|(endpoint, _)| endpoint).collect(), ..Self::of(health) }
+    }
+
+    pub(super) fn is_demoted(&self, offer: Offer<'_>) -> bool {
+        self.demoted.contains(&&*offer.endpoint.name)
     }
 
     /// With what edges say now.
@@ -95,6 +110,10 @@ pub(super) struct Cell {
     pub(super) affected: usize,
     pub(super) in_use: usize,
     pinned: bool,
+    /// The endpoints that lose traffic for their unusable responses.
+    pub(super) demoted: usize,
+    #[serde(skip)]
+    endpoints: usize,
     #[serde(skip)]
     is_observed: bool,
     pub(super) uptime: Option<f64>,
@@ -123,6 +142,8 @@ impl Cell {
             in_use: states.iter().filter(|state| state.is_in_use()).count(),
             is_observed: present.is_observed,
             pinned: offers.iter().any(|offer| present.is_forced(*offer, region, "pin")),
+            demoted: offers.iter().filter(|offer| present.is_demoted(**offer)).count(),
+            endpoints: offers.len(),
             uptime: uptime::overall(&bars),
             first_token_p50_ms: median(rows().filter_map(|row| row.first_token_p50_ms)),
             tokens_per_second_p50: median(rows().filter_map(|row| row.tokens_per_second_p50)),
@@ -139,7 +160,13 @@ impl Cell {
         let (class, label) = self.words();
         let is_partial = self.state < ProviderState::Up && self.affected < self.in_use;
         let label = if is_partial { format!("{} of {} {}", self.affected, self.in_use, label.to_lowercase()) } else { label.to_owned() };
-        ui::state(class, &if self.pinned { format!("{label}, pinned") } else { label })
+        let label = if self.pinned { format!("{label}, pinned") } else { label };
+        let marked = if class == "ok" { "warn" } else { class };
+        match self.demoted {
+            0 => ui::state(class, &label),
+            all if all == self.endpoints => ui::state(marked, &format!("{label}, demoted")),
+            some => ui::state(marked, &format!("{label}, {some} demoted")),
+        }
     }
 
     pub(super) fn strip(&self, history: &Uptime) -> Markup {

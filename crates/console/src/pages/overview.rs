@@ -60,7 +60,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let recent = cx.recent().await;
     gateway_problems.extend(quota_store_problem(cx, &recent));
     gateway_problems.extend(failures::of_processes(cx, &recent));
-    let present = Present::of(&health).with(&recent);
+    let present = Present::for_viewer(cx, &health).with(&recent);
     let (outages, impaired) =
         troubles::all(cx, &catalog, &present, &history, &recent).into_iter().partition(|one| one.state == ProviderState::Down);
     let (requests_by_provider, models) = traffic.as_ref().map(|traffic| busiest(traffic, &catalog)).unwrap_or_default();

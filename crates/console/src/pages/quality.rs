@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::read::{FindingRow, QualityTable};
-use tidegate_quality::{Action, Estimate, ValidResponses};
+use tidegate_quality::{Action, Estimate, Example, ValidResponses};
 
-use crate::access::Right;
+use crate::access::{Right, Scope};
 use crate::catalog::{Catalog, Offer};
 use crate::context::Context;
 use crate::ui::{self, format};
@@ -42,8 +42,35 @@ pub(super) fn cost(valid: Option<Valid>) -> String {
 
 /// The findings that lasted beyond `since_ms`. One that affects a single tenant is shown only to it and to roles of the admin API.
 pub(super) fn findings(cx: &Context<'_>, table: &QualityTable, since_ms: u64) -> Vec<FindingRow> {
-    let is_visible = |row: &FindingRow| row.tenant.is_none() || cx.rights.has(Right::ReadMesh) || row.tenant == cx.scope.workspace;
-    table.findings.iter().filter(|row| is_visible(row) && row.ended_ms.is_none_or(|end| end > since_ms)).cloned().collect()
+    let shown = table.findings.iter().filter(|row| is_visible(cx, row.tenant.as_deref()) && row.ended_ms.is_none_or(|end| end > since_ms));
+    let mut shown: Vec<FindingRow> = shown.cloned().collect();
+    let catalog = cx.catalog().ok();
+    // As on the page Requests, where a member sees only their own.
+    let may_open = |example: &Example| {
+        let workspace = example.workspace.as_deref();
+        let organisation = workspace.zip(catalog.as_ref()).and_then(|(workspace, catalog)| catalog.organisation_of(workspace));
+        cx.rights.has(Right::AllDetails) && cx.scope.contains(&Scope::of(organisation, workspace))
+    };
+    shown.iter_mut().for_each(|row| row.examples.retain(may_open));
+    shown
+}
+
+/// Whether the viewer may know of a finding that affects this tenant, or everybody.
+pub(super) fn is_visible(cx: &Context<'_>, tenant: Option<&str>) -> bool {
+    tenant.is_none() || cx.rights.has(Right::ReadMesh) || tenant == cx.scope.workspace.as_deref()
+}
+
+fn examples(cx: &Context<'_>, row: &FindingRow) -> Markup {
+    html! {
+        @if !row.examples.is_empty() {
+            small.links {
+                "Examples: "
+                @for (example, number) in row.examples.iter().zip(1..) {
+                    a href=(cx.link_to("/requests", &example.generation)) title=(example.generation) { "request " (number) } " "
+                }
+            }
+        }
+    }
 }
 
 /// For the open findings. One that affects everybody stands for those of single tenants.
@@ -59,6 +86,7 @@ pub(super) fn banners(cx: &Context<'_>, catalog: &Catalog, findings: &[FindingRo
                     strong { (catalog.provider_name(&row.provider)) " responds with " (row.description) @if let Some(tenant) = &row.tenant { ", in " (tenant) } ". " }
                     (row.action.consequence())
                     small { (row.endpoint) ", since " (format::time(row.since_ms)) }
+                    (examples(cx, row))
                 }
                 a.button href=(cx.link_to("/health", &row.provider)) { "Show the provider" }
             }
@@ -79,7 +107,7 @@ pub(super) fn incidents(cx: &Context<'_>, catalog: &Catalog, findings: &[Finding
                     td { a href=(cx.link_to("/health", &row.provider)) { (catalog.provider_name(&row.provider)) } }
                     td.muted.clip.short title=(row.endpoint) { (row.endpoint) }
                     td.loss[row.ended_ms.is_none()] { (format::duration(seconds)) @if row.ended_ms.is_none() { ", ongoing" } }
-                    td { (row.description) small { "Expected: at most " (format::percent(row.expected)) } }
+                    td.wrap { (row.description) small { "Expected: at most " (format::percent(row.expected)) } (examples(cx, row)) }
                     td { (row.tenant.as_deref().unwrap_or("Everybody")) }
                     td title=(row.action.consequence()) {
                         (match row.action {

@@ -68,6 +68,7 @@ async fn a_quality_finding_is_shown_to_those_whom_it_affects() {
     for (tenant, member_sees) in [(None, true), (Some("search"), true), (Some("globex-claims"), false)] {
         let console = after(FailureCause::Other, false, 61_000);
         console.source.quality.lock().findings = vec![FindingRow {
+            examples: Vec::new(),
             endpoint: "a/m".into(),
             provider: "a".into(),
             check: Check::Tools,

@@ -46,9 +46,11 @@ pub(super) fn run(args: &HealthArgs, output: &mut Output) -> anyhow::Result<Exit
     let (failing, unavailable) = failing(&client, args);
     table["failing"] = json!(failing);
     let poor: Vec<Value> = open_findings(&table).map(|finding| finding["endpoint"].clone()).collect();
+    let demoted: Vec<Value> = open_findings(&table).filter(|one| one["action"] == "demote").map(|one| one["endpoint"].clone()).collect();
     let is_well = |row: &Value| is_well(row) && !poor.contains(&row["endpoint"]) && row["model_unavailable"] == false;
     if let Some(rows) = table["rows"].as_array_mut() {
         for row in rows.iter_mut() {
+            row["demoted"] = demoted.contains(&row["endpoint"]).into();
             row["model_unavailable"] =
                 unavailable.iter().any(|(endpoint, region)| row["endpoint"] == *endpoint && row["region"] == *region).into();
         }
@@ -111,7 +113,9 @@ fn finding_line(finding: &Value) -> String {
     let whose = finding["tenant"].as_str().map(|tenant| format!(", in {tenant}")).unwrap_or_default();
     let consequence = Action::deserialize(&finding["action"]).map_or("", Action::consequence);
     let since = crate::output::moment(finding["since_ms"].as_u64().unwrap_or_default() / 1_000);
-    format!("{} has {}{whose}, since {since}. {consequence}", text("endpoint"), text("description"))
+    let examples: Vec<&str> = finding["examples"].as_array().into_iter().flatten().filter_map(|one| one["generation"].as_str()).collect();
+    let examples = if examples.is_empty() { String::new() } else { format!(" Examples: {}", examples.join(" ")) };
+    format!("{} has {}{whose}, since {since}. {consequence}{examples}", text("endpoint"), text("description"))
 }
 
 /// The valid responses of each endpoint, in all regions.
@@ -129,7 +133,8 @@ fn state(row: &Value) -> String {
     let reason = row["reason"].as_str().map(|reason| reason.replace('_', " "));
     let host = row["host_answers"].as_bool().map(|is_reachable| if is_reachable { "host responds" } else { "host silent" }.to_owned());
     let failing = (row["model_unavailable"] == true).then(|| "requests fail".to_owned());
-    let notes: Vec<String> = reason.into_iter().chain(host).chain(failing).collect();
+    let demoted = (row["demoted"] == true).then(|| "demoted".to_owned());
+    let notes: Vec<String> = reason.into_iter().chain(host).chain(failing).chain(demoted).collect();
     if notes.is_empty() { state.to_owned() } else { format!("{state} ({})", notes.join(", ")) }
 }
 

@@ -69,7 +69,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let used = cx.optional("Usage", cx.data.usage(&shelf::market_slice(cx.scope.usage_filter()), &weeks).await).unwrap_or_default();
     let (health, history, regions) = (cx.data.health()?, cx.uptime(Span::DAY, &catalog)?, cx.region_names());
     let recent = cx.recent().await;
-    let endpoints = endpoints(&catalog, &model.slug, &regions, (&Present::of(&health).with(&recent), &health.table.quality), &history);
+    let endpoints =
+        endpoints(&catalog, &model.slug, &regions, (&Present::for_viewer(cx, &health).with(&recent), &health.table.quality), &history);
     let data = Model {
         weeks_ms: breakdown::starts_ms(&weeks),
         weekly_tokens_by_endpoint: breakdown::series(

@@ -52,7 +52,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     let mut groups: Vec<&Group> = used[0].iter().filter(|group| *group.names[2] != *PROBES_KEY).collect();
     groups.sort_unstable_by_key(|group| std::cmp::Reverse(group.totals.cost));
     let (health, history) = (cx.data.health()?, cx.uptime(Span::DAY, catalog)?);
-    let present = Present::of(&health);
+    let present = Present::for_viewer(cx, &health);
     let mut policies: HashMap<&str, Option<Arc<Preferences>>> = HashMap::default();
     let mut found: BTreeMap<(&str, &str), Found> = BTreeMap::new();
     for Group { names: [endpoint, region, key], totals } in groups.into_iter().take(MOST_GROUPS) {
