@@ -84,7 +84,7 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     ("/batches/cancel", "/batches/cancel", Some("batch=batch_1"), "o"),
     ("/files", "/files", None, "voks"),
     ("/files/delete", "/files/delete", Some("file=file-1"), "o"),
-    ("/experiments", "/experiments", None, "voks"),
+    ("/experiments", "/experiments", None, "vokswl"),
     ("/people", "/people", None, "vokswl"),
     ("/people/{id}", "/people/https%3A%2F%2Fidp.test%23member", None, "voksfwlm"),
     ("/people/{id}", "/people/https%3A%2F%2Fidp.test%23claims", None, "voks"),

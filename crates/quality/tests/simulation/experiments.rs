@@ -1,9 +1,12 @@
 //! Conversations of very different lengths and sizes, whose errors and latencies cluster.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use fastrand::Rng;
-use tidegate_quality::{Analysis, Experiment, ExperimentReport, Feedback, Limits, Outcome, Report, Shadow, Status, Variant, Verdict};
+use tidegate_quality::{
+    Analysis, Conclusion, Experiment, ExperimentReport, Feedback, Limits, Outcome, Report, Shadow, Status, Variant, Verdict,
+};
 
 fn split(share: f64) -> Experiment {
     Experiment {
@@ -30,25 +33,33 @@ struct Truth {
     errors: f64,
     invalid: f64,
     score: f64,
+    /// Of each conversation. Otherwise they have 1 to about 30, and 4 on average.
+    turns: Option<usize>,
 }
 
-const BASELINE: Truth = Truth { cost: 0.1, latency: 2.0, errors: 0.03, invalid: 0.05, score: 0.8 };
-const CHEAPER: Truth = Truth { cost: 0.05, latency: 3.0, errors: 0.04, invalid: 0.05, score: 0.7 };
+const BASELINE: Truth = Truth { cost: 0.1, latency: 2.0, errors: 0.03, invalid: 0.05, score: 0.8, turns: None };
+const CHEAPER: Truth = Truth { cost: 0.05, latency: 3.0, errors: 0.04, invalid: 0.05, score: 0.7, turns: None };
 
 fn normal(rng: &mut Rng) -> f64 {
     (-2.0 * (1.0 - rng.f64()).ln()).sqrt() * (std::f64::consts::TAU * rng.f64()).cos()
 }
 
 fn traffic(experiment: &Experiment, candidate: Truth, conversations: usize, rng: &mut Rng) -> Report {
+    traffic_at(experiment, [BASELINE, candidate], conversations, 1, rng)
+}
+
+fn traffic_at(experiment: &Experiment, [baseline, candidate]: [Truth; 2], conversations: usize, now_ms: u64, rng: &mut Rng) -> Report {
     let mut report = Report::default();
-    let tally = report.tallies.entry(experiment.id()).or_default();
+    let mut feedback = Vec::new();
+    let tally = report.tally(experiment.slice("lab"));
     for _ in 0..conversations {
         let assigned = experiment.assign(rng.u64(..));
-        // 4 turns and a size of 1 on average.
-        let (turns, size) = (1 + (0..100).take_while(|_| rng.f64() < 0.75).count(), (0.7 * normal(rng) - 0.245).exp());
+        let turns = baseline.turns.unwrap_or_else(|| 1 + (0..100).take_while(|_| rng.f64() < 0.75).count());
+        // 1 on average.
+        let size = (0.7 * normal(rng) - 0.245).exp();
         let variants = if experiment.shadow.is_some() { vec![Variant::Baseline, Variant::Candidate] } else { vec![assigned.variant] };
         for variant in variants {
-            let (truth, assignment) = (if variant == Variant::Baseline { BASELINE } else { candidate }, assigned.on(variant));
+            let (truth, assignment) = (if variant == Variant::Baseline { baseline } else { candidate }, assigned.on(variant));
             let (is_troubled, slowness) = (rng.f64() < 2.0 * truth.errors, normal(rng));
             for _ in 0..turns {
                 let latency = Some(Duration::from_secs_f64(truth.latency * (0.5 * slowness + 0.5 * normal(rng)).exp()));
@@ -57,25 +68,37 @@ fn traffic(experiment: &Experiment, candidate: Truth, conversations: usize, rng:
             }
             tally.add_inspected(assignment, rng.f64() >= truth.invalid);
             let (group, score) = (assignment.group(), Some(("solved".to_owned(), f64::from(u8::from(rng.f64() < truth.score)))));
-            report.feedback.push(Feedback {
+            feedback.push(Feedback {
                 experiment: experiment.id(),
                 variant,
                 group,
                 generation: rng.u64(..).to_string(),
+                created_ms: now_ms,
+                workspace: "lab".into(),
                 score,
-                at_ms: 1,
+                at_ms: now_ms,
             });
         }
     }
-    report
+    Report { feedback, ..report }
+}
+
+fn finalized() -> Analysis {
+    let mut analysis = Analysis::default();
+    analysis.finalize();
+    analysis
 }
 
 fn reported(experiment: &Experiment, report: &Report) -> ExperimentReport {
-    let mut analysis = Analysis::default();
+    let mut analysis = finalized();
     analysis.take(report, std::slice::from_ref(experiment), 1);
+    restarted(&analysis).report(experiment, 1)
+}
+
+fn restarted(analysis: &Analysis) -> Analysis {
     let records = analysis.records();
     assert!(records.iter().all(|record| record.value.len() < 48_000), "a record must fit into an entry of the log");
-    Analysis::restore(records.iter().map(|record| (&*record.key, &*record.value)), 1).report(experiment, 1)
+    Analysis::restore(records.iter().map(|record| (&*record.key, &*record.value)), 1)
 }
 
 fn coverage(experiment: &Experiment, conversations: usize, runs: usize) {
@@ -116,6 +139,103 @@ fn intervals_cover_the_truth_at_every_size() {
     }
 }
 
+/// Three periods with a rising share, in which prompts grow, responses slow down and the work gets harder.
+fn drifting(candidate: Truth, baseline: Truth, conversations: usize, seed: u64) -> ExperimentReport {
+    let mut analysis = finalized();
+    let mut rng = Rng::with_seed(seed);
+    for (share, drift, now_ms) in [(0.1, 1.0, 1), (0.3, 2.0, 100), (0.7, 4.0, 200)] {
+        let drifted = |truth: Truth| Truth {
+            cost: truth.cost * drift,
+            latency: truth.latency * drift,
+            errors: truth.errors * drift,
+            invalid: truth.invalid * drift,
+            score: truth.score - 0.1 * drift,
+            ..truth
+        };
+        let report = traffic_at(&split(share), [baseline, candidate].map(drifted), conversations / 3, now_ms, &mut rng);
+        analysis.take(&report, &[split(share)], now_ms);
+    }
+    analysis.report(&split(0.7), 200)
+}
+
+/// In percent of the runs: how often each figure of equal models differs, and how often a cheaper model is found.
+fn verdicts_under_drift(runs: u64, most_wrong: f64) {
+    let percent = |count: usize| 100.0 * count as f64 / runs as f64;
+    let count = |reports: &[ExperimentReport], metric: &str, verdicts: &[Verdict]| {
+        let figures = reports.iter().flat_map(|report| &report.comparisons);
+        percent(figures.filter(|one| one.metric == metric && verdicts.contains(&one.verdict)).count())
+    };
+    for (name, truth) in [("usual", BASELINE), ("rare", Truth { errors: 0.001, invalid: 0.001, ..BASELINE })] {
+        let reports: Vec<_> = (0..runs).map(|seed| drifting(truth, truth, 500, seed)).collect();
+        let wrong = ["cost", "latency", "errors", "invalid", "score:solved"]
+            .map(|metric| (metric, count(&reports, metric, &[Verdict::Better, Verdict::Worse])));
+        println!("equal models, {name} failures: % that differ: {wrong:?}");
+        assert!(wrong.iter().all(|(_, share)| *share <= most_wrong), "{wrong:?}");
+    }
+    // Where the number of turns varies too, 500 conversations do not say as much.
+    for (turns, least_found) in [(Some(20), 90.0), (Some(1), 90.0), (None, 65.0)] {
+        let baseline = Truth { turns, ..BASELINE };
+        let cheaper = Truth { cost: 0.07, ..baseline };
+        let even = |seed| reported(&split(0.5), &traffic_at(&split(0.5), [baseline, cheaper], 500, 1, &mut Rng::with_seed(seed)));
+        let found = count(&(0..runs).map(even).collect::<Vec<_>>(), "cost", &[Verdict::Better]);
+        let reports: Vec<_> = (0..runs).map(|seed| drifting(cheaper, baseline, 500, seed)).collect();
+        let [found_in_drift, reversed] = [Verdict::Better, Verdict::Worse].map(|verdict| count(&reports, "cost", &[verdict]));
+        println!(
+            "30% cheaper, {turns:?} turns: found in {found}% at a share of 0.5, with drift in {found_in_drift}%; worse in {reversed}%"
+        );
+        assert!(found >= least_found && reversed < 0.5);
+    }
+}
+
+#[test]
+fn drift_and_changing_shares_decide_no_verdict() {
+    verdicts_under_drift(40, 15.0);
+}
+
+#[test]
+#[ignore = "30 million requests"]
+fn drift_and_changing_shares_decide_no_verdict_in_1000_runs() {
+    verdicts_under_drift(1_000, 7.0);
+}
+
+#[test]
+fn a_report_concludes_and_shows_the_promotion() {
+    let experiment = split(0.5);
+    let of = |candidate, conversations| reported(&experiment, &traffic(&experiment, candidate, conversations, &mut Rng::with_seed(1)));
+    let sound = Truth { errors: 0.0, invalid: 0.0, cost: 0.05, score: 0.9, ..BASELINE };
+    assert!(matches!(of(sound, 40).conclusion, Some(Conclusion::NeedsData { conversations: Some(50..=200) })));
+    let good = of(sound, 1_000);
+    assert_eq!(good.conclusion, Some(Conclusion::GoodEnough));
+    assert!(good.promotion.is_some_and(|yaml| yaml.contains("share: 1 ")));
+    let worse = of(Truth { score: 0.5, ..sound }, 1_000);
+    assert_eq!((worse.conclusion, worse.promotion), (Some(Conclusion::Worse { metrics: vec!["Score: solved".into()] }), None));
+}
+
+#[test]
+fn a_workspace_has_only_its_own_figures() {
+    let experiments = [split(0.5)];
+    let mut analysis = finalized();
+    analysis.take(&traffic(&experiments[0], CHEAPER, 200, &mut Rng::with_seed(1)), &experiments, 1);
+    let requests = |name: &str| analysis.reports(&experiments, Some(&BTreeSet::from([name.to_owned()])), 1)[0].baseline.requests;
+    assert_eq!([requests("lab"), requests("other")], [analysis.report(&experiments[0], 1).baseline.requests, 0]);
+}
+
+#[test]
+fn a_split_from_before_the_upgrade_keeps_its_data_and_its_assignment() {
+    let experiments = [split(0.5)];
+    let more = |seed| traffic(&experiments[0], CHEAPER, 200, &mut Rng::with_seed(seed));
+    let mut earlier = Analysis::default();
+    earlier.take(&more(1), &experiments, 1);
+    assert!(earlier.records().iter().all(|record| record.key.starts_with("progress/")), "an older release reads no other");
+    let mut upgraded = restarted(&earlier);
+    upgraded.finalize();
+    upgraded.take(&more(2), &experiments, 2);
+    let upgraded = restarted(&upgraded);
+    let report = upgraded.report(&experiments[0], 2);
+    assert!((380..=420).contains(&(report.baseline.conversations + report.candidate.conversations)), "{report:?}");
+    assert_eq!(upgraded.directives().earlier, BTreeSet::from([experiments[0].id()]));
+}
+
 #[test]
 fn raising_the_share_moves_nobody_back() {
     let at = |share: f64| (0..10_000).map(move |conversation| split(share).assign(conversation).variant == Variant::Candidate);
@@ -137,7 +257,7 @@ fn a_split_stops_only_beyond_its_limits() {
     let experiments = [split(0.3)];
     for (candidate, expected) in cases {
         for seed in 0..5 {
-            let (mut analysis, mut rng) = (Analysis::default(), Rng::with_seed(seed));
+            let (mut analysis, mut rng) = (finalized(), Rng::with_seed(seed));
             (1..60).for_each(|now_ms| analysis.take(&traffic(&experiments[0], candidate, 20, &mut rng), &experiments, now_ms));
             let reason = analysis.report(&experiments[0], 0).reason;
             assert_eq!(reason.as_deref().map(|reason| &reason[..expected.map_or(0, str::len)]), expected, "seed {seed}: {reason:?}");
@@ -166,7 +286,7 @@ fn copies_that_fail_are_no_saving() {
 
 #[test]
 fn a_late_fault_stops_a_split_with_much_good_data() {
-    let (experiments, mut analysis, mut rng) = ([split(0.5)], Analysis::default(), Rng::with_seed(1));
+    let (experiments, mut analysis, mut rng) = ([split(0.5)], finalized(), Rng::with_seed(1));
     analysis.take(&traffic(&experiments[0], BASELINE, 8_000, &mut rng), &experiments, 1);
     analysis.take(&traffic(&experiments[0], Truth { invalid: 0.9, ..BASELINE }, 100, &mut rng), &experiments, 7_200_000);
     assert_eq!(analysis.report(&experiments[0], 0).status, Status::Stopped);
@@ -185,11 +305,11 @@ fn few_conversations_are_not_enough_data_however_many_requests_they_have() {
 #[test]
 fn the_saving_is_that_of_all_eligible_traffic_in_30_days() {
     for experiment in [split(0.3), shadow(u64::MAX)] {
-        let (experiments, mut analysis, mut rng) = ([experiment], Analysis::default(), Rng::with_seed(1));
+        let (experiments, mut analysis, mut rng) = ([experiment], finalized(), Rng::with_seed(1));
         for now_ms in [1, 1 + 86_400_000] {
             let copied = if experiments[0].shadow.is_some() { 200 } else { 1_000 };
             let mut report = traffic(&experiments[0], CHEAPER, copied, &mut rng);
-            report.tallies.values_mut().for_each(|tally| tally.eligible = 4_000);
+            report.tally(experiments[0].slice("lab")).eligible = 4_000;
             analysis.take(&report, &experiments, now_ms);
         }
         let saving = analysis.report(&experiments[0], 0).monthly_saving.expect("there is enough data").usd;

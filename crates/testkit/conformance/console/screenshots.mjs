@@ -55,7 +55,8 @@ try {
   await first.getByRole("button", { name: "Review the change" }).click();
   await first.getByLabel("Reason").fill("Compare a cheaper model");
   await first.getByRole("button", { name: /^Apply/ }).click();
-  await waitFor("the split has a report", async () => (await json(first, `${url}/experiments`)).experiments[0]?.monthly_saving, 300_000);
+  const conclusion = async () => (await json(first, `${url}/experiments`)).experiments[0]?.conclusion.kind;
+  await waitFor("the split has a conclusion", async () => ["good_enough", "worse"].includes(await conclusion()), 600_000);
   await waitFor("tool calls are broken", async () => (await health()).quality_incidents.length > 0, 300_000);
   await fetch(`${mesh.sims}/kelpforge/fault?script=status=503`, { method: "POST" });
   await waitFor("the provider is down", async () => (await health()).incidents.some((row) => row.ongoing));

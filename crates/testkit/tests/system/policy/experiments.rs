@@ -74,7 +74,7 @@ async fn the_report_has_cost_and_scores_from_the_owners_of_generations() {
     }
     let report = report_when(&edge, |report| metric(report, "score:solved")["verdict"] == "worse").await;
     assert_eq!(metric(&report, "cost")["verdict"], "better", "{report}");
-    assert!(report["monthly_saving"]["usd"]["low"].as_f64() > Some(0.0), "{report}");
+    assert!(report["conclusion"]["kind"] == "worse" && report["monthly_saving"].is_null(), "seconds say nothing of a month: {report}");
 
     // Another edge knows the owner from the id alone.
     let other = world.edge(experiment(json!({}))).await;
@@ -171,6 +171,24 @@ async fn copies_leave_half_of_an_endpoints_concurrency_to_clients() {
     report_when(&edge, |report| report["skipped"] == 1).await;
     assert_eq!(edge.key("eve").post(CHAT, &chat("test/chat", "Hi")).await.status, 200);
     edge.stop().await;
+}
+
+#[tokio::test]
+async fn a_copy_that_is_throttled_or_fails_is_no_news_about_its_endpoint() {
+    for (status, skipped, copied) in [(429, 12, 0), (500, 0, 12)] {
+        let world = World::new();
+        let edge = world.edge(shadow(1.0, json!({}))).await;
+        world.sims["chat"].set_fault(Some(Fault::Status { status, retry_after: None }));
+        for number in 0..12 {
+            edge.key("ann").post(CHAT, &conversation(number)).await;
+        }
+        report_when(&edge, |report| report["skipped"] == skipped && report["candidate"]["requests"] == copied).await;
+        let failures = edge.admin("/failures").await;
+        assert_eq!([&failures["failures"], &failures["unusable"]], [&json!([]); 2], "{status}");
+        world.sims["chat"].set_fault(None);
+        assert_eq!(edge.key("eve").post(CHAT, &chat("test/chat", "Hi")).await.status, 200, "{status}");
+        edge.stop().await;
+    }
 }
 
 #[tokio::test]

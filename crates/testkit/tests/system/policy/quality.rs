@@ -70,6 +70,48 @@ async fn broken_tool_calls_move_the_requests_with_tools_of_that_workspace_until_
     edge.stop().await;
 }
 
+/// A turn of an agent that has called its tool `turn` times, with results of `words` words.
+fn agent(number: u32, turn: usize, words: usize) -> Value {
+    let mut request = calling(number);
+    for id in (0..turn).map(|call| format!("call_{call}")) {
+        let call = json!({ "id": id, "type": "function", "function": { "name": "send", "arguments": "{}" } });
+        let result = json!({ "role": "tool", "tool_call_id": id, "content": "tide ".repeat(words) });
+        request["messages"].as_array_mut().unwrap().extend([json!({ "role": "assistant", "tool_calls": [call] }), result]);
+    }
+    request
+}
+
+#[tokio::test]
+async fn a_host_that_breaks_only_late_turns_loses_them_within_150_conversations() {
+    // After every tool result; and from about 5,000 tokens on.
+    for (words, broken_from) in [(1, 1), (250, 16)] {
+        let world = World::new();
+        let edge = two_endpoints(&world).await;
+        let ann = edge.key("ann");
+        let affected = async |number: u32, turns: Range<usize>| {
+            let mut count = 0;
+            for turn in turns {
+                world.sims["chat"].set_fault((turn >= broken_from).then_some(Fault::BadCalls(BadCall::InvalidJson)));
+                count += at_cheap(&world, &ann, number..number + 1, |_| agent(number, turn, words)).await * u64::from(turn >= broken_from);
+            }
+            count
+        };
+        let mut conversations = 0;
+        while edge.admin("/health").await["quality"]["findings"][0]["action"] != "demote" {
+            conversations += 1;
+            assert!(conversations <= 150, "{words} words");
+            affected(conversations, 0..20).await;
+        }
+        let mut kept = 0;
+        for number in 1_000..1_200 {
+            kept += affected(number, 19..20).await;
+        }
+        assert!(kept < 20, "{kept} of 200 after {conversations} conversations");
+        assert!(edge.admin("/health").await["quality"]["findings"][0]["examples"][0]["generation"].is_string());
+        edge.stop().await;
+    }
+}
+
 #[tokio::test]
 async fn one_conversation_is_no_evidence_however_long_it_is() {
     let world = World::new();

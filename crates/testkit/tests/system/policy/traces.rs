@@ -4,7 +4,7 @@ use serde_json::json;
 use tidegate_provider_sim::Script;
 use tidegate_testkit::raw::RawUpstream;
 
-use super::{CHAT, World, chat, with};
+use super::{CHAT, World, chat, until, with};
 
 #[tokio::test]
 async fn content_is_exported_only_by_choice_masked_bounded_and_not_under_zero_retention() {
@@ -43,5 +43,34 @@ async fn content_is_exported_only_by_choice_masked_bounded_and_not_under_zero_re
     for text in ["not chosen", "not retained", "@example.com", password] {
         assert!(!exported.contains(text), "{text}");
     }
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn a_copy_has_its_callers_opt_out_and_a_rejected_request_a_span() {
+    let world = World::new();
+    let receiver = RawUpstream::bind().await;
+    let shadow = json!({ "budget": 1, "until": "2100-01-01" });
+    let config = json!({
+        "telemetry": { "otlp_endpoint": format!("http://{}", receiver.addr()), "protocol": "http", "sample_ratio": 1 },
+        "defaults": { "rules": { "trace_content": true } },
+        "workspaces": { "lab": { "rules": { "trace_content": false } } },
+        "experiments": { "try": { "model": "test/claude", "candidate": "test/chat", "workspaces": ["*"], "share": 1, "shadow": shadow } },
+    });
+    let edge = world.edge(config).await;
+    let rejected = edge.key("ann").post(CHAT, &chat("test/none", "Hi")).await;
+    assert_eq!(rejected.status, 400);
+    for (copies, key, text) in [(1, "ann", "opted out"), (2, "eve", "opted in")] {
+        edge.key(key).post(CHAT, &chat("test/claude", text)).await;
+        until(async || (edge.admin("/experiments").await["experiments"][0]["candidate"]["requests"] == copies).then_some(())).await;
+    }
+
+    let mut exported = String::new();
+    while exported.matches("opted in").count() < 2 {
+        let mut export = receiver.accept().await;
+        exported.push_str(&String::from_utf8_lossy(&export.body));
+        export.respond("200 OK", "connection: close\r\n", "").await;
+    }
+    assert!(!exported.contains("opted out") && exported.contains(rejected.headers["x-generation-id"].to_str().unwrap()), "{exported}");
     edge.stop().await;
 }
