@@ -6,6 +6,7 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::Result;
+use tidegate_identity::PersonId;
 use tidegate_ledger::UnixMillis;
 
 use super::diff;
@@ -14,7 +15,6 @@ use crate::context::{Context, Format, Page};
 use crate::csv;
 use crate::params::{Link, encode};
 use crate::ui::{self, Paging, format};
-use tidegate_identity::PersonId;
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if cx.data.source.admin().is_none() {

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tidegate_admin::read::UNNAMED_REGION;
 
 use super::operations;
 use crate::cli::StatusArgs;
 use crate::output::{Output, moment};
-use tidegate_admin::read::UNNAMED_REGION;
 
 /// What `GET /status` of an edge says.
 #[derive(Debug, Deserialize)]
