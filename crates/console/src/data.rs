@@ -14,7 +14,7 @@ use tidegate_admin::Result;
 use tidegate_admin::read::{
     BudgetList, FailureList, FailureQuery, Health, Owner, RegionProgress, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
 };
-use tidegate_ledger::{Facet, Filter, PROBES_KEY, Row, UsageTotals};
+use tidegate_ledger::{Facet, Filter, Row, UsageTotals, is_own_key};
 
 use crate::catalog::{Catalog, PriceHistory};
 use crate::demo::Demo;
@@ -39,22 +39,22 @@ pub(crate) struct Slice {
     filter: [Option<String>; 4],
     /// At most three.
     by: Vec<Facet>,
-    without_probes: bool,
+    of_clients: bool,
 }
 
 impl Slice {
     pub(crate) fn days(filter: Filter, by: &[Facet]) -> Self {
         let filter = [filter.organisation, filter.workspace, filter.key, filter.region];
-        Self { hourly: false, filter, by: by.to_vec(), without_probes: false }
+        Self { hourly: false, filter, by: by.to_vec(), of_clients: false }
     }
 
     pub(crate) fn hours(filter: Filter, by: &[Facet]) -> Self {
         Self { hourly: true, ..Self::days(filter, by) }
     }
 
-    /// Leaves out what the gateway's own probes used. They belong to no organisation.
-    pub(crate) fn without_probes(self) -> Self {
-        Self { without_probes: self.filter[..3].iter().all(Option::is_none), ..self }
+    /// Leaves out what the gateway has sent by itself, such as probes and shadow traffic. That belongs to no organisation.
+    pub(crate) fn of_clients(self) -> Self {
+        Self { of_clients: self.filter[..3].iter().all(Option::is_none), ..self }
     }
 
     fn query(&self, range: &Range<u32>) -> UsageQuery {
@@ -204,11 +204,7 @@ impl Data {
             let regions = self.regions().await?;
             rows.extend(demo.usage(&*self.source, &regions, &query)?);
         }
-        let mut probes = Vec::new();
-        if slice.without_probes {
-            let filter = Filter { organisation: Some(String::new()), key: Some(PROBES_KEY.to_owned()), ..query.filter.clone() };
-            probes = self.source.usage(&UsageQuery { filter, ..query }).await?;
-        }
+        let own = if slice.of_clients { self.own_usage(query).await? } else { Vec::new() };
         let mut names_of = |row: &Row| -> [Arc<str>; 3] {
             std::array::from_fn(|at| {
                 let Some(name) = slice.by.get(at).map(|facet| row.facets.get(*facet)) else { return Arc::default() };
@@ -220,11 +216,23 @@ impl Data {
         };
         let mut groups: HashMap<[Arc<str>; 3], UsageTotals> = HashMap::default();
         rows.iter().for_each(|row| *groups.entry(names_of(row)).or_default() += row.totals);
-        for row in &probes {
+        for row in &own {
             groups.entry(names_of(row)).and_modify(|totals| *totals = totals.beyond(&row.totals));
         }
         let used = groups.into_iter().filter(|(_, totals)| *totals != UsageTotals::default());
         Ok(used.map(|(names, totals)| Group { names, totals }).collect())
+    }
+
+    /// The rows of a query that are of the gateway's own keys.
+    async fn own_usage(&self, mut query: UsageQuery) -> Result<Vec<Row>> {
+        query.filter.organisation = Some(String::new());
+        let keys = self.source.usage(&UsageQuery { by: vec![Facet::Key], period: UsagePeriod::All, ..query.clone() }).await?;
+        let mut rows = Vec::new();
+        for key in keys.iter().map(|row| &*row.facets.key).filter(|key| is_own_key(key)).collect::<HashSet<_>>() {
+            query.filter.key = Some(key.to_owned());
+            rows.extend(self.source.usage(&query).await?);
+        }
+        Ok(rows)
     }
 
     pub(crate) async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {

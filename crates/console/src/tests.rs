@@ -216,13 +216,13 @@ async fn totals_are_exact_cached_until_they_change_and_say_which_regions_they_la
     let cookie = console.cookie_of("viewer");
     let total = async |days: u32| console.get(&cookie, &format!("/usage?days={days}&format=json")).await.json();
     let year = total(365).await;
-    assert_eq!(year["data"]["total"]["charged_usd"], "1825.000000001825");
+    assert_eq!(year["data"]["total"]["charged_usd"], "2190.00000000219");
     assert!(year["missing"][0].as_str().unwrap().starts_with("Region us is behind"));
     let reads = console.source.reads.load(Ordering::Relaxed);
     assert_eq!((total(365).await["data"].clone(), console.source.reads.load(Ordering::Relaxed)), (year["data"].clone(), reads));
     console.source.factor.store(2, Ordering::Relaxed);
-    assert_eq!(total(365).await["data"]["total"]["charged_usd"], "3650.00000000365");
-    // Four keys, without the probes.
+    assert_eq!(total(365).await["data"]["total"]["charged_usd"], "4380.00000000438");
+    // Four keys, without probes and shadow traffic.
     assert_eq!(console.get(&cookie, "/rankings?format=json").await.json()["data"]["ranking"][0]["tokens"], 4 * 7 * 2_000);
 }
 
@@ -233,7 +233,7 @@ async fn demo_history_is_labelled_can_be_hidden_and_is_off_beside_a_real_provide
     {
         let console = Harness::with(provider, |config| config.demo = true);
         let usage = console.get(&console.cookie_of("viewer"), &format!("/usage?days=7&format=json{query}")).await.json();
-        assert_eq!((usage["demo"] == true, usage["data"]["total"]["requests"] != 3_500), (is_demo, is_demo), "{provider}{query}");
+        assert_eq!((usage["demo"] == true, usage["data"]["total"]["requests"] != 4_200), (is_demo, is_demo), "{provider}{query}");
     }
 }
 

@@ -109,7 +109,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     };
     let (weeks, windows) = (breakdown::weeks(cx.today(), WEEKS), breakdown::windows(cx.today(), view.days.value));
     let by_endpoint = shelf::market_slice(cx.scope.usage_filter());
-    let by_app = Slice::days(cx.scope.usage_filter(), &[Facet::Model, Facet::App]).without_probes();
+    let by_app = Slice::days(cx.scope.usage_filter(), &[Facet::Model, Facet::App]).of_clients();
     let slice = if view.by.value == By::App { &by_app } else { &by_endpoint };
     let (weekly, windowed) = (cx.data.usage(slice, &weeks).await?, cx.data.usage(slice, &windows).await?);
     let baskets = cx.data.usage(&by_endpoint, &weeks).await?;

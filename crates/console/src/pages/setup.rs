@@ -109,7 +109,7 @@ async fn load(cx: &Context<'_>) -> Result<Setup> {
     let chat = catalog.models.values().filter(|model| model.market == Market::Chat).map(|model| &model.slug);
     let model = examples.chain(chat).find(|slug| catalog.snapshot.model(slug).is_some()).cloned();
     let days = cx.last_30_days();
-    let used = cx.optional("Usage", cx.app.recorded.usage(&Slice::days(Filter::default(), &[]).without_probes(), &days).await);
+    let used = cx.optional("Usage", cx.app.recorded.usage(&Slice::days(Filter::default(), &[]).of_clients(), &days).await);
     let has_response = used.iter().flatten().flat_map(|groups| groups.iter()).any(|group| group.totals.requests > group.totals.failed);
     Ok(Setup { providers, offers, has_key: has_key(cx), has_response, model })
 }

@@ -129,7 +129,7 @@ pub(super) fn allowed_models(cx: &Context<'_>, catalog: &Catalog) -> Option<BTre
 
 /// The slice that the shelf and the rankings share, so that they share its cache.
 pub(super) fn market_slice(filter: Filter) -> Slice {
-    Slice::days(filter, &[Facet::Model, Facet::Endpoint]).without_probes()
+    Slice::days(filter, &[Facet::Model, Facet::Endpoint]).of_clients()
 }
 
 async fn load_use(cx: &Context<'_>, region: Option<&str>) -> Result<Use> {

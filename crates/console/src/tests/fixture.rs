@@ -237,7 +237,12 @@ impl Source for Fixture {
                 totals,
             }
         };
-        Ok(KEYS.into_iter().chain([[PROBES_KEY, "", "", ""]]).map(row).filter(|row| query.filter.wants(row)).collect())
+        Ok(KEYS
+            .into_iter()
+            .chain([[PROBES_KEY, "", "", ""], ["(shadow:trial)", "", "", ""]])
+            .map(row)
+            .filter(|row| query.filter.wants(row))
+            .collect())
     }
 
     async fn usage_versions(&self, _: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>> {
