@@ -1,5 +1,5 @@
 // A company on one `tidegate serve`, with a real OpenID provider: the common tasks, spend by person, grants, and the words of one server.
-// Every response costs $1. The tests run in order.
+// Every response costs $1. The tests run in order. With SCREENSHOTS=FOLDER, they write the manual's screenshots there.
 
 import assert from "node:assert/strict";
 import { createPrivateKey, sign } from "node:crypto";
@@ -29,6 +29,10 @@ const becomes = (key, expected) => waitFor(`the key gets ${expected}`, async () 
 const limitsOf = async (key) => (await (await described(key)).json()).data.tidegate.limits;
 const mayUse = (key, usd) => waitFor(`the budget is $${usd}`, async () => (await limitsOf(key)).some((one) => one.limit === usd));
 const day = (fromToday) => new Date(Date.now() + fromToday * 86_400_000).toISOString().slice(0, 10);
+
+async function screenshot(page, name) {
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png`, fullPage: true });
+}
 
 function post(login, path, form) {
   const options = { form: { reason: "a test", nonce: `${Math.random()}`, ...form }, headers: { "sec-fetch-site": "same-origin" } };
@@ -61,7 +65,9 @@ async function doTask(name, fields, mistake, message) {
   const { revision } = JSON.parse(command("control", "status", "--json"));
   await page.goto(url("/settings"));
   await page.getByRole("link", { name, exact: true }).click();
-  await fill({ ...fields, ...mistake });
+  await fill(fields);
+  await screenshot(page, `task-${page.url().match(/\/add\/(\w+)/)[1]}`);
+  await fill(mistake);
   await click(page, name);
   assert.match(await page.getByRole("alert").innerText(), message);
   assert.equal(JSON.parse(command("control", "status", "--json")).revision, revision);
@@ -163,6 +169,8 @@ test("a person's spend includes revoked keys, and the error of their budget says
     const found = await json(pages.fay, url("/statement?by=person,key"));
     return Math.round(found.total.charged_usd) === 4 && found;
   });
+  await pages.fay.goto(url("/statement?by=person,key"));
+  await screenshot(pages.fay, "statement");
   const [first] = statement.subtotals;
   assert.deepEqual([first.person_name, Number(first.charged_usd)], [emailOf("ann"), 2]);
   assert.equal(Number((await json(pages.lea, pageOf("ann"))).this_month.charged_usd), 2);
@@ -207,6 +215,7 @@ test("an owner grants one person more, within the ceiling and the team's budget"
   await click(pages.lea, "Grant");
   await mayUse(keys.ann, 3.5);
   await mayUse(keys.bob, 2.5);
+  await screenshot(pages.lea, "person");
   assert.deepEqual([await status(keys.ann), await status(keys.ann)], [200, 402]);
   assert.match(await text("pat", "/changes?q=migration"), /lea@example.org.*Grant \$1 .*person ann@example.org/);
 
