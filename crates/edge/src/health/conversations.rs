@@ -56,25 +56,31 @@ impl Default for Conversations {
 impl Conversations {
     /// `salt` is the caller's, and `header` the session in a header.
     pub(crate) fn identify<'a>(&self, salt: u64, call: &'a Call, header: Option<&'a str>, now: Timestamp) -> Identity<'a> {
-        if let Some(session) = call.session_id().or(header) {
+        if let Some(session) = call.session_id().filter(|session| !session.is_empty()).or(header) {
             return Identity::Session(session);
         }
-        let Some(id) = call.prompt_cache_key().or_else(|| call.metadata_user_id()) else {
-            return Identity::Content(self.content(salt, call, now));
+        let Some(id) = call.prompt_cache_key().or_else(|| call.metadata_user_id()).filter(|id| !id.is_empty()) else {
+            return Identity::Content(self.content(salt, opening(call), call, now));
         };
-        let key = Identity::OtherId(id).id(salt);
         // Claude Code has its session in the user's ID, and its subagents begin anew under it.
-        let is_shared = self.shared.get(key, now).is_some()
-            || (!call.turn().is_later && !id.contains("session") && self.count(key, opening(call), now) >= SHARED_BEGINNINGS);
+        if id.contains("session") {
+            return Identity::OtherId(id);
+        }
+        let key = Identity::OtherId(id).id(salt);
+        let opening = opening(call);
+        let content = self.content(key, opening, call, now);
+        let is_shared = content != opening
+            || self.shared.get(key, now).is_some()
+            || (!call.turn().is_later && self.count(key, opening, now) >= SHARED_BEGINNINGS);
         if !is_shared {
             return Identity::OtherId(id);
         }
         self.shared.set(key, 1, now);
-        Identity::Content(key ^ self.content(salt, call, now))
+        Identity::Content(key ^ content)
     }
 
-    fn content(&self, salt: u64, call: &Call, now: Timestamp) -> u64 {
-        let opening = opening(call);
+    /// The `opening` itself, unless many conversations share it under this `salt`.
+    fn content(&self, salt: u64, opening: u64, call: &Call, now: Timestamp) -> u64 {
         let turn = call.turn();
         if turn.user_messages < 2 {
             return opening;
@@ -83,14 +89,14 @@ impl Conversations {
         let last = turn.user_messages - 1;
         let mut own = self.shared.get(key, now).map(u32::from).filter(|own| *own <= last);
         if own.is_none() && !turn.follows_result && last <= u16::MAX.into() {
-            own = self.is_continued_by_many(mix(key ^ u64::from(turn.messages)), || call.user_message_hash(last), now).then_some(last);
+            own = self.is_continued_by_many(mix(key ^ u64::from(turn.messages)), || call.user_messages_hash(last), now).then_some(last);
         }
         let Some(own) = own else { return opening };
         self.shared.set(key, own as u16, now);
-        mix(opening ^ call.user_message_hash(own).unwrap_or_default())
+        mix(opening ^ call.user_messages_hash(own).unwrap_or_default())
     }
 
-    /// `place` stands for the messages before the last one, and `input` reads that.
+    /// `place` stands for the opening and the number of messages, and `input` reads all that the user has written.
     fn is_continued_by_many(&self, place: u64, input: impl FnOnce() -> Option<u64>, now: Timestamp) -> bool {
         match self.counts.get(place, now) {
             // A conversation comes by here once, so only a second request is worth reading.
@@ -114,7 +120,7 @@ impl Conversations {
 
 /// The Responses API does not keep `instructions` from one turn to the next, so they may be sent only once.
 fn opening(call: &Call) -> u64 {
-    if call.api() == Api::Responses && call.setting("store") != Some("false") { call.first_input_hash() } else { call.conversation_hash() }
+    if call.api() == Api::Responses { call.first_input_hash() } else { call.conversation_hash() }
 }
 
 /// A value for each key, until it has not been set for [`KEPT_MINUTES`]. A slot has the high half of the key, the minute and the value.
@@ -175,10 +181,13 @@ mod tests {
 
     #[test]
     fn users_of_one_few_shot_prompt_are_told_apart_and_keep_their_conversation() {
-        let conversations = Conversations::default();
-        let first = |input: &str| id(&conversations, &chat(&["a", "1", "b", "2", input], &Value::Null));
-        assert!((0..60).map(|number| first(&number.to_string())).collect::<HashSet<_>>().len() > 50);
-        assert_eq!(first("mine"), id(&conversations, &chat(&["a", "1", "b", "2", "mine", "3", "more"], &Value::Null)));
+        let names = [Value::Null, json!({ "prompt_cache_key": "app" }), json!({ "session_id": "" })];
+        for (named, end) in names.iter().flat_map(|named| [(named, &[][..]), (named, &["Yes?", "In one word."])]) {
+            let conversations = Conversations::default();
+            let of = |input: &str, more: &[&str]| id(&conversations, &chat(&[&["a", "1", "b", "2", input], end, more].concat(), named));
+            assert!((0..60).map(|number| of(&number.to_string(), &[])).collect::<HashSet<_>>().len() > 50, "{named} {end:?}");
+            assert_eq!(of("mine", &[]), of("mine", &["3", "more"]), "{named} {end:?}");
+        }
     }
 
     #[test]
@@ -219,6 +228,7 @@ mod tests {
         let conversations = Conversations::default();
         let of = |body: Value| id(&conversations, &Api::Responses.read(body.to_string().into(), &ReadLimits::default()).unwrap());
         let later = json!([{ "role": "user", "content": "task" }, { "role": "assistant", "content": "done" }, { "role": "user", "content": "more" }]);
-        assert_eq!(of(json!({ "model": "m", "instructions": "Be brief.", "input": "task" })), of(json!({ "model": "m", "input": later })));
+        let first = json!({ "model": "m", "instructions": "Be brief.", "input": "task", "store": false });
+        assert_eq!(of(first), of(json!({ "model": "m", "input": later })));
     }
 }

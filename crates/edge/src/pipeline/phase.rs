@@ -25,7 +25,6 @@ use tidegate_wire::{Call, RequestError, Task};
 
 use self::filter::ResponseFilter;
 use crate::active_config::auth::{Account, Caller};
-use crate::active_config::hash;
 use crate::active_config::state::{NameKind, RoutingState};
 use crate::context::{Arrived, Live, RequestContext, Retention};
 use crate::error::EdgeError;

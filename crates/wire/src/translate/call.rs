@@ -76,9 +76,9 @@ impl Call {
         }
     }
 
-    /// A hash of one user message, counted from 0, whatever cache marks it has. This may translate the request.
-    pub fn user_message_hash(&self, number: u32) -> Option<u64> {
-        self.as_chat()?.user_message_hash(number)
+    /// A hash of the user messages up to the `last`, counted from 0, whatever cache marks they have. This may translate the request.
+    pub fn user_messages_hash(&self, last: u32) -> Option<u64> {
+        self.as_chat()?.user_messages_hash(last)
     }
 
     /// What [`RequestFacts::conversation_hash`] was before 0.4.0. This may translate the request.

@@ -9,12 +9,14 @@ use super::{
 };
 
 impl ChatCall {
-    /// A hash of the whole content of a user message, counted from 0. It takes a pass over the messages before it.
-    pub(crate) fn user_message_hash(&self, number: u32) -> Option<u64> {
+    /// A hash of the whole contents of the user messages up to the `last`, counted from 0.
+    pub(crate) fn user_messages_hash(&self, last: u32) -> Option<u64> {
         let body = &self.body[..];
         let mut cursor = Cursor::resume(body, self.messages.span.start);
         let mut messages = cursor.enter_array().ok()?;
         let mut passed = 0;
+        let mut hash = 0_u64;
+        let mut joined = Vec::new();
         while cursor.next_element(&mut messages).ok()? {
             let mut role = Span::default();
             let mut content = Span::default();
@@ -27,12 +29,17 @@ impl ChatCall {
                     content = value;
                 }
             }
-            if role.of(body) == b"\"user\"" && passed == number {
-                let mut joined = Vec::new();
-                as_string(content, body, |chunk| joined.extend_from_slice(chunk)).ok()?;
-                return Some(fold(&joined));
+            if role.of(body) != b"\"user\"" {
+                continue;
             }
-            passed += u32::from(role.of(body) == b"\"user\"");
+            joined.clear();
+            joined.extend_from_slice(&hash.to_le_bytes());
+            as_string(content, body, |chunk| joined.extend_from_slice(chunk)).ok()?;
+            hash = fold(&joined);
+            if passed == last {
+                return Some(hash);
+            }
+            passed += 1;
         }
         None
     }
