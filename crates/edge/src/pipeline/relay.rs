@@ -450,6 +450,7 @@ impl Drop for Relaying {
         self.generation.worker.shared.metrics.streams.dec();
         // The generation is settled already, unless the caller left: then what was delivered until now is accounted for.
         let details = self.details();
+        self.generation.note_leaving(self.last);
         self.generation.end_attempt(AttemptEnd::Cancelled, details);
         let bill = self.generation.bill(Ending::Cancelled, self.reader.facts());
         self.generation.settle(End { status: 200, ..End::CANCELLED }, self.reader.facts(), &bill);

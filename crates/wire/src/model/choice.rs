@@ -129,6 +129,7 @@ impl<'a> Choice<'a> {
         let reasoning_visibility: usize = self.reasoning_texts().map(|text| text.inner().len()).sum();
         let arguments: usize = self.calls.iter().map(|call| call.arguments.len()).sum();
         facts.has_untranslated |= self.has_untranslated;
+        facts.has_refusal |= self.refusal.is_some_and(|text| !text.is_empty());
         facts.output_bytes += (text + reasoning_visibility + arguments) as u64;
         facts.tool_calls += u32::try_from(self.calls.len()).unwrap_or(u32::MAX);
         facts.content_seen |= text + reasoning_visibility > 0 || !self.calls.is_empty() || !self.media.is_empty() || self.has_untranslated;

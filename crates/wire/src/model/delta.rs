@@ -119,6 +119,7 @@ impl Position<'_> {
 
     /// Writes a part of the text in which the model refuses.
     pub(crate) fn refusal(&mut self, text: JsonStr<'_>) {
+        self.facts.has_refusal |= !text.is_empty();
         self.note(text.inner().len());
         self.write(&Delta::Refusal(text));
     }

@@ -37,6 +37,8 @@ pub struct Facts {
     pub content_seen: bool,
     /// Whether there was output that only a client of the provider's own API receives, such as a server tool's call.
     pub has_untranslated: bool,
+    /// Whether the model has refused in the field for that. The finish reason is then an ordinary one.
+    pub has_refusal: bool,
     /// Number of tool calls that have begun, over all choices.
     pub tool_calls: u32,
     /// The upstream's id of the generation.

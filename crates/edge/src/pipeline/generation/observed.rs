@@ -35,6 +35,8 @@ pub(super) struct Observed {
     part: Option<Box<Part>>,
     /// Set if its span gets the request and the response: the account whose guardrails mask them.
     traced_for: Option<Arc<Account>>,
+    /// Its client has left a stream that had fallen silent.
+    has_stalled: bool,
 }
 
 /// A request's part in an experiment.
@@ -107,6 +109,14 @@ impl Generation {
         self.context.is_internal && self.plan.as_ref().is_some_and(|plan| plan.is_unobserved())
     }
 
+    /// The client leaves a stream whose `last_chunk` came then.
+    pub(crate) fn note_leaving(&mut self, last_chunk: Timestamp) {
+        if self.observed.is_some() {
+            let has_stalled = self.now().since(last_chunk) >= STALL;
+            self.observed.iter_mut().for_each(|observed| observed.has_stalled = has_stalled);
+        }
+    }
+
     /// See [`Part::skip`].
     #[cold]
     pub(super) fn leave_experiment(&mut self) {
@@ -159,7 +169,7 @@ impl Generation {
         span: Option<FinishedSpan>,
         now: Timestamp,
     ) {
-        let (Observed { recording, sampling, part, traced_for, .. }, shared) = (observed, &self.worker.shared);
+        let (Observed { recording, sampling, part, traced_for, has_stalled, .. }, shared) = (observed, &self.worker.shared);
         let (recording, enrollment) = (recording.map(Arc::new), part.as_deref().and_then(Part::enrollment).cloned());
         let is_complete = end.ending == Ending::Completed;
         if let Some(span) = span {
@@ -190,7 +200,9 @@ impl Generation {
         // A hit of the response cache says nothing about a model.
         let Some(part) = part.filter(|_| self.plan.is_some()) else { return };
         let state = &self.context.state;
-        let ended = Ended { outcome: self.outcome(enrollment.as_ref(), (end, facts, bill), now), recording };
+        let mut outcome = self.outcome(enrollment.as_ref(), (end, facts, bill), now);
+        outcome.is_error |= has_stalled;
+        let ended = Ended { outcome, recording };
         if let Part::Eligible(enrollment) | Part::Original(enrollment, _) = &*part {
             enrollment.tally(shared, state, |tally| {
                 tally.eligible += 1;
@@ -233,13 +245,14 @@ impl Generation {
         let state = &self.context.state;
         let served_at = self.attempts.last().map(|note| note.plan.endpoint);
         let is_fallback = enrollment.zip(served_at).is_some_and(|(enrollment, endpoint)| !enrollment.is_own(endpoint, state));
-        // A client that leaves has a reason only if nothing has come.
+        let is_withheld = facts.has_refusal || matches!(facts.finish_reason, Some(FinishReason::ContentFilter | FinishReason::Error));
+        // A client that leaves before anything has come has a reason.
         let has_failed =
             if end.ending == Ending::Cancelled { self.times.first_response_at.is_none() } else { end.ending != Ending::Completed };
         let since_sent = |at: Option<Timestamp>| -> Option<Duration> { Some(at? - self.times.sent?) };
         Outcome {
             cost: bill.charge.total.approximate_usd(),
-            is_error: has_failed || is_fallback || matches!(facts.finish_reason, Some(FinishReason::ContentFilter | FinishReason::Error)),
+            is_error: has_failed || is_fallback || is_withheld,
             latency: since_sent((end.ending == Ending::Completed).then_some(now)),
             first_token: since_sent(self.times.first_response_at.filter(|_| self.context.streamed)),
         }
@@ -249,3 +262,6 @@ impl Generation {
 fn had_no_room(end: AttemptEnd) -> bool {
     matches!(end, AttemptEnd::RateLimited | AttemptEnd::OverLimit)
 }
+
+/// Few people who stop a response happen to do so in a pause of this length.
+const STALL: Duration = Duration::from_secs(2);

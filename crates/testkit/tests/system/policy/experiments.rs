@@ -1,7 +1,12 @@
 //! Splits, shadow traffic and feedback.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Fault, Script};
+use tidegate_testkit::raw::{self, RawUpstream};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::{CHAT, Gateway, World, chat, until, with};
 
@@ -128,6 +133,48 @@ async fn a_split_whose_candidate_fails_serves_everybody_and_stays_stopped() {
     edge.stop().await;
     let edge = world.edge(with(config, json!({ "experiments": { "try": { "limits": { "errors": 0.05 } } } }))).await;
     assert!(!moved(&edge, "ann").await.is_empty(), "new limits start it again");
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn a_candidate_that_refuses_or_falls_silent_is_stopped() {
+    let world = World::new();
+    let is_stopped = async |edge: &Gateway| (edge.admin("/experiments").await["experiments"][0]["status"] == "stopped").then_some(());
+    let refusing = RawUpstream::bind().await;
+    let edge =
+        world.edge(with(experiment(json!({ "share": 1 })), json!({ "providers": { "chat": { "base_url": refusing.url() } } }))).await;
+    let mut refusal = raw::completion("");
+    refusal["choices"][0]["message"] = json!({ "role": "assistant", "content": null, "refusal": "I cannot help with that." });
+    let provider = tokio::spawn(async move {
+        loop {
+            refusing
+                .accept()
+                .await
+                .respond("200 OK", "content-type: application/json\r\nconnection: close\r\n", &refusal.to_string())
+                .await;
+        }
+    });
+    for number in 0..40 {
+        assert_eq!(edge.key("ann").post(CHAT, &conversation(number)).await.status, 200);
+    }
+    until(async || is_stopped(&edge).await).await;
+    provider.abort();
+    edge.stop().await;
+
+    world.sims["chat"].set_fault(Some(Fault::Stall { after: 3 }));
+    let edge = world.edge(experiment(json!({ "share": 1 }))).await;
+    let mut numbers = 0..;
+    until(async || {
+        let mut clients = JoinSet::new();
+        for number in numbers.by_ref().take(20) {
+            let ann = edge.key("ann");
+            let request = with(conversation(number), json!({ "stream": true }));
+            clients.spawn(timeout(Duration::from_secs(3), async move { ann.post(CHAT, &request).await.status }));
+        }
+        clients.join_all().await;
+        is_stopped(&edge).await
+    })
+    .await;
     edge.stop().await;
 }
 

@@ -224,8 +224,9 @@ impl Choices {
                 self.edits.push(replace(Span { start, end: key.outer().start }, []));
             }
             match (key.inner.of(bytes), kind) {
-                (b"content" | b"refusal", Kind::String) => {
+                (name @ (b"content" | b"refusal"), Kind::String) => {
                     let token = cursor.string()?;
+                    facts.has_refusal |= name[0] == b'r' && !token.inner.is_empty();
                     self.generated(token, facts);
                 }
                 (b"reasoning_content", Kind::String) => {
