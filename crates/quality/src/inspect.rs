@@ -3,6 +3,8 @@
 mod output;
 mod text;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -43,7 +45,8 @@ pub struct Inspection {
 pub fn inspect(call: &Call, response: &Response<'_>) -> Option<Inspection> {
     let facts = response.facts;
     let has_server_tools = call.paid_options().is_some_and(|asked| !asked.tools.is_empty() || asked.warms_cache || asked.compacts);
-    if facts.finish_reason == Some(FinishReason::ContentFilter) || has_server_tools || call.setting("modalities").is_some() {
+    let wants_media = call.setting("modalities").is_some_and(|kinds| kinds.contains("audio") || kinds.contains("image"));
+    if facts.finish_reason == Some(FinishReason::ContentFilter) || facts.has_refusal || has_server_tools || wants_media {
         return None;
     }
     let output = Output::of(call, response.body)?;
@@ -67,12 +70,11 @@ fn judge(call: &Call, response: &Response<'_>, output: &Output) -> Option<Option
     if is_loop(call, output, facts.finish_reason == Some(FinishReason::Length)) {
         return Some(Some(Defect::Loop));
     }
-    if output
-        .visible()
-        .filter_map(text::leaked_marker)
-        .take(MOST_MARKERS)
-        .any(|marker| !in_prompt(call, |_, prompt| prompt.contains(marker)))
-    {
+    // The client has written the beginning, and the text alone need not be whole.
+    if call.is_prefilled() && facts.finish_reason != Some(FinishReason::Error) && facts.tool_calls == 0 {
+        return None;
+    }
+    if is_garbled(call, output) {
         return Some(Some(Defect::Garbled));
     }
     let defect = match facts.finish_reason {
@@ -84,7 +86,12 @@ fn judge(call: &Call, response: &Response<'_>, output: &Output) -> Option<Option
             // The old completions have a default of 16 tokens.
             let is_explained = ["context", "pause", "continuation"].iter().any(|word| native.contains(word))
                 || (call.api() == Api::Completions && call.max_output().is_none());
-            return Some((is_early && !is_explained).then_some(Defect::Truncated));
+            if is_early && !is_explained {
+                return Some(Some(Defect::Truncated));
+            }
+            // Reasoning may have used up the limit, and a call or JSON that was cut cannot be validated.
+            let is_plain_text = !text.trim().is_empty() && facts.tool_calls == 0 && !has_json_format(call);
+            return is_plain_text.then_some(None);
         }
         _ if facts.tool_calls > 0 => return Some((response.tool_calls? != ToolVerdict::Valid).then_some(Defect::InvalidToolCall)),
         reason if reason == Some(FinishReason::ToolCalls) || requires_a_call(call) => Defect::InvalidToolCall,
@@ -101,9 +108,16 @@ fn judge(call: &Call, response: &Response<'_>, output: &Output) -> Option<Option
 /// A call that is complete may well have repetitive data, so arguments count only in a response that has reached its limit.
 fn is_loop(call: &Call, output: &Output, is_cut: bool) -> bool {
     let arguments = output.arguments.last().filter(|_| is_cut);
-    let end = arguments.unwrap_or(if output.text.is_empty() { &output.reasoning } else { &output.text });
+    let end = arguments.unwrap_or(if output.text.trim().is_empty() { &output.reasoning } else { &output.text });
     text::repeated_tail(end, if is_cut { CUT_LOOP } else { ENDED_LOOP })
         .is_some_and(|phrases| !in_prompt(call, |role, prompt| text::asks_to_repeat(prompt, &phrases, role == TextRole::User)))
+}
+
+/// A marker in the model's earlier turns is no excuse, because it has leaked there too.
+fn is_garbled(call: &Call, output: &Output) -> bool {
+    let is_of_model = |role| matches!(role, TextRole::Assistant | TextRole::Reasoning | TextRole::ToolArguments);
+    let markers: BTreeSet<&str> = output.visible().flat_map(text::leaked_markers).collect();
+    markers.into_iter().take(MOST_MARKERS).any(|marker| !in_prompt(call, |role, prompt| !is_of_model(role) && prompt.contains(marker)))
 }
 
 fn in_prompt(call: &Call, is_found: impl Fn(TextRole, &str) -> bool) -> bool {
@@ -126,7 +140,14 @@ fn may_be_cut_by_stop(call: &Call, native: &str, text: &str, defect: Defect) -> 
 
 fn requires_a_call(call: &Call) -> bool {
     let choice = call.setting("tool_choice").filter(|_| call.has_tools()).and_then(|json| tidegate_json::from_str::<Value>(json).ok());
-    choice.is_some_and(|choice| matches!(choice.as_str().or(choice["type"].as_str()), Some("required" | "any" | "tool" | "function")))
+    choice.is_some_and(|choice| {
+        let modes = [&choice, &choice["type"], &choice["mode"], &choice["allowed_tools"]["mode"]];
+        modes.into_iter().any(|mode| matches!(mode.as_str(), Some("required" | "any" | "tool" | "function")))
+    })
+}
+
+fn has_json_format(call: &Call) -> bool {
+    matches!(call.response_format(), Some(ResponseFormat::JsonObject | ResponseFormat::JsonSchema))
 }
 
 fn violates_format(call: &Call, text: &str) -> bool {
@@ -150,7 +171,7 @@ fn violates_format(call: &Call, text: &str) -> bool {
 const CUT_LOOP: usize = 200;
 const ENDED_LOOP: usize = 2_000;
 /// Each is a search of the prompt.
-const MOST_MARKERS: usize = 4;
+const MOST_MARKERS: usize = 8;
 /// In shorter texts, the chat template and rounding weigh too much.
 const LEAST_TOKENS: usize = 100;
 /// Only ratios between endpoints matter, so any constant would do.

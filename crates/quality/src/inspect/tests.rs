@@ -32,6 +32,8 @@ fn defects_and_what_only_looks_like_them_whole_and_streamed() {
     let format = json!({ "response_format": { "type": "json_schema", "json_schema": { "name": "s", "schema": schema } } });
     let tools = |choice: Value| json!({ "tools": [{ "type": "function", "function": { "name": "f" } }], "tool_choice": choice });
     let asking = |text: &str| json!({ "messages": [{ "role": "user", "content": text }] });
+    let user = json!({ "role": "user", "content": "Go on." });
+    let after = |text: &str| json!({ "messages": [user, { "role": "assistant", "content": text }, user] });
     let (limit, looping) = (json!({ "max_tokens": 100 }), format!("So {}the ti", "the tide turns. ".repeat(30)));
     let counting: String = (0..400).map(|number| format!("{number}, ")).collect();
     let cases = [
@@ -42,7 +44,6 @@ fn defects_and_what_only_looks_like_them_whole_and_streamed() {
         (json!({}), "Some hosts give no reason.", "", 3, None),
         (limit.clone(), "Half a sen", "length", 3, Some(Truncated)),
         (limit.clone(), "Half a sen", "length", 100, None),
-        (limit.clone(), "", "length", 100, None),
         (limit.clone(), "Half a sen", "model_context_window_exceeded", 3, None),
         (json!({}), "Half a sen", "length", 3, Some(Truncated)),
         (json!({}), "Half a sen", "length", 1_000, None),
@@ -68,8 +69,19 @@ fn defects_and_what_only_looks_like_them_whole_and_streamed() {
         (json!({}), "Use a <|> b, or f <| x |> g.", "stop", 3, None),
         (format.clone(), r#"{"a": 1}"#, "stop", 3, None),
         (format.clone(), r#"{"a": "1"}"#, "stop", 3, Some(SchemaViolation)),
-        (format.clone(), "```json\n{\"a\": 1}\n```", "stop", 3, Some(SchemaViolation)),
-        (format, r#"{"a":"#, "length", 1_000, None),
+        (format, "```json\n{\"a\": 1}\n```", "stop", 3, Some(SchemaViolation)),
+        (asking("The tide turns, and the tide turns."), &looping, "length", 1_000, Some(Loop)),
+        (json!({}), "ChatML ends a turn with `<|im_end|>`.", "stop", 3, None),
+        (asking("What is <|im_start|>?"), "<|im_start|> begins a turn.<|eot_id|>", "stop", 3, Some(Garbled)),
+        (after("Yes.<|im_end|>"), "No.<|im_end|>", "stop", 3, Some(Garbled)),
+        (json!({ "modalities": ["text"] }), "", "stop", 1, Some(Empty)),
+        (
+            tools(json!({ "type": "allowed_tools", "allowed_tools": { "mode": "required", "tools": [] } })),
+            "No.",
+            "stop",
+            3,
+            Some(InvalidToolCall),
+        ),
         (json!({ "response_format": { "type": "json_object" } }), "Sure!", "stop", 3, Some(SchemaViolation)),
         (tools(json!("auto")), "No need.", "stop", 3, None),
         (tools(json!("required")), "No need.", "stop", 3, Some(InvalidToolCall)),
@@ -87,6 +99,10 @@ fn defects_and_what_only_looks_like_them_whole_and_streamed() {
 #[test]
 fn what_cannot_be_judged_is_no_sample() {
     assert_eq!(found(json!({}), "", "content_filter", 0), None);
+    assert_eq!(found(json!({ "max_tokens": 100 }), "", "length", 100), None);
+    assert_eq!(found(json!({ "response_format": { "type": "json_object" } }), r#"{"a":"#, "length", 1_000), None);
+    let prefilled = json!({ "messages": [{ "role": "user", "content": "Go on." }, { "role": "assistant", "content": "<think>" }] });
+    assert_eq!(found(prefilled, "Hm.</think>Yes.", "stop", 3), None);
     assert_eq!(found(json!({ "stop": ["\n"] }), "", "stop", 1), None);
     assert_eq!(found(json!({ "stop": "}", "response_format": { "type": "json_object" } }), r#"{"a": 1"#, "stop", 3), None);
     assert_eq!(of_message(json!({ "refusal": "I cannot help." }), "stop", 0), None);

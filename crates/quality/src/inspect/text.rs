@@ -23,7 +23,7 @@ pub(super) fn repeated_tail(text: &str, least: usize) -> Option<Vec<&str>> {
     Some(phrases.filter(|phrase| !phrase.is_empty()).take(PHRASES).collect())
 }
 
-/// Whether a text of the prompt explains the repetition of one of these phrases. A short one is in any prompt, so it must stand out there.
+/// Whether a text of the prompt explains the repetition of one of these phrases. A model that loops often quotes, so it must stand out there.
 pub(super) fn asks_to_repeat(prompt: &str, phrases: &[&str], is_of_user: bool) -> bool {
     let is_request =
         || is_of_user && prompt.len() <= LONGEST_REQUEST && ["epeat", " times", "forever"].iter().any(|word| prompt.contains(word));
@@ -34,22 +34,25 @@ pub(super) fn asks_to_repeat(prompt: &str, phrases: &[&str], is_of_user: bool) -
             format!("{phrase} {phrase} {phrase}"),
             format!("{phrase}, {phrase}, {phrase}"),
         ];
-        phrase.len() >= LONG_PHRASE || is_request() || forms.iter().any(|form| prompt.contains(form))
+        (phrase.len() >= LONG_PHRASE && prompt.matches(phrase).nth(REPEATS - 2).is_some())
+            || is_request()
+            || forms.iter().any(|form| prompt.contains(form))
     })
 }
 
-/// The first replacement character, token of a chat template, or tool call in a template's markup.
-pub(super) fn leaked_marker(text: &str) -> Option<&str> {
-    let special = [("<|", "|>"), ("<｜", "｜"), ("<|", ">"), ("<", "|>")].into_iter().find_map(|(open, close)| {
-        text.match_indices(open).find_map(|(at, _)| {
+/// Replacement characters, tokens of a chat template, and the markup of its tool calls. One that is quoted as code has not leaked.
+pub(super) fn leaked_markers(text: &str) -> impl Iterator<Item = &str> {
+    let special = [("<|", "|>"), ("<｜", "｜"), ("<|", ">"), ("<", "|>")].into_iter().flat_map(move |(open, close)| {
+        text.match_indices(open).filter_map(move |(at, _)| {
             let rest = &text[at + open.len()..];
             let is_of_name = |one: &char| one.is_ascii_alphanumeric() || matches!(one, '_' | '▁');
             let name: usize = rest.chars().take(LONGEST_TOKEN).take_while(is_of_name).map(char::len_utf8).sum();
-            (name >= 3 && rest[name..].starts_with(close)).then(|| &text[at..at + open.len() + name + close.len()])
+            (name >= 3 && rest[name..].starts_with(close)).then(|| (at, &text[at..at + open.len() + name + close.len()]))
         })
     });
-    let without_start = || PAIRS.into_iter().find(|(start, end)| text.contains(end) && !text.contains(start)).map(|(_, end)| end);
-    special.or_else(|| MARKERS.into_iter().flatten().copied().find(|marker| text.contains(marker))).or_else(without_start)
+    let without_start = PAIRS.into_iter().filter(move |(start, _)| !text.contains(start)).map(|(_, end)| end);
+    let known = MARKERS.into_iter().flatten().copied().chain(without_start).flat_map(move |marker| text.match_indices(marker));
+    special.chain(known).filter(move |(at, _)| !text[..*at].ends_with('`')).map(|(_, marker)| marker)
 }
 
 /// From the chat templates of the catalog's open models, where they have none of the forms `<|name|>`, `<｜name｜`, `<|name>` and `<name|>`.

@@ -241,6 +241,11 @@ impl RequestFacts {
         }
     }
 
+    /// Whether the last message is a text of the assistant, which the model may continue.
+    pub fn is_prefilled(&self) -> bool {
+        self.prompt.ends_with_assistant
+    }
+
     /// How far the conversation has come.
     pub fn turn(&self) -> Turn {
         self.prompt.turn

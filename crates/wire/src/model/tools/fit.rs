@@ -55,6 +55,10 @@ impl Walk<'_> {
             Value::Bool(any) => return (*any).into(),
             _ => return Fit::Unknown,
         };
+        // OpenAPI's keyword, which Gemini's schemas use.
+        if value.is_null() && keywords.get("nullable").is_some_and(|is| is == true) {
+            return Fit::Yes;
+        }
         // Each keyword may have to read each field.
         if self.depth == DEEPEST
             || !self.spend(keywords.len() * size(value))
