@@ -199,7 +199,7 @@ impl Generation {
         if !self.is_copy() {
             target.metrics.attempt(end);
         } else if let Some(rate) = details.rate {
-            self.worker.shared.quality.copy_pace.headers(target.id, rate, now);
+            self.worker.shared.quality.copy_pace.headers(&target.provider.info.slug, rate, now);
         }
         let has_responded = current.first_token.is_some();
         let note = AttemptNote {

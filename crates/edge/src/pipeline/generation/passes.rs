@@ -76,7 +76,7 @@ impl Generation {
             passes.held.retain(|(number, _)| *number != attempt.number);
         }
         if failed.end == AttemptEnd::RateLimited && !self.context.state.experiments.is_empty() {
-            self.worker.shared.quality.copy_pace.throttled(self.context.state.target(attempt.endpoint).id, self.now());
+            self.worker.shared.quality.copy_pace.throttled(&self.context.state.target(attempt.endpoint).provider.info.slug, self.now());
         }
         if failed.end == AttemptEnd::RateLimited && !self.is_copy() {
             let (state, asked) = (&self.context.state, failed.details.retry_after);

@@ -40,7 +40,7 @@ pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<
     let (api, received, mut policy) = (call.api(), Timestamp(shared.clock.micros()), original.policy.clone());
     // The vendor would bill a client's own credential to the client. Clients also keep half of an endpoint's concurrency.
     let is_busy = |endpoint| state.endpoint(endpoint).max_concurrency.is_some_and(|most| state.health.in_flight(endpoint) >= most / 2);
-    let is_paused = |endpoint| !shared.quality.copy_pace.admits(state.target(endpoint).id, received);
+    let is_paused = |endpoint| !shared.quality.copy_pace.admits(&state.target(endpoint).provider.info.slug, received);
     let is_of_clients = |endpoint| state.may_use_callers_account(endpoint) || is_busy(endpoint) || is_paused(endpoint);
     let of_clients = state.snapshot.endpoints_of(model).iter().filter(|endpoint| is_of_clients(**endpoint));
     let ignore = of_clients.map(|endpoint| state.endpoint(*endpoint).tag.to_string()).collect();
