@@ -124,8 +124,9 @@ pub(crate) fn budgets(keys: &Keys, spent: &Spent<'_>, restored: &Restored, now_u
         let is_new = seen.insert(Arc::clone(&bucket.key), Arc::clone(bucket)).is_none() && earlier != Some(period);
         is_new.then(|| earlier.map_or(period.start, |earlier| earlier.start.min(period.start)))
     };
-    let probing = spent.probing.iter().map(|caller| (caller, caller.resolve(&spent.state.owners)));
-    let of_keys = keys.accounts(&spent.state.owners).chain(probing).map(|(caller, account)| (caller.counted_as(), account));
+    let shadows = spent.state.experiments.iter().filter_map(|one| Some(one.payer(one.config.shadow.as_ref()?.budget))).collect::<Vec<_>>();
+    let own = spent.probing.iter().chain(shadows.iter().map(|payer| &**payer)).map(|caller| (caller, caller.resolve(&spent.state.owners)));
+    let of_keys = keys.accounts(&spent.state.owners).chain(own).map(|(caller, account)| (caller.counted_as(), account));
     for (key, account) in of_keys.chain(spent.users.iter().map(|(key, account)| (key, Arc::clone(account)))) {
         all.add(key, &account, spent, now_us, &mut since);
     }
