@@ -119,7 +119,9 @@ impl Shadow {
             Some([question(&conversation, &one, &other)?, question(&conversation, &other, &one)?])
         };
         let [first, second] = tokio::task::spawn_blocking(prepare).await.ok()??;
-        let choice = async |call| choice(&self.send(call, judge, None).await?.recording?.response()?.0.first()?.content);
+        let defaults = state.default_parameters(|| Some(&state.model(judge).slug));
+        let with_defaults = |call: Call| if let Some(defaults) = defaults { call.with_preset(defaults).ok() } else { Some(call) };
+        let choice = async |call| choice(&self.send(with_defaults(call)?, judge, None).await?.recording?.response()?.0.first()?.content);
         Some(match (choice(first).await?, choice(second).await?) {
             ('A', 'B') => Some(Variant::Baseline),
             ('B', 'A') => Some(Variant::Candidate),

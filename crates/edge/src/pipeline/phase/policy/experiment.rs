@@ -91,6 +91,10 @@ fn can_take_part(request: &mut ModelRequest<'_>, experiment: &ActiveExperiment, 
     if experiment.config.provider.is_some() && *order != policy.restrictions.preferences.order {
         return Err("the request has its own order of providers");
     }
+    // The order that leads to the candidate would shut out the original model.
+    if experiment.config.provider.is_some() && !experiment.is_shadow() && !policy.preferences().fallbacks_allowed() {
+        return Err("the request allows no fallback to another provider");
+    }
     let baseline = request.models[0];
     let tried = experiment.tried_endpoints(baseline, state);
     if !tried.is_empty() && order.first() == experiment.config.provider.as_ref() {
