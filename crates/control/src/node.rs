@@ -63,6 +63,7 @@ pub struct Node {
     admin: Admin,
     peers: Arc<Peers>,
     followers: Followers,
+    fleet: Arc<OnceLock<FleetService>>,
     published: Published,
     tasks: Tasks,
     /// Stops first, so that its requests can still be committed.
@@ -252,6 +253,7 @@ impl Node {
             consensus,
             peers,
             followers,
+            fleet,
             published,
             tasks,
             admin: api,
@@ -319,7 +321,13 @@ impl Node {
         });
         self.admin_tasks.shutdown().request();
         // Requests that take longer fail when consensus stops, and still get their response.
-        let _ = tokio::time::timeout(ADMIN_DRAIN.min(deadline), self.admin_tasks.wait()).await;
+        let drained = tokio::time::timeout(ADMIN_DRAIN.min(deadline), self.admin_tasks.wait());
+        let flushed = tokio::time::timeout(ADMIN_DRAIN.min(deadline), async {
+            if let Some(fleet) = self.fleet.get() {
+                fleet.flush_quality().await;
+            }
+        });
+        let _ = tokio::join!(drained, flushed);
         self.consensus.shutdown().await;
         let closed = tokio::join!(self.tasks.close(deadline), self.admin_tasks.close(deadline));
         for unfinished in [closed.0, closed.1].into_iter().filter_map(Result::err) {

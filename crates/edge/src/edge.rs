@@ -154,6 +154,7 @@ impl Edge {
         wait_until(limits.drain.saturating_sub(2 * DRAIN_POLL), || self.workers.open() == 0).await;
         let cut = self.workers.open();
         wait_until(LAST_ERRORS, || self.workers.open() == 0).await;
+        wait_until(LAST_REPORT, || !self.shared.quality.owes_report()).await;
         self.stop.request();
         let (threads, shared) = (self.threads, Arc::clone(&self.shared));
         let joined = tokio::task::spawn_blocking(move || {
@@ -204,5 +205,7 @@ const LAST_SETTLEMENTS: Duration = Duration::from_secs(6);
 const LAST_ERRORS: Duration = Duration::from_millis(3_400);
 /// Closing a listener waits for nothing but the scheduler.
 const CLOSE_LISTENERS: Duration = Duration::from_secs(2);
+/// For the last feedback and results of experiments.
+const LAST_REPORT: Duration = Duration::from_millis(1_500);
 /// How often draining looks whether it is done.
 const DRAIN_POLL: Duration = Duration::from_millis(20);

@@ -70,7 +70,13 @@ impl Report {
     /// Whether there is nothing to send.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.samples.is_empty() && self.tallies.is_empty() && self.slices.is_empty() && self.feedback.is_empty()
+        self.samples.is_empty() && !self.has_experiments()
+    }
+
+    /// Whether it has data of experiments, which nobody can measure again.
+    #[must_use]
+    pub fn has_experiments(&self) -> bool {
+        !(self.tallies.is_empty() && self.slices.is_empty() && self.feedback.is_empty())
     }
 
     /// The tally of a slice. Without room for another, it is that of all further workspaces.

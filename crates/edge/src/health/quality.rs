@@ -155,6 +155,13 @@ impl Quality {
         report.and_then(|report| serde_json::to_vec(&report).ok()).unwrap_or_default().into()
     }
 
+    /// Whether data of experiments waits for a control node.
+    pub(crate) fn owes_report(&self) -> bool {
+        // A step holds this while it moves that data.
+        let _step = self.own.lock();
+        self.unsent.as_ref().is_some_and(|unsent| self.pending.lock().has_experiments() || unsent.lock().has_experiments())
+    }
+
     /// Takes the leader's directives.
     pub(crate) fn heard(&self, directives: Directives, now: Timestamp, now_ms: u64) {
         let mut own = self.own.lock();
@@ -172,8 +179,8 @@ impl Quality {
 
     /// Analyzes what has happened since the last step, and queues it for the control node.
     pub(crate) fn step(&self, experiments: &[Experiment], now: Timestamp, now_ms: u64) {
-        let mut report = std::mem::take(&mut *self.pending.lock());
         let mut own = self.own.lock();
+        let mut report = std::mem::take(&mut *self.pending.lock());
         own.take(&report, experiments, now_ms);
         own.tick(experiments, now_ms);
         let is_led = self.heard.lock().is_some_and(|heard| now.since(heard) <= BELIEVED);

@@ -1,5 +1,6 @@
-"""Scheduled backups, and a server that starts empty."""
+"""What a server keeps: scheduled backups, an empty start, and a stop."""
 
+import json
 import shutil
 
 from conftest import until
@@ -83,3 +84,16 @@ def test_a_server_without_any_trace_notices_the_keys_of_its_clients(server):
         until(lambda: "Clients send API keys, and this server has none" in server.status()[1])
     server.new_key()
     until(lambda: server.status()[0] == 0)
+
+
+def test_a_stop_keeps_the_last_results_of_an_experiment(server):
+    split = {"model": "acme/alpha", "candidate": "acme/beta", "workspaces": ["*"], "share": 0.5}
+    file = server.write("server.yaml", server.resources("alpha", "beta") | {"experiments": {"try": split}})
+    server.start("--config", file)
+    key = server.new_key()
+    until(lambda: "x-tidegate-experiment" in server.chat(key, "acme/alpha").headers)
+    for _ in range(9):
+        server.chat(key, "acme/alpha")
+    server.start("--config", file)
+    [report] = json.loads(server.run("experiments", "--json"))["experiments"]
+    assert report["baseline"]["requests"] + report["candidate"]["requests"] == 10

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tidegate_admin::read::{ExperimentList, QualityTable};
@@ -33,6 +34,22 @@ impl FleetService {
     pub fn directives(&self) -> Option<Bytes> {
         Some(self.inner.quality.lock().directives.1.clone())
             .filter(|json| !json.is_empty() && (self.inner.peers.leader)() != Leader::Unknown)
+    }
+
+    /// Before a stop: passes on the reports that wait, or writes what the analysis holds back. It may wait for the log without end.
+    pub async fn flush_quality(&self) {
+        let inner = &self.inner;
+        inner.share_quality(&mut Clients::default()).await;
+        let held = inner.quality.lock().analysis.as_mut().map(|analysis| analysis.changes([], u64::MAX)).unwrap_or_default();
+        let is_stored = |record: &Record| {
+            let stored = inner.peers.published.load();
+            stored.health().quality().find(|(key, _)| *key == record.key).map_or(&[][..], |(_, json)| json) == record.value
+        };
+        inner.batcher.lock().take_quality(held.clone());
+        while (inner.peers.leader)() == Leader::Here && !held.iter().filter(|record| !Record::is_of_endpoints(&record.key)).all(is_stored) {
+            inner.signals.digested.notify_one();
+            tokio::time::sleep(FLUSH_POLL).await;
+        }
     }
 
     /// The reports of all experiments, as of the log. With `only`, they have just the requests of these workspaces.
@@ -139,3 +156,5 @@ pub(super) fn table(health: &Health, configured: &ConfiguredFleet) -> QualityTab
     let names = |id| configured.get(EndpointId(id)).map(|endpoint| (endpoint.name.clone(), endpoint.provider.clone()));
     QualityTable::of(analysis.findings(), analysis.valid_responses(), names)
 }
+
+const FLUSH_POLL: Duration = Duration::from_millis(20);
