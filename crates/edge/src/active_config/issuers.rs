@@ -121,16 +121,17 @@ impl Issuers {
         let mapping = claims.select(mappings.iter().map(|mapping| &mapping.claims));
         let mapping = mapping.map_err(|undecided| AuthFailure::Forbidden(undecided.message()))?.ok_or(AuthFailure::Unmapped)?;
         let (policy, membership) = issuer.grants[mapping].clone();
-        let new = || Arc::new(Caller::of_token(&ids[0].usage_key(name), people.get(ids[0].as_str()).cloned(), policy, membership));
-        let entry = self.callers.entry((number, mapping, subject.to_owned()));
-        let caller = entry.or_insert_with_if(new, |known| !is_current(known, &ids[0], people)).into_value();
+        let id = people.stored(&ids[0]).map_or_else(|| ids[0].clone(), |person| PersonId::new(iss, person.id.subject()));
+        let new = || Arc::new(Caller::of_token(&id.usage_key(name), people.stored(&id).cloned(), policy, membership));
+        let entry = self.callers.entry((number, mapping, id.subject().to_owned()));
+        let caller = entry.or_insert_with_if(new, |known| !is_current(known, &id, people)).into_value();
         Ok(Verified { caller, expires, ids })
     }
 }
 
 /// Whether the caller was made from the newest version of its person, and so knows all their keys.
 fn is_current(caller: &Caller, id: &PersonId, people: &People) -> bool {
-    caller.person.as_ref().map(|person| person.revision) == people.get(id.as_str()).map(|person| person.revision)
+    caller.person.as_ref().map(|person| person.revision) == people.stored(id).map(|person| person.revision)
 }
 
 impl SigningKeys {

@@ -14,7 +14,7 @@ use crate::state::State;
 pub(in crate::admin) struct Directory {
     issuers: Vec<(String, Issuer)>,
     people: Vec<Known>,
-    /// Positions in `people`, by the id of a key or of tokens.
+    /// Positions in `people`, by the [`folded`] id of a key or of tokens.
     by_usage_id: HashMap<String, usize>,
 }
 
@@ -52,7 +52,8 @@ impl Directory {
         // Two accounts may have had the same address, but never the same `sub`.
         let own_sub = claims.subject("sub").ok();
         let sub = (id.issuer().trim_end_matches('/').to_owned(), own_sub.unwrap_or(id.subject()).to_owned());
-        let by_alias = || usage_ids.iter().find_map(|usage_id| self.by_usage_id.get(usage_id).copied()).filter(|_| own_sub.is_none());
+        let by_alias =
+            || usage_ids.iter().find_map(|usage_id| self.by_usage_id.get(&folded(usage_id)).copied()).filter(|_| own_sub.is_none());
         let position = by_sub.get(&sub).copied().or_else(by_alias).unwrap_or(self.people.len());
         if position == self.people.len() {
             self.people.push(Known { id: id.clone(), shown: shown(id, person), addresses: Vec::new() });
@@ -61,13 +62,13 @@ impl Directory {
         let addresses = subjects.into_iter().chain([&*person.name]).chain(claims.subject("email").ok());
         self.people[position].addresses.extend(addresses.filter(|text| !text.is_empty()).map(str::to_lowercase));
         for usage_id in usage_ids.into_iter().chain(person.keys.iter().cloned()) {
-            self.by_usage_id.entry(usage_id).or_insert(position);
+            self.by_usage_id.entry(folded(&usage_id)).or_insert(position);
         }
     }
 
     /// `None` for a key that is not personal.
     pub(in crate::admin) fn spender(&self, usage_id: &str) -> Option<Spender> {
-        match (self.by_usage_id.get(usage_id), self.holder(usage_id)) {
+        match (self.by_usage_id.get(&folded(usage_id)), self.holder(usage_id)) {
             (Some(position), _) => Some(self.people[*position].shown.clone()),
             (None, Some(id)) => Some(Spender { id: id.to_string(), name: id.subject().to_owned() }),
             (None, None) => Spender::of_token(usage_id),
@@ -78,7 +79,7 @@ impl Directory {
     pub(super) fn find(&self, text: &str, token_ids: &[String]) -> Vec<PersonId> {
         let text = text.to_lowercase();
         let stored = self.people.iter().filter(|known| known.addresses.contains(&text)).map(|known| known.id.clone());
-        let with_tokens = token_ids.iter().filter(|id| !self.by_usage_id.contains_key(*id)).filter_map(|id| self.holder(id));
+        let with_tokens = token_ids.iter().filter(|id| !self.by_usage_id.contains_key(&folded(id))).filter_map(|id| self.holder(id));
         let mut found: Vec<PersonId> = Vec::new();
         for id in stored.chain(with_tokens.filter(|id| id.subject().to_lowercase() == text)) {
             if !found.iter().any(|other| other.is(&id)) {
@@ -92,6 +93,14 @@ impl Directory {
     pub(super) fn holder(&self, usage_id: &str) -> Option<PersonId> {
         let (name, subject) = PersonId::split_usage_key(usage_id)?;
         self.issuers.iter().find(|(known, _)| known == name).map(|(_, entry)| PersonId::new(&entry.issuer, subject))
+    }
+}
+
+/// An e-mail address names the same person in any letter case.
+fn folded(usage_id: &str) -> String {
+    match PersonId::split_usage_key(usage_id) {
+        Some((name, subject)) if subject.contains('@') => PersonId::new(name, &subject.to_ascii_lowercase()).usage_key(name),
+        _ => usage_id.to_owned(),
     }
 }
 

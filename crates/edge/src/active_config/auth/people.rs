@@ -13,8 +13,8 @@ use crate::config::{ClaimMapping, IssuerConfig};
 #[derive(Clone, Default)]
 pub(crate) struct People {
     by_id: imbl::HashMap<String, Arc<Person>>,
-    /// The disabled people whose subject is an e-mail address, by that in lower case.
-    disabled_addresses: imbl::HashMap<String, Vec<PersonId>>,
+    /// Those whose subject is an e-mail address, by that in lower case.
+    addresses: imbl::HashMap<String, Vec<PersonId>>,
 }
 
 /// One version of a person's resource.
@@ -40,9 +40,20 @@ impl People {
     }
 
     pub(crate) fn is_disabled(&self, id: &PersonId) -> bool {
-        let in_another_case =
-            || self.disabled_addresses.get(&id.subject().to_ascii_lowercase()).into_iter().flatten().any(|one| one.is(id));
-        self.get(id.as_str()).is_some_and(|person| person.record.disabled) || (!self.disabled_addresses.is_empty() && in_another_case())
+        self.spellings(id).any(|person| person.record.disabled)
+    }
+
+    /// Also if their e-mail address is stored in another letter case. Otherwise each spelling would have a budget.
+    pub(crate) fn stored<'a>(&'a self, id: &'a PersonId) -> Option<&'a Arc<Person>> {
+        // An ID that was only typed to disable somebody must not move their tokens to another counter.
+        self.spellings(id).find(|person| person.id == *id || !person.record.claims.is_empty() || !person.record.grants.is_empty())
+    }
+
+    /// The person with this ID, and then those with it in any letter case.
+    fn spellings<'a>(&'a self, id: &'a PersonId) -> impl Iterator<Item = &'a Arc<Person>> {
+        let is_address = !self.addresses.is_empty() && id.subject().contains('@');
+        let alike = is_address.then(|| self.addresses.get(&id.subject().to_ascii_lowercase())).flatten().into_iter().flatten();
+        [id].into_iter().chain(alike.filter(|one| one.is(id))).filter_map(|one| self.get(one.as_str()))
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Person>> {
@@ -52,14 +63,17 @@ impl People {
     pub(super) fn set(&mut self, person: &Arc<Person>) {
         self.remove(person.id.as_str());
         self.by_id.insert(person.id.to_string(), Arc::clone(person));
-        if person.record.disabled && person.id.subject().contains('@') {
-            self.disabled_addresses.entry(person.id.subject().to_ascii_lowercase()).or_default().push(person.id.clone());
+        if person.id.subject().contains('@') {
+            let same = self.addresses.entry(person.id.subject().to_ascii_lowercase()).or_default();
+            same.push(person.id.clone());
+            // Every edge must choose the same one.
+            same.sort_by(|one, other| one.as_str().cmp(other.as_str()));
         }
     }
 
     pub(super) fn remove(&mut self, id: &str) {
         let Some(person) = self.by_id.remove(id) else { return };
-        if let Some(same) = self.disabled_addresses.get_mut(&person.id.subject().to_ascii_lowercase()) {
+        if let Some(same) = self.addresses.get_mut(&person.id.subject().to_ascii_lowercase()) {
             same.retain(|one| *one != person.id);
         }
     }

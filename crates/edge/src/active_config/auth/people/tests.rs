@@ -144,3 +144,11 @@ fn a_change_of_the_issuer_lifts_no_restriction() {
     config.issuers.clear();
     assert_eq!(of_intern(&config).err(), Some(AuthFailure::Forbidden(NO_ISSUER)));
 }
+
+#[test]
+fn an_address_is_its_person_in_any_letter_case_and_another_subject_is_not() {
+    let mut people = People::default();
+    ["Ann@example.org", "aB"].into_iter().for_each(|subject| people.set(&person(subject, &json!({}), &[])));
+    let stored = |subject| people.stored(&PersonId::new(ISSUER, subject)).map(|person| person.id.subject().to_owned());
+    assert_eq!(["ann@EXAMPLE.org", "ab"].map(stored), [Some("Ann@example.org".to_owned()), None]);
+}
