@@ -49,7 +49,12 @@ pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Res
     }
     let signed_in =
         |known| Person { name: name.clone(), claims: claims.clone(), workspaces: workspaces.clone(), has_issuer, erased: false, ..known };
+    let sub = |claims: &[u8]| Claims::parse(claims).and_then(|claims| Some(claims.subject("sub").ok()?.to_owned()));
+    let is_successor = sub(&known.claims).zip(sub(&claims)).is_some_and(|(earlier, present)| earlier != present);
     let mut person = signed_in(known);
+    if is_successor {
+        person.grants.clear();
+    }
     for other_id in other_ids.iter().filter(|other| **other != id) {
         let Some(mut other) = draft.state.person(other_id).filter(|other| !other.disabled) else { continue };
         let staying = other.keys.len().saturating_sub(KEYS.saturating_sub(person.keys.len()));
@@ -59,6 +64,11 @@ pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Res
                 keys::put(draft, &key_id, &key)?;
             }
             person.keys.push(public_id);
+        }
+        for grant in std::mem::take(&mut other.grants) {
+            if !person.grants.iter().any(|own| (&own.workspace, &own.dimension) == (&grant.workspace, &grant.dimension)) {
+                person.grants.push(grant);
+            }
         }
         put(draft, other_id, &signed_in(other))?;
     }

@@ -115,7 +115,9 @@ pub(super) fn run(command: &PeopleCommand, output: &mut Output) -> anyhow::Resul
             let reason = reason.or("tidegate people grant");
             let body = json!({ "workspace": workspace, "amount_usd": amount, "until": until, "period": period, "reason": reason });
             let response = AdminClient::new(&person.plane)?.send_json(Method::PUT, &person.path("/grant"), &body)?;
-            person.report(&format!("has a grant of ${amount} in {workspace}"), &response, output);
+            let is_ended = amount.parse() == Ok(0.0_f64);
+            let grant = if is_ended { "no grant".to_owned() } else { format!("a grant of ${amount}") };
+            person.report(&format!("has {grant} in {workspace}"), &response, output);
         }
         PeopleCommand::Erase { person, reason } => {
             let response = person.post("/erase", &json!({ "reason": reason.or("tidegate people erase") }))?;

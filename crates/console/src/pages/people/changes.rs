@@ -81,15 +81,40 @@ async fn change(cx: &Context<'_>, action: &str, body: Value) -> Result<Response>
     Ok(cx.redirect(&cx.link("/people")))
 }
 
-/// Those in force.
+/// The `max_grant` of a team's budget.
+struct Ceiling {
+    workspace: String,
+    period: String,
+    most: Money,
+}
+
+fn ceilings(cx: &Context<'_>) -> Vec<Ceiling> {
+    let Ok(catalog) = cx.catalog() else { return Vec::new() };
+    let limits = catalog.teams.iter().flat_map(|team| items(&team.limits).iter().map(move |limit| (team, limit)));
+    let ceilings = limits.filter_map(|(team, limit)| {
+        let period = limit.as_object()?.keys().find_map(|name| name.strip_prefix("spend_")?.rsplit('_').next())?;
+        let most = Money::parse_usd(text(&limit["max_grant"])).ok()?;
+        Some(Ceiling { workspace: team.workspace.clone()?, period: period.to_owned(), most })
+    });
+    ceilings.collect()
+}
+
+/// Those that have not expired.
 pub(super) fn grants(cx: &Context<'_>, person: &Person) -> Markup {
+    let ceilings = ceilings(cx);
     let rows = html! {
         (ui::head(&["Team", "On top of their budget", "Ends", "(Actions)"]))
         tbody {
             @for grant in &person.grants {
                 tr {
                     td { (grant.workspace) }
-                    td { (ui::money(Money::parse_usd(&grant.amount_usd).unwrap_or_default())) " " (per(&grant.period)) }
+                    @let granted = Money::parse_usd(&grant.amount_usd).unwrap_or_default();
+                    @let ceiling = ceilings.iter().find(|one| one.workspace == grant.workspace && one.period == grant.period);
+                    @let in_force = granted.min(ceiling.map_or(Money::ZERO, |ceiling| ceiling.most));
+                    td {
+                        (ui::money(in_force)) " " (per(&grant.period))
+                        @if in_force < granted { small { "The team now allows less than the " (format::money(granted)) " that were granted." } }
+                    }
                     td { (format::utc(grant.expires_at.saturating_mul(1_000), "%Y-%m-%d %H:%M")) }
                     td { @if may_grant(cx, &grant.workspace) {
                         @let budget = format!("{} {}", grant.period, grant.workspace);
@@ -104,19 +129,14 @@ pub(super) fn grants(cx: &Context<'_>, person: &Person) -> Markup {
 }
 
 pub(super) fn grant_form(cx: &Context<'_>, profile: &Profile) -> Markup {
-    let Ok(catalog) = cx.catalog() else { return Markup::default() };
-    let teams = catalog.teams.iter().filter_map(|team| Some((team.workspace.as_ref()?, &team.limits)));
-    let teams: Vec<_> = teams.filter(|(workspace, _)| profile.teams.contains(*workspace) && may_grant(cx, workspace)).collect();
-    if teams.is_empty() || profile.person.disabled || cx.viewer.is_person(&profile.person.id) {
+    let is_open = |workspace: &String| profile.teams.contains(workspace) && may_grant(cx, workspace);
+    if !profile.teams.iter().any(is_open) || profile.person.disabled || cx.viewer.is_person(&profile.person.id) {
         return Markup::default();
     }
-    let mut budgets = Vec::new();
-    for (workspace, limit) in teams.iter().flat_map(|(workspace, limits)| items(limits).iter().map(move |limit| (workspace, limit))) {
-        let period = limit.as_object().into_iter().flatten().find_map(|(name, _)| name.strip_prefix("spend_")?.rsplit('_').next());
-        if let (Some(period), Ok(most)) = (period, Money::parse_usd(text(&limit["max_grant"]))) {
-            budgets.push((format!("{period} {workspace}"), format!("{workspace}: up to {} more {}", format::money(most), per(period))));
-        }
-    }
+    let option = |Ceiling { workspace, period, most }: Ceiling| {
+        (format!("{period} {workspace}"), format!("{workspace}: up to {} more {}", format::money(most), per(&period)))
+    };
+    let budgets: Vec<_> = ceilings(cx).into_iter().filter(|ceiling| is_open(&ceiling.workspace)).map(option).collect();
     if budgets.is_empty() {
         let advice = "An operator can allow that with `max_grant` on the team's budget per person.";
         return ui::card("Grant more", "", ui::empty("Their team allows no grants", advice));

@@ -43,7 +43,8 @@ pub(in crate::admin) async fn put(
     let state = admin.read(context.consistency).await?;
     let id = admin.find_known_person(&state, &path.id).await?;
     let ids = ids_of(&state, &id);
-    let grant = body.checked(&state, admin.parts.clock.unix_seconds())?;
+    let held: Vec<PersonGrant> = ids.iter().filter_map(|id| state.person(id.as_str())).flat_map(|person| person.grants).collect();
+    let grant = body.checked(&state, &held, admin.parts.clock.unix_seconds())?;
     if grant.micro_dollars > 0 && ids.iter().any(|id| context.principal.name.ends_with(&id.actor_suffix())) {
         return Err(AdminError::new(StatusCode::FORBIDDEN, "forbidden", "nobody can give a grant to themselves: ask another owner"));
     }
@@ -52,7 +53,8 @@ pub(in crate::admin) async fn put(
 }
 
 impl NewGrant {
-    fn checked(&self, state: &State, now: u64) -> Result<PersonGrant> {
+    /// `held` are the person's grants so far.
+    fn checked(&self, state: &State, held: &[PersonGrant], now: u64) -> Result<PersonGrant> {
         let Self { workspace, amount_usd, .. } = self;
         let picodollars = Money::parse_usd(amount_usd).ok().map(Money::picodollars).filter(|picodollars| picodollars % 1_000_000 == 0);
         let micro_dollars = picodollars.and_then(|picodollars| u64::try_from(picodollars / 1_000_000).ok());
@@ -66,6 +68,11 @@ impl NewGrant {
         };
         if let Some(period) = self.period.filter(|_| micro_dollars == 0) {
             return Ok(grant(Dimension::Spend(period), 0));
+        }
+        // Also if the budget allows no grants at present, because it would come back with the ceiling.
+        let mut own = held.iter().filter(|held| held.workspace == *workspace && held.expires_at > now);
+        if let Some(first) = own.next().filter(|first| micro_dollars == 0 && own.all(|other| other.dimension == first.dimension)) {
+            return Ok(PersonGrant { micro_dollars, expires_at: 0, ..first.clone() });
         }
         let (dimension, most) = self.budget(state)?;
         if micro_dollars > most {

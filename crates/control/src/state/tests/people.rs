@@ -1,7 +1,7 @@
 //! People and their keys.
 
 use prost::Message as _;
-use tidegate_proto::v1::{EditKey, RecordSignIn, SetPersonDisabled};
+use tidegate_proto::v1::{EditKey, GrantPerson, PersonGrant, RecordSignIn, SetPersonDisabled};
 
 use super::*;
 
@@ -75,4 +75,22 @@ fn keys_follow_their_person_to_a_new_id() {
     assert_eq!([new, ANN].map(|id| cluster.state.person(id).unwrap().keys.len()), [1, 0]);
     let ids = cluster.state.ids_of_sub("https://idp.test", "ann");
     assert_eq!(ids.iter().map(|id| id.as_str()).collect::<Vec<_>>(), [new, ANN]);
+}
+
+#[test]
+fn a_grant_follows_its_person_and_not_their_address() {
+    const NEW: &str = "https://idp.test#new";
+    let mut cluster = Cluster::default();
+    let signs_in = |person: &str, sub: &str, other_ids: Vec<String>| {
+        let claims = format!(r#"{{"sub":"{sub}"}}"#).into();
+        command(command::Body::RecordSignIn(RecordSignIn { person: person.into(), claims, other_ids, ..RecordSignIn::default() }))
+    };
+    let grant = PersonGrant { workspace: "eng".into(), dimension: "spend_day".into(), micro_dollars: 5, expires_at: u64::MAX };
+    cluster.done(&signs_in(ANN, "1", Vec::new()));
+    cluster.done(&command(command::Body::GrantPerson(GrantPerson { people: vec![ANN.into()], grant: Some(grant) })));
+    let grants = |cluster: &Cluster| [ANN, NEW].map(|id| cluster.state.person(id).unwrap().grants.len());
+    cluster.done(&signs_in(NEW, "1", vec![ANN.into()]));
+    assert_eq!(grants(&cluster), [0, 1]);
+    cluster.done(&signs_in(NEW, "2", Vec::new()));
+    assert_eq!(grants(&cluster), [0, 0]);
 }
