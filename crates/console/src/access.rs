@@ -99,6 +99,11 @@ impl Viewer {
         PersonId::parse(id).is_some_and(|id| self.id == id.actor_suffix() || self.person.as_ref().is_some_and(|own| own.is(&id)))
     }
 
+    /// Whether this viewer is a person, and nothing says which tokens are theirs.
+    pub(crate) fn is_unknown_person(&self) -> bool {
+        self.id.starts_with('<') && self.person.is_none()
+    }
+
     /// Whether this viewer is the actor of an audit entry or the creator of a key. A person's display name may have changed since.
     pub(crate) fn is(&self, actor: &str) -> bool {
         actor == self.actor || (self.id.starts_with('<') && actor.ends_with(&self.id))

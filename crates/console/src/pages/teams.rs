@@ -81,10 +81,19 @@ impl Target {
         let mut spec = self.spec.clone();
         limits::apply(&mut spec, &cx.form)?;
         tags::apply(&mut spec, &cx.form)?;
+        if !cx.may(Right::Operate) && !with_ceiling(&self.spec).eq(with_ceiling(&spec)) {
+            return Err(forbidden(
+                "A budget per person that allows grants is an operator's to change. Give one person more on their page.",
+            ));
+        }
         // Rights were checked against this node's copy, so the change must be made to that revision.
         let body = json!({ "spec": spec, "revision": self.revision() });
         Ok((format!("/resources/{}/{}?manager=console", self.kind, encode(&self.name)), body))
     }
+}
+
+fn with_ceiling(team: &Value) -> impl Iterator<Item = &Value> {
+    items(&team["limits"]).iter().filter(|limit| !limit["max_grant"].is_null())
 }
 
 fn step(cx: &Context<'_>, path: &str) -> Link {

@@ -10,7 +10,7 @@ import { allPages, assertAccessible, assertTablesFit, DESKTOP, json, launch, ope
 import { newSigningKey, signIn, startIdentityProvider } from "./identity-provider.mjs";
 import { BINARY, chat, freePorts, responds, Sandbox, tidegate, waitFor } from "./processes.mjs";
 
-const GROUPS = { pat: "platform", fay: "finance", lea: "leads", ann: "engineers", bob: "engineers", sam: "sellers", vic: "viewers" };
+const GROUPS = { pat: "platform", fay: "finance", lea: "leads", ann: "engineers", bob: "engineers", sam: "sellers", vic: "viewers", oda: "heads" };
 const sandbox = new Sandbox();
 const signingKey = newSigningKey("first");
 const pages = {};
@@ -101,6 +101,7 @@ before(async () => {
     ...["operator", "key-admin", "secret-admin"].map((role) => ({ role, groups: ["platform"] })),
     { role: "finance", groups: ["finance"] },
     { role: "viewer", groups: ["viewers"] },
+    { role: "owner", groups: ["heads"], organisation: "acme" },
     { role: "owner", groups: ["leads"], workspace: "engineering" },
     { role: "member", groups: ["engineers"], workspace: "engineering" },
     { role: "owner", groups: ["sellers"], workspace: "sales" },
@@ -187,7 +188,7 @@ test("only finance, admins and the team's owner see another person's name", asyn
     const all = await Promise.all([...paths, "/statement/focus", pageOf("bob").slice(url().length)].map((path) => text(login, path)));
     sees[login] = all.some((shown) => shown.includes(emailOf("bob")));
   }
-  assert.deepEqual(sees, { pat: true, fay: true, lea: true, bob: true, vic: true, ann: false, sam: false });
+  assert.deepEqual(sees, { pat: true, fay: true, lea: true, bob: true, vic: true, oda: true, ann: false, sam: false });
   assert.match(await text("fay", "/statement/focus"), /x_PersonName.*bob@example.org/s);
   assert.doesNotMatch(await (await fetch(`${at("ops")}/metrics`)).text(), /example\.org|Test (ann|bob)/);
 });
@@ -207,6 +208,8 @@ test("an owner grants one person more, within the ceiling and the team's budget"
   ];
   for (const rejected of rejections) assert.match(`${(await grant(...rejected)).status()}`, /^4/, `${rejected}`);
   assert.deepEqual((await json(pages.lea, pageOf("ann"))).grants, []);
+  const edited = async (form) => (await post("oda", "/team/plan?organisation=acme&workspace=engineering", form)).status();
+  assert.deepEqual([await edited({ "limit.1": "1000" }), await edited({ spend_per_month: "10" })], [403, 200]);
 
   await pages.lea.goto(pageOf("ann"));
   await pages.lea.getByLabel("Amount on top").fill("1");

@@ -161,6 +161,11 @@ pub(crate) async fn grant(cx: &Context<'_>) -> Result<Response> {
     if !may_grant(cx, workspace) {
         return Err(forbidden("A grant needs `owner` of the team, or `key-admin`."));
     }
+    if cx.viewer.is_unknown_person() {
+        return Err(forbidden(
+            "Your sign-in lacks the `subject_claim`, or is not stored yet, so this grant could be your own. Sign in again.",
+        ));
+    }
     let profile = person::load(cx, cx.form.required("person")?).await?;
     let id = &profile.person.id;
     let body =
