@@ -148,7 +148,7 @@ impl Admin {
             if let (Conflicts::Reject(help), false) = (options.conflicts, plan.conflicts.is_empty()) {
                 return Err(conflict_error(&plan.conflicts, help));
             }
-            let (mut new_secrets, missing) = new_secrets(&state, options.secrets)?;
+            let (mut new_secrets, missing) = new_secrets(&state, options.secrets, |sealed| self.has_lost_key_of(sealed))?;
             let is_file = intent.writer.mode == Mode::Apply;
             let replaced: Vec<&SecretInput> = new_secrets.extract_if(.., |new| is_file && new.was_replaced(&state)).collect();
             let secrets: Secrets = new_secrets.iter().filter_map(|new| Some((new.name(), new.secret.clone()?))).collect();
@@ -189,6 +189,11 @@ impl Admin {
             }
         }
         Err(refusal.unwrap_or_default().into())
+    }
+
+    /// As after a restore without the sealing key. In a mesh, edges may have a key that this node does not know.
+    fn has_lost_key_of(&self, sealed: &SealedCredential) -> bool {
+        self.is_embedded() && self.parts.keyring.as_ref().is_some_and(|keyring| keyring.ids().all(|id| id != sealed.kek_id))
     }
 
     fn sealed_change(&self, review: Review<'_>, managers: &ManagerChanges, secrets: &[&SecretInput], immediate: bool) -> Result<Change> {
@@ -303,7 +308,11 @@ fn with_missing(missing: Vec<Problem>, validated: Result<()>) -> Result<()> {
 }
 
 /// The secrets that are not stored with this value, and a problem for each that is neither given nor stored.
-fn new_secrets<'s>(state: &State, secrets: &'s [SecretInput]) -> Result<(Vec<&'s SecretInput>, Vec<Problem>)> {
+fn new_secrets<'s>(
+    state: &State,
+    secrets: &'s [SecretInput],
+    is_lost: impl Fn(&SealedCredential) -> bool,
+) -> Result<(Vec<&'s SecretInput>, Vec<Problem>)> {
     let (mut new, mut problems, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     for input in secrets {
         let name = input.name();
@@ -312,7 +321,7 @@ fn new_secrets<'s>(state: &State, secrets: &'s [SecretInput]) -> Result<(Vec<&'s
         }
         let present = state.get(Kind::Credential, &name).and_then(|resource| SealedCredential::decode(resource.body.clone()).ok());
         match (&input.secret, present) {
-            (Some(secret), Some(present)) if present.fingerprint == fingerprint(&present.cluster, &name, secret) => {}
+            (Some(secret), Some(present)) if present.fingerprint == fingerprint(&present.cluster, &name, secret) && !is_lost(&present) => {}
             (Some(_), _) => new.push(input),
             (None, Some(_)) => {}
             (None, None) => problems.push(Problem {

@@ -35,6 +35,11 @@ def test_backups_are_private_limited_in_number_and_restore(server):
     assert server.chat(key, "acme/alpha").status_code == 200
     assert server.status()[0] == 0
 
+    server.environment["TIDEGATE_DATA_DIR"] = str(server.folder / "without-key")
+    server.stop()
+    server.start("--config", file, "--restore", str(scheduled()[-1]), "--without-credentials")
+    assert server.chat(server.new_key(), "acme/alpha").status_code == 200, "the file has the secret"
+
 
 def test_a_backup_that_fails_is_reported_until_one_succeeds(server, world):
     settings = {"backups": {"directory": "disk/kept", "every": "1s"}}
