@@ -53,7 +53,9 @@ pub fn is_for_server(path: &Path) -> bool {
         || providers.iter().filter_map(|provider| provider.node.get("credentials")).flat_map(Node::items).any(is_sealed);
     let has_clients = has("issuers") || tree.get("defaults").is_some_and(|defaults| defaults.get("anonymous").is_some());
     let has_own_console = tree.get("console").is_some_and(|console| console.get("session_key").is_none());
-    !has("keys") && !has("control") && (is_exported || has("backups") || has_own_console || (has("listeners") && !has_clients))
+    !has("keys")
+        && !has("control")
+        && (is_exported || has("backups") || has("role_bindings") || has_own_console || (has("listeners") && !has_clients))
 }
 
 /// Validates the whole file without a data directory. What it refers to may have been made in the console, so an unknown name is an error only if

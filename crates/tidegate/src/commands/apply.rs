@@ -16,7 +16,7 @@ use secrecy::ExposeSecret;
 use serde_json::{Value, json};
 use tidegate_config::Environment;
 use tidegate_config::resources::{self, ResourceFile};
-use tidegate_config::visible;
+use tidegate_config::{server, visible};
 use tidegate_proto::FeatureLevel;
 use tidegate_runtime::Clock;
 
@@ -286,7 +286,8 @@ pub(super) fn rollback(args: &RollbackArgs, output: &mut Output) -> anyhow::Resu
 }
 
 fn read(path: &Path, output: &mut Output) -> Option<ResourceFile> {
-    let (declared, report) = resources::load(path, &Environment::of_process(), tidegate_edge::check);
+    let load = if server::is_for_server(path) { server::resources } else { resources::load };
+    let (declared, report) = load(path, &Environment::of_process(), tidegate_edge::check);
     // A secret that is missing here may be in the control plane already. If it is not, the control node says so.
     show_problems(&report, output);
     declared

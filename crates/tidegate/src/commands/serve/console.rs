@@ -28,6 +28,9 @@ impl ConsolePlan {
         let is_derived = config.url.to_string() == DERIVED_URL;
         let is_beside_api = !config.listen.ip().is_loopback() || api.address.ip().is_loopback();
         let tls = api.tls.clone().filter(|_| is_beside_api && config.url.is_https());
+        if api.tls.is_some() && tls.is_none() && !config.listen.ip().is_loopback() {
+            tracing::warn!(url = %config.url, listen = %config.listen, "the console has no TLS, although the API has: its URL is not `https`");
+        }
         let api_origin = match &api.tls {
             Some(tls) => {
                 let named = config.edge_url.as_ref().map(|url| url.host().to_owned()).or_else(|| name_in_certificate(tls));
