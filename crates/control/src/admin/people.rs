@@ -208,6 +208,10 @@ pub(super) async fn erase(
     context.needs_reason()?;
     let state = admin.read(context.consistency).await?;
     let ids = ids_of(&state, &admin.find_person(&state, &path.id).await?);
+    if ids.iter().filter_map(|id| state.person(id.as_str())).any(|person| !person.disabled) {
+        let message = "their next sign-in would store the name again: disable the person first";
+        return Err(AdminError::new(StatusCode::CONFLICT, "not_disabled", message));
+    }
     let creators: Vec<String> = ids.iter().map(PersonId::actor_suffix).collect();
     let created = all_keys(&state).filter(|key| creators.iter().any(|creator| key.creator.ends_with(creator)));
     let erase = ErasePerson { people: ids.iter().map(PersonId::to_string).collect(), keys: created.map(|key| key.public_id).collect() };
@@ -273,7 +277,8 @@ impl Admin {
             let message = format!("a personal key needs feature level 4, which is not supported by {edges}: upgrade those edges");
             return Err(AdminError::new(StatusCode::CONFLICT, "feature_level", message));
         }
-        Ok(resolve(state, id)?.to_string())
+        let is_id = PersonId::parse(id).is_some() || PersonId::split_usage_key(id).is_some();
+        Ok(if is_id { resolve(state, id)? } else { self.find_person(state, id).await? }.to_string())
     }
 }
 

@@ -138,7 +138,7 @@ test("each common task is one form, which an error keeps", async () => {
   const prices = { "Input price": "0", "Output price": "100000" };
   await doTask("Add a model with its price", { ...model, ...prices }, { "Context length": "100k" }, /Context length.*whole number/);
   const team = { "Name of the team": "engineering", "Budget of the team": "9.5", "Budget of each person": "2.5", "Owners may grant": "20" };
-  await doTask("Add a team with a budget", { ...team, Contact: emailOf("lea") }, { "Name of the team": "sales" }, /sales/);
+  await doTask("Add a team with a budget", { ...team, Contact: emailOf("lea") }, { "Name of the team": "Sales" }, /sales/);
   const guardrail = { "Apply it to": "workspace:engineering", Guardrail: "no-cards", "Card numbers": true, "What happens": "block" };
   await doTask("Apply a guardrail", guardrail, { Guardrail: "no cards!" }, /name/);
 
@@ -155,6 +155,7 @@ test("a person's spend includes revoked keys, and the error of their budget says
   keys.ann = await newKey("ann", "laptop");
   keys.bob = await newKey("bob", "laptop");
   assert.deepEqual([await status(revoked), await status(keys.ann), await status(keys.bob)], [200, 200, 200]);
+  assert.match(command("keys", "create", "--name", "spare", "--workspace", "engineering", "--person", "BOB@example.org"), /tg_live_/);
   command("keys", "revoke", revoked.slice(8, 18), "--wait");
   const body = JSON.stringify({ model: "house/chat", max_tokens: 10, messages: [{ role: "user", content: "Hello" }] });
   const rejected = await fetch(`${at("api")}/v1/chat/completions`, {

@@ -134,3 +134,10 @@ pub(super) fn whole_number(form: &Params, (name, label): Name) -> Result<Option<
 pub(super) const PER_MILLION: &str = "USD per million tokens";
 pub(super) const INPUT_PRICE: Name = ("prompt", "Input price");
 pub(super) const OUTPUT_PRICE: Name = ("completion", "Output price");
+
+/// A name that differs from a known one only in letter case is a typing error, which would create a second resource.
+pub(super) fn reject_twin<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Result<()> {
+    let alike: Vec<&str> = known.filter(|known| known.eq_ignore_ascii_case(name)).collect();
+    let Some(meant) = alike.first().filter(|_| !alike.contains(&name)) else { return Ok(()) };
+    Err(AdminError::bad_request(format!("`{meant}` exists already. Write it so, or choose another name.")))
+}

@@ -5,7 +5,7 @@ use serde_json::json;
 use tidegate_admin::Result;
 use tidegate_spec::catalog::endpoint_name;
 
-use super::fields::{INPUT_PRICE, Input, Name, OUTPUT_PRICE, PER_MILLION, dollars, missing, required, whole_number};
+use super::fields::{INPUT_PRICE, Input, Name, OUTPUT_PRICE, PER_MILLION, dollars, missing, reject_twin, required, whole_number};
 use super::{Changes, Step};
 use crate::context::Context;
 
@@ -32,6 +32,7 @@ pub(super) fn fields(cx: &Context<'_>, providers: &[String]) -> Result<Markup> {
 pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
     let form = &cx.form;
     let model = required(form, MODEL)?;
+    reject_twin(model, cx.catalog()?.models.keys().map(String::as_str))?;
     let mut endpoint = json!({
         "provider": required(form, PROVIDER)?,
         "model": model,

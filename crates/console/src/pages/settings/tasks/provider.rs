@@ -39,7 +39,7 @@ pub(super) fn vendor_changes(cx: &Context<'_>) -> Result<Changes> {
     let name = match (vendor, form.get(NAME.0)) {
         (OTHER, _) => {
             required(form, ADDRESS)?;
-            required(form, NAME)?
+            unlisted(required(form, NAME)?)?
         }
         (_, Some(name)) if name != vendor => {
             return Err(AdminError::bad_request(
@@ -67,6 +67,7 @@ pub(super) fn server_fields(cx: &Context<'_>) -> Markup {
 pub(super) fn server_changes(cx: &Context<'_>) -> Result<Changes> {
     let form = &cx.form;
     let name = required(form, NAME)?;
+    let name = if form.get(ENGINE.0) == Some(name) { name } else { unlisted(name)? };
     // Without a name of its own, pages would call every server by its software.
     let mut spec = json!({ "name": name, "inherits": required(form, ENGINE)?, "base_url": required(form, ADDRESS)?, "server": {} });
     match (dollars(form, INPUT_PRICE)?, dollars(form, OUTPUT_PRICE)?) {
@@ -75,6 +76,12 @@ pub(super) fn server_changes(cx: &Context<'_>) -> Result<Changes> {
         _ => return Err(AdminError::bad_request("Fill in both prices, or neither. A price may be 0.")),
     }
     Ok(with_secret(cx, Step::create("servers", name, spec)))
+}
+
+/// A built-in provider's name would bring its models and prices.
+fn unlisted(name: &str) -> Result<&str> {
+    let is_listed = built_in().any(|(slug, _)| slug == name);
+    if is_listed { Err(AdminError::bad_request(format!("`{name}` is the name of a built-in provider. Choose another."))) } else { Ok(name) }
 }
 
 /// The provider's page comes next, because it has the connection test.

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Result};
 
-use super::fields::{Input, Name, dollars, required, whole_number};
+use super::fields::{Input, Name, dollars, reject_twin, required, whole_number};
 use super::{Changes, Step};
 use crate::context::Context;
 
@@ -34,8 +34,15 @@ pub(super) fn fields(cx: &Context<'_>) -> Result<Markup> {
 pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
     let form = &cx.form;
     let organisation = required(form, ORGANISATION)?;
+    let catalog = cx.catalog()?;
+    reject_twin(organisation, catalog.teams.iter().map(|team| &*team.organisation))?;
+    reject_twin(required(form, NAME)?, catalog.teams.iter().filter_map(|team| team.workspace.as_deref()))?;
+    let warn_at = whole_number(form, WARN_AT)?;
+    if warn_at.is_some_and(|percent| percent > 100) {
+        return Err(AdminError::bad_request(format!("\"{}\" is a percentage. Write at most 100.", WARN_AT.1)));
+    }
     let mut spec = json!({ "organisation": organisation });
-    let of_team = budget(("spend_per_month", dollars(form, MONTHLY)?), (WARN_AT, whole_number(form, WARN_AT)?.map(Value::from)), MONTHLY)?;
+    let of_team = budget(("spend_per_month", dollars(form, MONTHLY)?), (WARN_AT, warn_at.map(Value::from)), MONTHLY)?;
     let mut of_person =
         budget(("spend_per_day", dollars(form, PER_PERSON)?), (MAX_GRANT, dollars(form, MAX_GRANT)?.map(Value::from)), PER_PERSON)?;
     of_person.iter_mut().for_each(|limit| limit["per_user"] = true.into());
