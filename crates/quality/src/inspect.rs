@@ -67,7 +67,10 @@ fn judge(call: &Call, response: &Response<'_>, output: &Output) -> Option<Option
     let facts = response.facts;
     let text = &*output.text;
     let native = facts.native_finish_reason.as_deref().unwrap_or_default().to_ascii_lowercase();
-    if is_loop(call, output, facts.finish_reason == Some(FinishReason::Length)) {
+    // Some hosts report a call that the client's limit has cut as complete.
+    let is_at_limit = call.max_output().zip(facts.usage.as_ref()).is_some_and(|(most, usage)| usage.completion_tokens == u64::from(most));
+    let finish_reason = if is_at_limit && facts.tool_calls > 0 { Some(FinishReason::Length) } else { facts.finish_reason };
+    if is_loop(call, output, finish_reason == Some(FinishReason::Length)) {
         return Some(Some(Defect::Loop));
     }
     // The client has written the beginning, and the text alone need not be whole.
@@ -77,12 +80,15 @@ fn judge(call: &Call, response: &Response<'_>, output: &Output) -> Option<Option
     if is_garbled(call, output) {
         return Some(Some(Defect::Garbled));
     }
-    let defect = match facts.finish_reason {
+    let defect = match finish_reason {
         Some(FinishReason::Error) if native.contains("call") => Defect::InvalidToolCall,
         Some(FinishReason::Error) if native.contains("repetition") => Defect::Loop,
         Some(FinishReason::Error) => Defect::Truncated,
         Some(FinishReason::Length) => {
-            let is_early = facts.usage.as_ref()?.completion_tokens < u64::from(response.max_output / 2);
+            let tokens = facts.usage.as_ref().map(|usage| usage.completion_tokens);
+            let tokens = tokens.filter(|tokens| text.len() as u64 <= tokens.saturating_add(1).saturating_mul(MOST_BYTES_PER_TOKEN))?;
+            let most = u64::from(response.max_output);
+            let is_early = tokens < most / 2 && tokens + REASONING_STEP < most;
             // The old completions have a default of 16 tokens.
             let is_explained = ["context", "pause", "continuation"].iter().any(|word| native.contains(word))
                 || (call.api() == Api::Completions && call.max_output().is_none());
@@ -101,7 +107,9 @@ fn judge(call: &Call, response: &Response<'_>, output: &Output) -> Option<Option
     };
     let is_failure = facts.finish_reason == Some(FinishReason::Error);
     let has_other = facts.has_untranslated || output::has_other_content(response.body);
-    let is_unknown = !is_failure && (has_other || may_be_cut_by_stop(call, &native, text, defect));
+    // Claude says nothing if a tool has done all that was asked.
+    let may_be_done = defect == Defect::Empty && native == "end_turn" && call.turn().follows_result;
+    let is_unknown = !is_failure && (has_other || may_be_done || may_be_cut_by_stop(call, &native, output, defect));
     (!is_unknown).then_some(Some(defect))
 }
 
@@ -124,8 +132,8 @@ fn in_prompt(call: &Call, is_found: impl Fn(TextRole, &str) -> bool) -> bool {
     call.texts().is_ok_and(|texts| texts.iter().any(|prompt| is_found(prompt.info.role, &prompt.text)))
 }
 
-/// Most providers do not say whether one of the client's stop sequences has ended a response.
-fn may_be_cut_by_stop(call: &Call, native: &str, text: &str, defect: Defect) -> bool {
+/// Most providers do not say whether one of the client's stop sequences has ended a response. That may be in its reasoning, or at its first tag.
+fn may_be_cut_by_stop(call: &Call, native: &str, Output { text, reasoning, .. }: &Output, defect: Defect) -> bool {
     let stop =
         ["stop", "stop_sequences"].iter().find_map(|name| tidegate_json::from_str::<Value>(call.setting(name)?).ok()).unwrap_or_default();
     let mut sequences = stop.as_array().map_or(std::slice::from_ref(&stop), Vec::as_slice).iter().filter_map(Value::as_str).peekable();
@@ -134,7 +142,7 @@ fn may_be_cut_by_stop(call: &Call, native: &str, text: &str, defect: Defect) -> 
     match defect {
         _ if sequences.peek().is_none() => false,
         Defect::SchemaViolation => is_unfinished_json(),
-        _ => native == "stop_sequence" || sequences.any(|sequence| sequence.trim().is_empty()),
+        _ => native == "stop_sequence" || !reasoning.is_empty() || sequences.any(|one| one.trim().is_empty() || one.contains("think")),
     }
 }
 
@@ -170,6 +178,10 @@ fn violates_format(call: &Call, text: &str) -> bool {
 /// Bytes that must repeat at the end of a response that reached its limit, and of one that ended by itself.
 const CUT_LOOP: usize = 200;
 const ENDED_LOOP: usize = 2_000;
+/// OpenAI rounds the tokens of reasoning down to a multiple of this.
+const REASONING_STEP: u64 = 64;
+/// With more, the count cannot be right.
+const MOST_BYTES_PER_TOKEN: u64 = 32;
 /// Each is a search of the prompt.
 const MOST_MARKERS: usize = 8;
 /// In shorter texts, the chat template and rounding weigh too much.

@@ -107,7 +107,9 @@ impl Case {
         let is_whole = matches!(self.facts.finish_reason, Some(FinishReason::ToolCalls | FinishReason::Stop));
         let tools = (is_whole && self.facts.tool_calls > 0).then(|| self.recording.input.call.tools())??;
         let verdict = self.recording.with_calls(|calls| ToolVerdict::of(&tools.as_chat()?, calls));
-        verdict.filter(|verdict| *verdict != ToolVerdict::UnknownName || !tools.has_other_kinds())
+        // In the Responses API, an item of the input can add tools.
+        let has_more = || memchr::memmem::find(self.recording.input.call.as_sent(), br#""additional_tools""#).is_some();
+        verdict.filter(|verdict| *verdict != ToolVerdict::UnknownName || !(tools.has_other_kinds() || has_more()))
     }
 
     /// A response with only an image would look empty.

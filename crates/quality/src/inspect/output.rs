@@ -51,7 +51,7 @@ impl Output {
     }
 }
 
-/// Whether a response has a refusal, media, or a call in another form than that of functions. A quote in a text is escaped, so no text matches.
+/// Whether a response has media, or a call in another form than that of functions. A quote in a text is escaped, so no text matches.
 pub(super) fn has_other_content(body: &[u8]) -> bool {
     let body = String::from_utf8_lossy(body);
     let has_value = |rest: &str| {
@@ -61,13 +61,5 @@ pub(super) fn has_other_content(body: &[u8]) -> bool {
     OTHER_FIELDS.iter().any(|field| body.match_indices(field).any(|(at, _)| has_value(&body[at + field.len()..])))
 }
 
-const OTHER_FIELDS: [&str; 8] = [
-    r#""refusal""#,
-    r#""function_call""#,
-    r#""audio""#,
-    r#""images""#,
-    r#""inlineData""#,
-    r#""executableCode""#,
-    r#""executed_tools""#,
-    r#""call_id""#,
-];
+const OTHER_FIELDS: [&str; 7] =
+    [r#""function_call""#, r#""audio""#, r#""images""#, r#""inlineData""#, r#""executableCode""#, r#""executed_tools""#, r#""call_id""#];

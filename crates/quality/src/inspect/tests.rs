@@ -122,7 +122,8 @@ fn arguments_are_inspected_too() {
 fn of_message(message: Value, finish: &str, tool_calls: u32) -> Option<Option<Defect>> {
     let request = json!({ "model": "m", "messages": [{ "role": "user", "content": "Go on." }] });
     let call = Api::Chat.read(request.to_string().into(), &ReadLimits::default()).unwrap();
-    let facts = Facts { finish_reason: Some(FinishReason::from_native(finish)), tool_calls, ..Facts::default() };
+    let has_refusal = message["refusal"].is_string();
+    let facts = Facts { finish_reason: Some(FinishReason::from_native(finish)), tool_calls, has_refusal, ..Facts::default() };
     let body = json!({ "choices": [{ "index": 0, "message": message }] }).to_string().into();
     let response = Response { body: &body, facts: &facts, tool_calls: Some(ToolVerdict::Valid), max_output: 1, has_format: true };
     inspect(&call, &response).map(|inspection| inspection.defect)

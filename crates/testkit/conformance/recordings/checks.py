@@ -287,6 +287,10 @@ def inspections(edge: Edge, sent: list[tuple[Exchange, Reply]]) -> Iterator[Resu
     while seen != (seen := sum(count for name, count in edge.counters().items() if name.startswith("inspected"))):
         time.sleep(0.2)
     has_defects = any(name.startswith("inspected") and name != "inspected:valid" for name in edge.counters())
+    metrics = edge.call("/metrics", port=edge.operations_port)[2].decode()
+    findings = re.findall(r"(?m)^tidegate_provider_quality_findings(\S+) [1-9]", metrics)
+    if findings and not has_defects:
+        yield Result("inspected", ids[0][0].name, [f"a sound host has a finding: {finding}" for finding in findings])
     for one, generation in ids:
         notes = edge.call(f"/explain/{generation}", port=edge.operations_port)[2].decode() if has_defects else ""
         story = f"{one.content.native_end} {short(one.content.text)!r} {short(one.content.calls)}"

@@ -10,6 +10,8 @@ from checks import CHECKS, Result
 
 # Of each check's results.
 MOST_ACCEPTED = 0.02
+# Those of `inspected` are faults of the vendors.
+MOST_DEFECTS = 0.03
 
 
 @dataclass
@@ -66,6 +68,7 @@ class Score:
         for check in CHECKS:
             accepted = self.counts[None, check, "accepted"]
             total = accepted + self.counts[None, check, "matched"] + self.counts[None, check, "missed"]
-            if accepted > MOST_ACCEPTED * total:
-                faults.append(f"{accepted} of {total} results of `{check}` are accepted differences; at most {MOST_ACCEPTED:.0%} may be")
+            most = MOST_DEFECTS if check == "inspected" else MOST_ACCEPTED
+            if accepted > most * total:
+                faults.append(f"{accepted} of {total} results of `{check}` are accepted differences; at most {most:.0%} may be")
         return faults
