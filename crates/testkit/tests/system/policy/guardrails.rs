@@ -191,9 +191,11 @@ async fn a_value_in_a_response_is_masked_blocked_or_reported() {
                 true => serde_json::from_str::<Value>(&text).unwrap_or_else(|_| panic!("{text}")).to_string(),
                 false => text,
             };
+            // An ID or a time may have the same digits in its middle.
+            let shows = |digits: &str| [' ', '"'].iter().any(|before| flat.contains(&format!("{before}{digits}")));
             match action {
-                "mask" => assert!(output(&flat).contains("with TG_CARDNUMBER_") && !flat.contains("4444"), "{path}: {flat}"),
-                "block" => assert!(flat.contains("blocked the response") && !flat.contains("5555"), "{path}: {flat}"),
+                "mask" => assert!(output(&flat).contains("with TG_CARDNUMBER_") && !shows("4444"), "{path}: {flat}"),
+                "block" => assert!(flat.contains("blocked the response") && !shows("5555"), "{path}: {flat}"),
                 _ => assert!(output(&flat).contains(CARD), "{path}: {flat}"),
             }
         }
