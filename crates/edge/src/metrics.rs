@@ -124,7 +124,7 @@ impl Metrics {
             inspected: counters(
                 registry,
                 "tidegate_edge_inspected_responses_total",
-                "Sampled responses, one per conversation, by their defect if they have one.",
+                "Sampled responses, by their defect if they have one.",
                 &["provider", "endpoint", "result"],
             )?,
             pools: pools::PoolMetrics::register(registry)?,

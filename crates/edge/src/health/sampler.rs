@@ -114,9 +114,9 @@ fn minute(now: Timestamp) -> u64 {
 }
 
 /// 20, 5 and 2 a second. The bursts are what finding a fault takes.
-const EDGE: Rate = Rate { interval: 50_000, burst: 1_000 };
-const TENANT: Rate = Rate { interval: 200_000, burst: 400 };
-const TENANT_AT_ENDPOINT: Rate = Rate { interval: 500_000, burst: 200 };
+const EDGE: Rate = Rate { interval: 50_000, burst: 5_000 };
+const TENANT: Rate = Rate { interval: 200_000, burst: 2_000 };
+const TENANT_AT_ENDPOINT: Rate = Rate { interval: 500_000, burst: 1_000 };
 /// 500 a second for a region.
 const REGION_INTERVAL: u64 = 2_000;
 const WINDOW_MINUTES: u64 = 10;
@@ -165,6 +165,6 @@ mod tests {
         let sampler = Sampler::default();
         let keys = |conversation| Keys::of(mix(conversation), TurnKind::default(), 1, 1);
         let taken = |tenant: u64| (1..5_000).filter_map(|key| sampler.choose(keys(key), key % 50, || tenant, Timestamp(0))).count();
-        assert_eq!([taken(1), taken(2)], [400, 400]);
+        assert_eq!([taken(1), taken(2)], [2_000, 2_000]);
     }
 }

@@ -65,7 +65,7 @@ pub(super) const RESPONSES: Section = Section {
         counter(
             "tidegate_edge_inspected_responses_total",
             &["provider", "endpoint", "result"],
-            "Sampled responses, one per conversation: `valid`, or their [defect](quality.md#signals).",
+            "Sampled responses: `valid`, or their [defect](quality.md#signals).",
         ),
         gauge("tidegate_split_stopped", &["experiment"], "1 while a [split](experiments.md#splits) is stopped because of a limit."),
     ],
