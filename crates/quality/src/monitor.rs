@@ -92,8 +92,13 @@ impl Monitor {
             return false;
         }
         // The failures of one conversation have one cause.
-        if !before.has_failed {
+        if !before.has_failed && !self.findings.has_wider(sample, response.check) {
             self.test(sample, (response.check, sample.kind), now_ms, |_| Some(has_failed));
+        }
+        // A fault of all turns is found sooner in one test than in one for each kind.
+        let is_first = self.weigh([sample.model, response.check as u64, u64::MAX, sample.conversation.into()], false).samples == 0;
+        if is_first && !sample.kind.is_default() {
+            self.test(sample, (response.check, TurnKind::default()), now_ms, |_| Some(has_failed));
         }
         if !self.is_new(sample, Check::InputTokens) {
             return true;
@@ -242,6 +247,14 @@ impl Monitor {
 }
 
 impl Findings {
+    /// Whether a finding about the sample's kind of turn would only repeat a confirmed one.
+    fn has_wider(&self, sample: &Sample, check: Check) -> bool {
+        let tenant = hash::of_text(&sample.tenant);
+        let is_open = |tenant| self.open.contains_key(&id_of(sample.endpoint, (check, sample.kind), tenant, sample.is_pinned));
+        let is_confirmed = |kind| self.concern(sample.endpoint, (check, kind), tenant, sample.is_pinned);
+        sample.kind.wider().any(is_confirmed) && !is_open(None) && !is_open(Some(tenant))
+    }
+
     /// Whether a confirmed finding applies to these requests.
     fn concern(&self, endpoint: u64, subject: Subject, tenant: u64, is_pinned: bool) -> bool {
         let is_confirmed =

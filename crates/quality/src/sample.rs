@@ -37,7 +37,7 @@ pub struct Sample {
 /// A fault of only some turns would be diluted by the others.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TurnKind {
-    /// How many of the bounds of 4,096 and 32,768 tokens its prompt reaches.
+    /// How many of the bounds of 512, 1,024 and so on to 131,072 tokens its prompt reaches.
     pub length: u8,
     /// It follows the result of a tool.
     pub follows_result: bool,
@@ -47,14 +47,15 @@ impl TurnKind {
     /// The kind of a request.
     #[must_use]
     pub fn of(call: &Call) -> Self {
-        let length = LENGTHS.iter().filter(|least| call.prompt_tokens_estimate() >= **least).count() as u8;
+        let length = (0..LENGTHS).filter(|doubled| call.prompt_tokens_estimate() >= LEAST_LENGTH << doubled).count() as u8;
         Self { length, follows_result: call.turn().follows_result }
     }
 
     /// Whether a finding about this kind moves a turn of the `other`. A first turn moves too, because its tool's result will follow.
+    /// So does the next shorter kind, in which the fault may begin.
     #[must_use]
     pub fn covers(self, other: Self) -> bool {
-        self.length <= other.length
+        self.length <= other.length.saturating_add(1)
     }
 
     /// 0 for the default.
@@ -63,19 +64,26 @@ impl TurnKind {
         u64::from(self.length) << 1 | u64::from(self.follows_result)
     }
 
+    /// The kinds before it, whose findings move all of its turns.
+    pub(crate) fn wider(self) -> impl Iterator<Item = Self> {
+        let all = (0..=self.length.min(LENGTHS)).flat_map(|length| [false, true].map(|follows_result| Self { length, follows_result }));
+        all.filter(move |other| *other < self)
+    }
+
     pub(crate) fn is_default(&self) -> bool {
         *self == Self::default()
     }
 
     /// Such as ` after tool results`. Empty for the default.
     pub(crate) fn describe(self) -> String {
-        let least = usize::from(self.length).checked_sub(1).and_then(|at| LENGTHS.get(at));
-        let length = least.map(|least| format!(" to prompts from {} K tokens", least / 1_024)).unwrap_or_default();
+        let least = self.length.min(LENGTHS).checked_sub(1).map(|doubled| LEAST_LENGTH << doubled);
+        let length = least.map(|least| format!(" to prompts from {least} tokens")).unwrap_or_default();
         format!("{length}{}", if self.follows_result { " after tool results" } else { "" })
     }
 }
 
-const LENGTHS: [u32; 2] = [4_096, 32_768];
+const LEAST_LENGTH: u32 = 512;
+const LENGTHS: u8 = 9;
 
 /// The result of an inspection.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]

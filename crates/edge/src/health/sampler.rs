@@ -1,11 +1,11 @@
-//! Chooses the responses that are inspected: the first of each kind of turn in a conversation and 10 minutes, and later ones by a falling chance.
+//! Chooses the responses that are inspected: in a conversation and 10 minutes the first, the first after a tool's result, and later ones by a falling chance.
 //! No tenant can use up the rate limits alone.
 //!
 //! A request that is not chosen costs a few loads. Collisions in the tables only change which responses are chosen.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tidegate_quality::{TurnKind, mix};
+use tidegate_quality::mix;
 use tidegate_routing::Timestamp;
 
 use crate::active_config::sample::{Rate, Sample};
@@ -31,7 +31,7 @@ pub(crate) struct Wanted {
 /// The hashes by which a turn is remembered.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Keys {
-    /// Of its conversation and its kind.
+    /// Of its conversation, and whether it follows a tool's result.
     kind: u64,
     /// Of the turn itself. 0 if its lot has left it out.
     turn: u64,
@@ -41,10 +41,10 @@ pub(crate) struct Keys {
 
 impl Keys {
     /// `conversation` includes the model and the check. The lot is the same on every edge, and for a request that is sent again.
-    pub(crate) fn of(conversation: u64, kind: TurnKind, messages: u32, endpoint: u64) -> Self {
+    pub(crate) fn of(conversation: u64, follows_result: bool, messages: u32, endpoint: u64) -> Self {
         let turn = mix(conversation ^ u64::from(messages) << 8);
         Self {
-            kind: mix(conversation ^ kind.number()),
+            kind: mix(conversation ^ u64::from(follows_result)),
             turn: if (turn >> 16) % u64::from(messages.max(1)) < CHANCES { turn } else { 0 },
             cache: mix(conversation ^ endpoint),
         }
@@ -123,7 +123,7 @@ const WINDOW_MINUTES: u64 = 10;
 const TENANT_SLOTS: usize = 4_096;
 const SEEN_SLOTS: usize = 32_768;
 /// A turn with `n` messages is sampled `CHANCES` times in `n`.
-const CHANCES: u64 = 4;
+const CHANCES: u64 = 6;
 
 #[cfg(test)]
 mod tests {
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn a_repeated_turn_is_inspected_once_in_a_window_and_read_once_more_for_its_cache() {
         let sampler = Sampler::default();
-        let keys = Keys::of(mix(7), TurnKind::default(), 1, 1);
+        let keys = Keys::of(mix(7), false, 1, 1);
         let at = |minutes: u64| sampler.choose(keys, 1, || 1, Timestamp(minutes * 60_000_000));
         let both = Wanted { inspection: true, usage: true };
         let usage = Wanted { inspection: false, usage: true };
@@ -149,7 +149,7 @@ mod tests {
         for conversation in 1..=200 {
             let sampler = Sampler::default();
             for (turn, count) in (0..).zip(&mut sampled) {
-                let keys = Keys::of(mix(conversation), TurnKind { length: 0, follows_result: turn > 0 }, 2 * turn + 1, 1);
+                let keys = Keys::of(mix(conversation), turn > 0, 2 * turn + 1, 1);
                 if let Some(wanted) = sampler.choose(keys, 1, || 1, Timestamp(0)) {
                     sampler.remember(keys, wanted, false, Timestamp(0));
                     *count += 1;
@@ -157,13 +157,13 @@ mod tests {
             }
         }
         assert!(sampled[..2] == [200, 200] && sampled.iter().all(|count| *count >= 10), "{sampled:?}");
-        assert!(sampled.iter().sum::<u32>() < 8 * 200, "{sampled:?}");
+        assert!(sampled.iter().sum::<u32>() < 10 * 200, "{sampled:?}");
     }
 
     #[test]
     fn a_busy_tenant_leaves_room_for_others() {
         let sampler = Sampler::default();
-        let keys = |conversation| Keys::of(mix(conversation), TurnKind::default(), 1, 1);
+        let keys = |conversation| Keys::of(mix(conversation), false, 1, 1);
         let taken = |tenant: u64| (1..5_000).filter_map(|key| sampler.choose(keys(key), key % 50, || tenant, Timestamp(0))).count();
         assert_eq!([taken(1), taken(2)], [2_000, 2_000]);
     }

@@ -1,6 +1,6 @@
 //! Decides what is wanted of a response besides delivering it. For a stream, that happens before its first event.
 
-use tidegate_quality::{Check, TurnKind, mix};
+use tidegate_quality::{Check, mix};
 use tidegate_routing::Timestamp;
 use tidegate_wire::{Call, Task};
 
@@ -32,7 +32,7 @@ impl Sampling {
         let (sampler, mut sampling) = (&shared.quality.sampler, Self { counts_tool_calls, ..Self::default() });
         if context.state.snapshot.settings().quality_checks && call.api().task() == Task::Converse && sampler.has_room(now) {
             let conversation = mix(context.conversation ^ (context.model.get() as u64) << 8 ^ Check::of(call) as u64);
-            sampling.keys = Keys::of(conversation, TurnKind::of(call), call.turn().messages, target.id);
+            sampling.keys = Keys::of(conversation, call.turn().follows_result, call.turn().messages, target.id);
             sampling.wanted =
                 sampler.choose(sampling.keys, target.id, || context.caller.account().tenant, now).filter(|_| is_readable(call));
         }

@@ -83,8 +83,8 @@ fn agent(number: u32, turn: usize, words: usize) -> Value {
 
 #[tokio::test]
 async fn a_host_that_breaks_only_late_turns_loses_them_within_150_conversations() {
-    // After every tool result; and from about 5,000 tokens on.
-    for (words, broken_from) in [(1, 1), (250, 16)] {
+    // After every tool result; from about 1,500 tokens on; and from 5,500, which are the last 4 turns.
+    for (words, broken_from) in [(1, 1), (100, 10), (250, 16)] {
         let world = World::new();
         let edge = two_endpoints(&world).await;
         let ann = edge.key("ann");
@@ -104,9 +104,10 @@ async fn a_host_that_breaks_only_late_turns_loses_them_within_150_conversations(
         }
         let mut kept = 0;
         for number in 1_000..1_200 {
-            kept += affected(number, 19..20).await;
+            kept += affected(number, broken_from..broken_from + 1).await;
         }
-        assert!(kept < 20, "{kept} of 200 after {conversations} conversations");
+        println!("broken from turn {broken_from}: keeps {kept} of 200 after {conversations} conversations");
+        assert!(kept < 20);
         assert!(edge.admin("/health").await["quality"]["findings"][0]["examples"][0]["generation"].is_string());
         edge.stop().await;
     }
