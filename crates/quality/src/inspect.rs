@@ -62,6 +62,13 @@ pub fn inspect(call: &Call, response: &Response<'_>) -> Option<Inspection> {
     })
 }
 
+/// Whether it has used up its limit before any text or call. That is no fault of its endpoint, but a model that does so is of no use.
+#[must_use]
+pub fn is_unanswered(call: &Call, body: &Bytes, facts: &Facts) -> bool {
+    let is_cut = facts.finish_reason == Some(FinishReason::Length);
+    is_cut && facts.tool_calls == 0 && Output::of(call, body).is_some_and(|output| output.text.trim().is_empty())
+}
+
 /// `Some(None)` for a valid response.
 fn judge(call: &Call, response: &Response<'_>, output: &Output) -> Option<Option<Defect>> {
     let facts = response.facts;

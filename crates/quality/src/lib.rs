@@ -26,7 +26,7 @@ pub use experiment::{
 };
 pub use finding::{Action, Example, Finding};
 pub use hash::mix;
-pub use inspect::{Inspection, Response, inspect};
+pub use inspect::{Inspection, Response, inspect, is_unanswered};
 pub use interval::Estimate;
 pub use monitor::Monitor;
 pub use record::Record;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidegate_proto::FeatureLevel;
-use tidegate_quality::{Check, Inspected, Response, Sample, TurnKind, inspect};
+use tidegate_quality::{Check, Inspected, Response, Sample, TurnKind, inspect, is_unanswered};
 use tidegate_routing::{AttemptPlan, Timestamp};
 use tidegate_wire::{Facts, FinishReason, ToolVerdict};
 
@@ -71,8 +71,11 @@ impl Case {
         let body = (wanted.inspection && self.writes_only_text()).then(|| recording.body()).flatten();
         let inspection =
             body.as_ref().and_then(|body| inspect(call, &Response { body, facts, tool_calls, max_output, has_format: sampled.has_format }));
-        if let Some((enrollment, inspection)) = enrollment.as_ref().zip(inspection) {
-            enrollment.tally(shared, state, |tally| tally.add_inspected(enrollment.assignment, inspection.defect.is_none()));
+        let unanswered = || body.as_ref().is_some_and(|body| is_unanswered(call, body, facts)).then_some(false);
+        if let Some(enrollment) = enrollment
+            && let Some(is_valid) = inspection.map(|inspection| inspection.defect.is_none()).or_else(unanswered)
+        {
+            enrollment.tally(shared, state, |tally| tally.add_inspected(enrollment.assignment, is_valid));
         }
         // A copy would give its tenant a second vote.
         if context.is_internal || (inspection.is_none() && cache_hit.is_none()) {

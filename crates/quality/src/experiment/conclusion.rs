@@ -43,8 +43,8 @@ impl Conclusion {
         let smaller_share = if experiment.shadow.is_some() { 1.0 } else { experiment.share.min(1.0 - experiment.share) };
         let so_far = conversations as f64;
         // With inspection turned off, there never are invalid responses to count.
-        let decides =
-            |(one, size): &&Measured<'_>| (limit(one).is_some() || one.metric == "judge") && (one.metric != "invalid" || *size > 0.0);
+        let is_counted = |one: &Comparison, size: f64| one.metric != "invalid" || size > 0.0 || one.baseline.or(one.candidate).is_some();
+        let decides = |(one, size): &&Measured<'_>| (limit(one).is_some() || one.metric == "judge") && is_counted(one, *size);
         let needed = comparisons.iter().filter(decides).map(|(one, size)| match (limit(one), one.change) {
             _ if one.verdict == Verdict::NotEnoughData && *size >= 1.0 => so_far * least / size,
             _ if one.verdict == Verdict::NotEnoughData => so_far + least / smaller_share,

@@ -137,29 +137,32 @@ async fn a_split_whose_candidate_fails_serves_everybody_and_stays_stopped() {
 }
 
 #[tokio::test]
-async fn a_candidate_that_refuses_or_falls_silent_is_stopped() {
+async fn a_candidate_that_refuses_only_reasons_or_falls_silent_is_stopped() {
     let world = World::new();
     let is_stopped = async |edge: &Gateway| (edge.admin("/experiments").await["experiments"][0]["status"] == "stopped").then_some(());
-    let refusing = RawUpstream::bind().await;
-    let edge =
-        world.edge(with(experiment(json!({ "share": 1 })), json!({ "providers": { "chat": { "base_url": refusing.url() } } }))).await;
-    let mut refusal = raw::completion("");
-    refusal["choices"][0]["message"] = json!({ "role": "assistant", "content": null, "refusal": "I cannot help with that." });
-    let provider = tokio::spawn(async move {
-        loop {
-            refusing
-                .accept()
-                .await
-                .respond("200 OK", "content-type: application/json\r\nconnection: close\r\n", &refusal.to_string())
-                .await;
+    for (message, finish_reason) in [(json!({ "refusal": "I cannot help." }), "stop"), (json!({ "reasoning_content": "Hm." }), "length")] {
+        let candidate = RawUpstream::bind().await;
+        let providers = json!({ "providers": { "chat": { "base_url": candidate.url() } } });
+        let edge = world.edge(with(experiment(json!({ "share": 1 })), providers)).await;
+        let mut response = raw::completion("");
+        response["choices"][0] =
+            json!({ "index": 0, "message": with(json!({ "role": "assistant" }), message), "finish_reason": finish_reason });
+        let provider = tokio::spawn(async move {
+            loop {
+                candidate
+                    .accept()
+                    .await
+                    .respond("200 OK", "content-type: application/json\r\nconnection: close\r\n", &response.to_string())
+                    .await;
+            }
+        });
+        for number in 0..40 {
+            assert_eq!(edge.key("ann").post(CHAT, &with(conversation(number), json!({ "max_tokens": 5 }))).await.status, 200);
         }
-    });
-    for number in 0..40 {
-        assert_eq!(edge.key("ann").post(CHAT, &conversation(number)).await.status, 200);
+        until(async || is_stopped(&edge).await).await;
+        provider.abort();
+        edge.stop().await;
     }
-    until(async || is_stopped(&edge).await).await;
-    provider.abort();
-    edge.stop().await;
 
     world.sims["chat"].set_fault(Some(Fault::Stall { after: 3 }));
     let edge = world.edge(experiment(json!({ "share": 1 }))).await;
