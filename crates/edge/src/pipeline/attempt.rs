@@ -476,8 +476,11 @@ fn encode_attempt(
     let target = state.target(attempt.endpoint);
     let corrected = shared.learned_quirks.corrected(target, || shared.clock.unix_seconds());
     let quirks = corrected.as_ref().unwrap_or(&target.quirks);
-    let dialect = target.dialect_with(quirks, &ask.call);
-    let encoded = encode_for(ask, target, quirks, dialect, state.endpoint(attempt.endpoint), adaptation)?;
+    let endpoint = state.endpoint(attempt.endpoint);
+    let for_fallback = ask.policy.for_fallback(endpoint.model(), &ask.call, state).map(Box::new);
+    let call = for_fallback.as_deref().unwrap_or(&ask.call);
+    let dialect = target.dialect_with(quirks, call);
+    let encoded = encode_for(ask, call, target, quirks, dialect, endpoint, adaptation)?;
     let form = ResponseForm {
         dialect,
         fits: encoded.response_fits,
@@ -489,6 +492,7 @@ fn encode_attempt(
 
 fn encode_for(
     ask: &AttemptInput,
+    call: &Call,
     target: &Target,
     quirks: &Quirks,
     dialect: Dialect,
@@ -502,8 +506,8 @@ fn encode_for(
         Some(parameter) => parameters.contains(parameter) || quirks.accepts_without_reasoning.iter().any(|known| known == name),
         None => !(without_reasoning && name == "reasoning_details"),
     };
-    let completes = target.provider.server.as_ref().is_some_and(|server| server.config.completions && ask.call.api() == Api::Completions);
-    let media = match &ask.call {
+    let completes = target.provider.server.as_ref().is_some_and(|server| server.config.completions && call.api() == Api::Completions);
+    let media = match call {
         Call::Media(call) => Some((call, media::options(target))),
         _ => None,
     };
@@ -515,19 +519,19 @@ fn encode_for(
         quirks,
         supports: &supports,
         context_length: Some(endpoint.context_length),
-        max_output: output_limit(&ask.call, endpoint, dialect, adaptation),
+        max_output: output_limit(call, endpoint, dialect, adaptation),
         user: ask.user.as_deref(),
-        stream: ask.call.stream(),
+        stream: call.stream(),
     };
     let mut request = match media {
         Some((call, options)) => call.encode(&target, options),
-        None => encode(&ask.call, &target),
+        None => encode(call, &target),
     };
     if quirks.cloud_api != CloudApi::None
         && media.is_none()
         && let Ok(request) = &mut request
     {
-        adapt_to_cloud(request, &ask.call, &target, ask.anthropic_beta.as_ref());
+        adapt_to_cloud(request, call, &target, ask.anthropic_beta.as_ref());
     }
     if let Some(guardrail) = &ask.policy.bedrock_guardrail
         && let Ok(request) = &mut request
@@ -541,7 +545,7 @@ fn encode_for(
         && !quirks.rejects.iter().any(|field| field == "provider")
         && let Ok(request) = &mut request
     {
-        request.add_provider_object(ask.call.provider(), ask.policy.preferences().filters())?;
+        request.add_provider_object(call.provider(), ask.policy.preferences().filters())?;
     }
     request
 }

@@ -24,6 +24,8 @@ pub(crate) struct EffectivePolicy {
     pub(crate) vendor_names: Vec<VendorName>,
     /// The fields that the call has only from its model's `default_parameters`. Known only while there are experiments.
     defaulted: Option<Arc<Vec<String>>>,
+    /// The candidate of a split, if `defaulted` are its.
+    defaults_of: Option<ModelIndex>,
 }
 
 impl EffectivePolicy {
@@ -36,6 +38,7 @@ impl EffectivePolicy {
             bedrock_guardrail: None,
             vendor_names: Vec::new(),
             defaulted: None,
+            defaults_of: None,
         }
     }
 
@@ -49,9 +52,30 @@ impl EffectivePolicy {
         self.defaulted = fields.map(Arc::new);
     }
 
+    /// Gives the call the `default_parameters` of a split's candidate.
+    pub(crate) fn default_to(&mut self, candidate: ModelIndex, call: &mut Call, state: &RoutingState) {
+        let slug = &state.model(candidate).slug;
+        let Some(changed) = self.with_defaults_of(slug, call, state) else { return };
+        let bare = self.without_defaults(call);
+        self.note_defaulted(state.default_parameters(|| Some(slug)).map(|defaults| Self::lacking(bare.as_ref().unwrap_or(call), defaults)));
+        self.defaults_of = Some(candidate);
+        *call = changed;
+    }
+
+    /// The call for a fallback of that candidate, which gets its own. `None` if that changes nothing.
+    #[inline]
+    pub(crate) fn for_fallback(&self, model: ModelIndex, call: &Call, state: &RoutingState) -> Option<Call> {
+        self.defaults_of.filter(|candidate| *candidate != model)?;
+        self.with_defaults_of(&state.model(model).slug, call, state)
+    }
+
+    fn without_defaults(&self, call: &Call) -> Option<Call> {
+        call.clone().without_fields(self.defaulted.as_ref()?).ok()
+    }
+
     /// The call with the `default_parameters` of another model in place of those of its own. `None` if that changes nothing.
     pub(crate) fn with_defaults_of(&self, model: &str, call: &Call, state: &RoutingState) -> Option<Call> {
-        let bare = self.defaulted.as_ref().and_then(|fields| call.clone().without_fields(fields).ok());
+        let bare = self.without_defaults(call);
         match state.default_parameters(|| Some(model)) {
             Some(defaults) => bare.unwrap_or_else(|| call.clone()).with_preset(defaults).ok(),
             None => bare,

@@ -182,6 +182,21 @@ async fn a_candidate_that_refuses_only_reasons_or_falls_silent_is_stopped() {
 }
 
 #[tokio::test]
+async fn candidate_and_fallback_get_their_own_default_parameters() {
+    let world = World::new();
+    let models = json!({ "test/claude": { "default_parameters": { "temperature": 0.25 } }, "test/chat": { "default_parameters": { "max_tokens": 16 } } });
+    let edge = world.edge(with(experiment(json!({ "share": 1 })), json!({ "models": models }))).await;
+    world.sims["chat"].set_fault(Some(Fault::Status { status: 500, retry_after: None }));
+    assert_eq!(
+        edge.key("ann").post(CHAT, &json!({ "model": "test/claude", "messages": [{ "role": "user", "content": "Hi" }] })).await.status,
+        200
+    );
+    let has = |slug: &str| ["tokens\":16", "0.25"].map(|part| world.sent(slug).contains(part));
+    assert_eq!([has("chat"), has("claude")], [[true, false], [false, true]]);
+    edge.stop().await;
+}
+
+#[tokio::test]
 async fn a_callers_own_limit_is_no_error_of_the_candidate() {
     let world = World::new();
     for limit in [json!({ "model": "test/chat" }), json!({ "provider": "chat" })] {

@@ -52,9 +52,7 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
         if let Some(provider) = &experiment.config.provider {
             request.policy.narrow(Preferences { order: vec![provider.clone()], ..Preferences::default() });
         }
-        if let Some(call) = request.policy.with_defaults_of(&experiment.config.candidate, &request.call, &state) {
-            request.call = call;
-        }
+        request.policy.default_to(experiment.candidate, &mut request.call, &state);
     }
     let enrollment = Enrollment { model: request.models[0], ..enrollment };
     if let Some(id) = enrollment.stamp(&request.arrived.id, &state, &request.caller) {
