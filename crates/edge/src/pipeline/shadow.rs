@@ -121,7 +121,10 @@ impl Shadow {
         let [first, second] = tokio::task::spawn_blocking(prepare).await.ok()??;
         let defaults = state.default_parameters(|| Some(&state.model(judge).slug));
         let with_defaults = |call: Call| if let Some(defaults) = defaults { call.with_preset(defaults).ok() } else { Some(call) };
-        let choice = async |call| choice(&self.send(with_defaults(call)?, judge, None).await?.recording?.response()?.0.first()?.content);
+        let choice = async |call| {
+            let reply = self.send(with_defaults(call)?, judge, None).await.filter(|reply| !reply.is_cut)?;
+            choice(&reply.recording?.response()?.0.first()?.content)
+        };
         Some(match (choice(first).await?, choice(second).await?) {
             ('A', 'B') => Some(Variant::Baseline),
             ('B', 'A') => Some(Variant::Candidate),
@@ -140,6 +143,10 @@ fn question(conversation: &Transcript, a: &Transcript, b: &Transcript) -> Option
 /// `A`, `B` or `T`, if the reply ends with a sentence or a line of only that word. "B is better than A" ends with the loser.
 fn choice(reply: &str) -> Option<char> {
     let reply = reply.trim_end_matches(|one: char| !one.is_alphanumeric()).to_ascii_uppercase();
+    // What a colon introduces belongs to its sentence, even on a line of its own.
+    let reply = reply
+        .rsplit_once(':')
+        .map_or_else(|| reply.clone(), |(before, after)| format!("{before} {}", after.trim_start_matches(['*', ' ', '\n'])));
     let last = reply.rsplit(['\n', '.', '!']).next()?;
     let words: Vec<&str> = last.split(|one: char| !one.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
     let (word, labels) = words.split_last()?;
@@ -165,6 +172,8 @@ mod tests {
             ("Both are fine. Final verdict: tie", Some('T')),
             ("Response B is better than Response A.", None),
             ("The worse one: A", None),
+            ("A is right.\n\n**The worse response:**\nB", None),
+            ("Verdict:\n\nA", Some('A')),
             ("It depends.", None),
         ];
         table.into_iter().for_each(|(reply, expected)| assert_eq!(super::choice(reply), expected, "{reply}"));

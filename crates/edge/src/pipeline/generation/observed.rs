@@ -61,6 +61,8 @@ type StartCopy = fn(&Arc<Worker>, &Arc<RequestContext>, Enrollment, Ended, bool)
 pub(crate) struct Ended {
     pub(crate) outcome: Outcome,
     pub(crate) recording: Option<Arc<Recording>>,
+    /// It has reached its limit.
+    pub(crate) is_cut: bool,
 }
 
 impl Part {
@@ -202,7 +204,7 @@ impl Generation {
         let state = &self.context.state;
         let mut outcome = self.outcome(enrollment.as_ref(), (end, facts, bill), now);
         outcome.is_error |= has_stalled;
-        let ended = Ended { outcome, recording };
+        let ended = Ended { outcome, recording, is_cut: facts.finish_reason == Some(FinishReason::Length) };
         if let Part::Eligible(enrollment) | Part::Original(enrollment, _) = &*part {
             enrollment.tally(shared, state, |tally| {
                 tally.eligible += 1;
