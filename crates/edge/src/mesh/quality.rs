@@ -91,7 +91,7 @@ async fn keep_directives(shared: &Shared, kept: &mut Option<Directives>) {
     *kept = Some(steering.directives.clone());
     let written = tokio::task::spawn_blocking(move || save(&path, &steering.directives)).await.unwrap_or_else(|error| Err(error.into()));
     if let Err(error) = written {
-        tracing::warn!(%error, "findings and splits cannot be saved in `control.state_dir`, and would not survive a restart without the control plane");
+        tracing::warn!(%error, "findings and splits cannot be saved, and would not survive a restart without the control plane");
     }
 }
 
@@ -107,7 +107,8 @@ fn file(shared: &Shared) -> Option<PathBuf> {
 }
 
 fn directives_file(shared: &Shared) -> Option<PathBuf> {
-    Some(shared.config.control.as_ref()?.state_dir.as_ref()?.join("directives.json"))
+    // The edge of `tidegate serve` has no state directory.
+    Some(shared.config.control.as_ref()?.state_dir.as_ref().or(shared.config.ledger.directory.as_ref())?.join("directives.json"))
 }
 
 fn save(path: &Path, records: &impl Serialize) -> std::io::Result<()> {

@@ -102,3 +102,5 @@ def test_a_stop_keeps_the_last_results_of_an_experiment(server):
     server.start("--config", file)
     [report] = json.loads(server.run("experiments", "--json"))["experiments"]
     assert report["baseline"]["requests"] + report["candidate"]["requests"] == 10
+    server.start("--config", file)
+    assert "x-tidegate-experiment" in server.chat(key, "acme/alpha").headers, "from the first request on"
