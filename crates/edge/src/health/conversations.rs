@@ -1,6 +1,6 @@
 //! The one definition of a conversation, for stickiness, sampling and splits.
 //!
-//! A client's session comes first, then its other IDs, then the first messages. The last two may be shared by many conversations: a cache key of a
+//! A client's session comes first, then its other IDs, then the first messages. Each may be shared by many conversations: an ID of a
 //! whole application, or the examples of a few-shot prompt. One request does not show that, so each edge learns it from the requests that it sees.
 //! The tables have a fixed size, and a collision only makes an edge learn something again.
 
@@ -56,27 +56,43 @@ impl Default for Conversations {
 impl Conversations {
     /// `salt` is the caller's, and `header` the session in a header.
     pub(crate) fn identify<'a>(&self, salt: u64, call: &'a Call, header: Option<&'a str>, now: Timestamp) -> Identity<'a> {
-        if let Some(session) = call.session_id().filter(|session| !session.is_empty()).or(header) {
-            return Identity::Session(session);
-        }
-        let Some(id) = call.prompt_cache_key().or_else(|| call.metadata_user_id()).filter(|id| !id.is_empty()) else {
-            return Identity::Content(self.content(salt, opening(call), call, now));
+        let given = |id: Option<&'a str>| id.filter(|id| !id.is_empty());
+        let session = given(call.session_id()).or(header);
+        let Some(id) = session.or_else(|| given(call.prompt_cache_key())).or_else(|| given(call.metadata_user_id())) else {
+            return Identity::Content(self.content(salt, self.opening(salt, call, now), call, now));
         };
-        // Claude Code has its session in the user's ID, and its subagents begin anew under it.
-        if id.contains("session") {
-            return Identity::OtherId(id);
+        let named = if session.is_some() { Identity::Session(id) } else { Identity::OtherId(id) };
+        let key = named.id(salt);
+        // Claude Code has its session in the user's ID.
+        let is_session = session.is_some() || id.contains("session");
+        let is_known = self.shared.get(key, now).is_some();
+        if is_session && !is_known && call.turn().is_later {
+            return named;
         }
-        let key = Identity::OtherId(id).id(salt);
-        let opening = opening(call);
-        let content = self.content(key, opening, call, now);
-        let is_shared = content != opening
-            || self.shared.get(key, now).is_some()
-            || (!call.turn().is_later && self.count(key, opening, now) >= SHARED_BEGINNINGS);
+        let opening = self.opening(key, call, now);
+        let content = if is_session && !is_known { opening } else { self.content(key, opening, call, now) };
+        let most = if is_session { SESSION_BEGINNINGS } else { SHARED_BEGINNINGS };
+        let is_shared = is_known || content != opening || (!call.turn().is_later && self.count(key, opening, now) >= most);
         if !is_shared {
-            return Identity::OtherId(id);
+            return named;
         }
         self.shared.set(key, 1, now);
         Identity::Content(key ^ content)
+    }
+
+    /// The Responses API does not keep `instructions` from one turn to the next, so they count only where the input is always the same.
+    fn opening(&self, salt: u64, call: &Call, now: Timestamp) -> u64 {
+        let both = call.conversation_hash();
+        let input = if call.api() == Api::Responses { call.first_input_hash() } else { both };
+        if input == both {
+            return both;
+        }
+        let key = mix(!salt ^ input);
+        if self.shared.get(key, now).is_none() && (call.turn().is_later || self.count(key, both, now) < SHARED_CONTINUATIONS) {
+            return input;
+        }
+        self.shared.set(key, 1, now);
+        both
     }
 
     /// The `opening` itself, unless many conversations share it under this `salt`.
@@ -118,11 +134,6 @@ impl Conversations {
     }
 }
 
-/// The Responses API does not keep `instructions` from one turn to the next, so they may be sent only once.
-fn opening(call: &Call) -> u64 {
-    if call.api() == Api::Responses { call.first_input_hash() } else { call.conversation_hash() }
-}
-
 /// A value for each key, until it has not been set for [`KEPT_MINUTES`]. A slot has the high half of the key, the minute and the value.
 struct Table(Box<[AtomicU64]>);
 
@@ -148,6 +159,8 @@ fn minute(now: Timestamp) -> u16 {
 
 /// More than one person begins at one edge without an hour's pause, and so few that an application reaches it at once.
 const SHARED_BEGINNINGS: u16 = 12;
+/// The subagents of an agent begin anew under its session.
+const SESSION_BEGINNINGS: u16 = 64;
 /// More than a person edits one message.
 const SHARED_CONTINUATIONS: u16 = 6;
 const READ_REPEATED_ONE_IN: u64 = 64;
@@ -219,6 +232,7 @@ mod tests {
             assert_eq!(trimmed.collect::<HashSet<_>>().len(), 1, "{named}");
             let begun = (0..60).map(|number| of(&[&number.to_string()])).collect::<HashSet<_>>().len();
             assert_eq!(begun > 40, can_be_shared, "{named}: {begun}");
+            assert!((60..120).map(|number| of(&[&number.to_string()])).collect::<HashSet<_>>().len() > 40, "{named}");
             assert_eq!(of(&["task"]), of(&["task", "done", "more"]));
         }
     }
@@ -230,5 +244,7 @@ mod tests {
         let later = json!([{ "role": "user", "content": "task" }, { "role": "assistant", "content": "done" }, { "role": "user", "content": "more" }]);
         let first = json!({ "model": "m", "instructions": "Be brief.", "input": "task", "store": false });
         assert_eq!(of(first), of(json!({ "model": "m", "input": later })));
+        let documents = (0..60).map(|number| of(json!({ "model": "m", "instructions": format!("Document {number}"), "input": "Go." })));
+        assert!(documents.collect::<HashSet<_>>().len() > 50);
     }
 }

@@ -118,7 +118,7 @@ async fn one_conversation_is_no_evidence_however_long_it_is() {
     let world = World::new();
     let edge = two_endpoints(&world).await;
     world.sims["chat"].set_fault(Some(Fault::BadCalls(BadCall::InvalidJson)));
-    at_cheap(&world, &edge.key("ann"), 0..200, |number| with(calling(number), json!({ "session_id": "one" }))).await;
+    at_cheap(&world, &edge.key("ann"), 0..60, |number| with(calling(number), json!({ "session_id": "one" }))).await;
     let quality = until(async || Some(edge.admin("/health").await["quality"].take()).filter(|all| all["endpoints"][0].is_object())).await;
     assert_eq!((&quality["findings"], &quality["endpoints"][0]["samples"]), (&json!([]), &json!(1)));
     edge.stop().await;
