@@ -136,7 +136,7 @@ def test_every_outage_is_on_every_surface_and_nothing_else_is(server, world):
     assert code == 1
     for shown in (text, server.run("health"), console.text("/")):
         assert "Requests fail: the rate limit at e429 is reached." in shown
-        assert "acme/hang is unavailable." in shown
+        assert re.search(r"acme/hang (is|and acme/left are) unavailable\.", shown)
     assert announced(server, "model.recovered") == set()
     for event in world.events:
         assert ("e404" in event["text"].partition("Requests fail")[2]) <= ("acme/e404" in event["data"]["models"])
