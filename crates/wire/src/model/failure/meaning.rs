@@ -163,7 +163,15 @@ const RULES: &[Rule] = &[
     Rule {
         kind: FailureKind::ModelNotFound,
         error_type: None,
-        codes: &["model_not_found", "invalid_model", "model_not_available", "deploymentnotfound", "not_found_error", "model_not_exist"],
+        codes: &[
+            "model_not_found",
+            "invalid_model",
+            "model_not_available",
+            "deploymentnotfound",
+            "not_found_error",
+            "model_not_exist",
+            "model_decommissioned",
+        ],
         phrases: &[
             "model not found",
             "model does not exist",
@@ -299,8 +307,8 @@ fn by_status(status: u16) -> Meaning {
         401 => FailureKind::Unauthorized,
         402 => FailureKind::CreditExhausted,
         403 => FailureKind::Forbidden,
-        // The gateway chooses the method, so a 405 means a wrong URL.
-        404 | 405 | 410 => FailureKind::ModelNotFound,
+        // The gateway chooses the method, the route and the protocol, so these mean a wrong URL or proxy.
+        404 | 405 | 407 | 410 | 421 | 426 => FailureKind::ModelNotFound,
         408 | 504 | 522 | 524 => FailureKind::Timeout,
         413 => FailureKind::PayloadTooLarge,
         422 => FailureKind::Unprocessable,

@@ -43,6 +43,12 @@ fn meaning_comes_from_status_type_and_code() {
         (402, r#"{"error":{"message":"Insufficient Balance"}}"#, CreditExhausted),
         (403, r#"{"error":{"message":"no","type":"permission_error"}}"#, Forbidden),
         (404, r#"{"error":{"message":"The model `x` does not exist","code":"model_not_found"}}"#, ModelNotFound),
+        (
+            400,
+            r#"{"error":{"message":"The model `x` is retired.","type":"invalid_request_error","code":"model_decommissioned"}}"#,
+            ModelNotFound,
+        ),
+        (421, "Misdirected Request", ModelNotFound),
         (400, r#"{"object":"error","message":"Invalid model: x","type":"invalid_model","code":"1500"}"#, ModelNotFound),
         (422, r#"{"detail":[{"loc":["body","temperature"],"msg":"must be at most 1","type":"value_error"}]}"#, Unprocessable),
         (413, "", PayloadTooLarge),
