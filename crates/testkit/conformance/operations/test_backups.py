@@ -3,6 +3,8 @@
 import json
 import shutil
 
+import pytest
+
 from conftest import until
 
 
@@ -55,14 +57,16 @@ def test_a_backup_that_fails_is_reported_until_one_succeeds(server, world):
     assert problems(world) == [("server.problem", "backup"), ("server.recovered", "backup")]
 
 
-def test_a_lost_volume_is_reported_and_displaces_no_backup(server, world):
+@pytest.mark.parametrize("lost", ["data", "data/control"])
+def test_a_lost_volume_is_reported_and_displaces_no_backup(server, world, lost):
     settings = {"backups": {"directory": "kept", "every": "1s", "keep": 1}}
     file = server.write("server.yaml", server.with_webhook(server.resources("alpha")) | settings)
     server.start("--config", file)
     until(lambda: list((server.folder / "kept").glob("scheduled-*.backup")))
     server.stop()
     before = set((server.folder / "kept").iterdir())
-    shutil.rmtree(server.folder / "data")
+    shutil.rmtree(server.folder / lost)
+    (server.folder / lost).mkdir()
 
     for starts in (1, 2):
         server.start("--config", file)

@@ -92,7 +92,9 @@ impl Server {
             console.require_confidential()?;
         }
         let is_restored = options.restore.is_some();
-        let is_new = !is_restored && !options.is_dev && !setup.directory.join(control_plane::DIRECTORY).exists();
+        // An empty folder may be a volume that is not mounted.
+        let mut stored = std::fs::read_dir(setup.directory.join(control_plane::DIRECTORY)).into_iter().flatten().flatten();
+        let is_new = !is_restored && !options.is_dev && stored.all(|entry| entry.file_name() == "lost+found");
         if is_new {
             let backups = backups::directory(&setup.config.process.backups, &setup.directory);
             empty_start::mark(&setup.directory, setup.directory.has_served(), &backups)?;
