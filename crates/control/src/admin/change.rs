@@ -151,6 +151,7 @@ impl Admin {
             let (mut new_secrets, missing) = new_secrets(&state, options.secrets, |sealed| self.has_lost_key_of(sealed))?;
             let is_file = intent.writer.mode == Mode::Apply;
             let replaced: Vec<&SecretInput> = new_secrets.extract_if(.., |new| is_file && new.was_replaced(&state)).collect();
+            new_secrets.iter().filter(|_| is_file).try_for_each(|new| new.reject_replaced_as_another(&state))?;
             let secrets: Secrets = new_secrets.iter().filter_map(|new| Some((new.name(), new.secret.clone()?))).collect();
             let review = Review { inspect: &self.parts.inspect, state: &state, changes: &plan.changes, secrets: &secrets };
             // The first configuration is not staged, because there is nothing before it to protect. Staged, it would leave most edges without a
@@ -279,11 +280,22 @@ impl SecretInput {
 
     /// Whether the credential had this secret before somebody replaced it.
     fn was_replaced(&self, state: &State) -> bool {
-        let name = self.name();
-        let present = state.get(Kind::Credential, &name).and_then(|resource| SealedCredential::decode(resource.body.clone()).ok());
+        self.was_replaced_as(&self.name(), state)
+    }
+
+    fn was_replaced_as(&self, name: &str, state: &State) -> bool {
+        let present = state.get(Kind::Credential, name).and_then(|resource| SealedCredential::decode(resource.body.clone()).ok());
         present
             .zip(self.secret.as_ref())
-            .is_some_and(|(present, secret)| present.replaced.iter().any(|old| old.fingerprint == fingerprint(&old.cluster, &name, secret)))
+            .is_some_and(|(present, secret)| present.replaced.iter().any(|old| old.fingerprint == fingerprint(&old.cluster, name, secret)))
+    }
+
+    /// A credential that is renamed, or moves from a variable into a file, would bring its replaced secret back.
+    fn reject_replaced_as_another(&self, state: &State) -> Result<()> {
+        let prefix = format!("{}/", self.provider);
+        let mut others = state.newest().of_kind(Kind::Credential).map(|(id, _)| id.name()).filter(|name| name.starts_with(&prefix));
+        let Some(other) = others.find(|name| self.was_replaced_as(name, state)) else { return Ok(()) };
+        Err(AdminError::bad_request(format!("`{}` has the secret that was replaced in `{other}`: give it the new one", self.name())))
     }
 }
 

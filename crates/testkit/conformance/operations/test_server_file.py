@@ -43,6 +43,11 @@ def test_a_replaced_credential_stays_until_the_file_has_a_new_one(server, world,
     server.start("--config", "server.yaml")
     assert sent() == "again"
 
+    resources["providers"]["alpha"]["credentials"][0]["name"] = "renamed"
+    server.start("--config", server.write("renamed.yaml", resources))
+    assert sent() == "again"
+    assert "was replaced in `alpha/main`" in server.log()
+
     server.environment["KEY"] = "third"
     server.start("--config", "server.yaml")
     until(lambda: sent() == "third")
