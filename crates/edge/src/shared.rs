@@ -1,6 +1,7 @@
 //! The state that all workers of an edge share.
 
 mod failures;
+pub(crate) mod spans;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use secrecy::ExposeSecret;
+use tidegate_proto::FeatureLevel;
 use tidegate_quality::{Assignment, Tally, Variant};
 use tidegate_routing::{EndpointIndex, ModelIndex};
 use ulid::Ulid;
@@ -30,7 +31,7 @@ impl Enrollment {
 
     /// Changes the tally that it counts in.
     pub(crate) fn tally(&self, shared: &Shared, state: &RoutingState, change: impl FnOnce(&mut Tally)) {
-        self.experiment(state).tally(shared, self.workspace.as_deref(), change);
+        tally(shared, self.experiment(state), self.workspace.as_deref(), change);
     }
 
     /// Whether an endpoint belongs to its variant. Any other is a fallback.
@@ -47,6 +48,12 @@ impl Enrollment {
         let id = parse(id)? & !(0x3f << PLACE_SHIFT) & !CHECK_BITS | place << PLACE_SHIFT;
         Some(format!("gen-{}", Ulid(id | check(id, self.experiment(state), state, owner))))
     }
+}
+
+/// Changes an experiment's tally of a workspace's requests.
+pub(crate) fn tally(shared: &Shared, experiment: &ActiveExperiment, workspace: Option<&str>, change: impl FnOnce(&mut Tally)) {
+    let slice = shared.may_store(FeatureLevel::V5).then(|| experiment.config.slice(workspace.unwrap_or_default()));
+    shared.quality.tally(experiment.id, slice, change);
 }
 
 /// The split, variant and group of a generation, if its id was stamped for this owner.

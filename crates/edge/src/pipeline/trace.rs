@@ -1,5 +1,5 @@
 //! Spans of a request and its attempts, in the vocabulary of OpenTelemetry's GenAI conventions (attribute names of the registry,
-//! `gen_ai.*`). This is the one file that knows these names.
+//! `gen_ai.*`). Only this file and [`crate::shared::spans`] know these names.
 //!
 //! Spans are made when the request is over, so that a request that is not exported costs a few integers and nothing else.
 
@@ -12,16 +12,15 @@ use tidegate_ledger::Ending;
 use tidegate_quality::{Message, Transcript};
 use tidegate_routing::{AttemptEnd, Timestamp};
 use tidegate_runtime::telemetry::{self, Array, FinishedSpan, KeyValue, SpanKind, Telemetry, TraceContext, TraceEnd, parse_traceparent};
-use tidegate_wire::{Api, Facts};
+use tidegate_wire::Facts;
 
 use super::recording::{Recording, masked};
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::Account;
 use crate::active_config::rules::Guardrails;
-use crate::context::Arrived;
-use crate::error::Fault;
 use crate::pipeline::generation::Generation;
 use crate::records::finished::End;
 use crate::shared::Shared;
+use crate::shared::spans::operation;
 use crate::spend::bill::Bill;
 
 /// Where a request stands in its trace.
@@ -130,51 +129,6 @@ pub(crate) fn export_with_content(
 
 /// Of the texts of a request, and of a response.
 const CONTENT_BYTES: usize = 16 * 1024;
-
-/// The conventions have no names for reranking, images and audio, and allow custom ones.
-fn operation(api: Api) -> &'static str {
-    match api {
-        Api::Chat | Api::Responses | Api::Messages => "chat",
-        Api::Gemini => "generate_content",
-        Api::Completions => "text_completion",
-        Api::Embeddings => "embeddings",
-        Api::Mcp => "execute_tool",
-        Api::Rerank => "rerank",
-        Api::Media(_) | Api::PassThrough | Api::Realtime => api.as_str(),
-    }
-}
-
-/// Exports the span of a request that has ended before it was admitted, if anybody wants it.
-pub(crate) fn export_rejection(shared: &Shared, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, fault: &Fault) {
-    let context = shared.telemetry.begin(arrived.traceparent, &mut fastrand::Rng::with_seed(fastrand::u64(..)));
-    if !shared.telemetry.wants(context, TraceEnd::Failed) {
-        return;
-    }
-    let operation = operation(arrived.api);
-    let mut attributes = vec![
-        KeyValue::new("gen_ai.operation.name", operation),
-        KeyValue::new("gen_ai.response.id", arrived.id.to_string()),
-        KeyValue::new("http.response.status_code", i64::from(fault.status)),
-        KeyValue::new("tidegate.attempts", 0),
-    ];
-    attributes.extend(caller.map(|caller| KeyValue::new("tidegate.key", caller.name.to_string())));
-    // A name that no model has may be any text of the client's.
-    let state = shared.state.load();
-    let model = model.and_then(|name| state.snapshot.model(name)).map(|model| &state.model(model).slug);
-    attributes.extend(model.map(|slug| KeyValue::new("gen_ai.request.model", slug.to_string())));
-    shared.telemetry.record(FinishedSpan {
-        context,
-        parent_span_id: arrived.traceparent.map(|parent| parent.span_id()),
-        parent_is_remote: arrived.traceparent.is_some(),
-        name: model.map_or_else(|| operation.into(), |slug| format!("{operation} {slug}").into()),
-        kind: SpanKind::Server,
-        start_unix_micros: arrived.created_ms * 1000,
-        duration: Duration::from_millis(shared.clock.unix_millis().saturating_sub(arrived.created_ms)),
-        attributes,
-        events: Vec::new(),
-        error: Some(fault.label()),
-    });
-}
 
 fn server_span(
     generation: &Generation,

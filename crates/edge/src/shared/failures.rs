@@ -16,7 +16,6 @@ use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Retention};
 use crate::error::{EdgeError, Fault};
 use crate::metrics::{RequestCounts, first_token_bounds_ms};
-use crate::pipeline::trace;
 use crate::records::errors::{KeptError, Messages};
 use crate::records::failures::{Client, MINUTE_MS, Unserved};
 
@@ -38,7 +37,7 @@ impl Shared {
         let fault = error.plain_fault(false);
         let cause = self.cause_of(error, &fault);
         self.rejections.keep(arrived, caller, model, &fault, cause);
-        trace::export_rejection(self, arrived, caller, model, &fault);
+        super::spans::export_rejection(self, arrived, caller, model, &fault);
         if matches!(error, EdgeError::Auth(AuthFailure::Unknown)) {
             self.problems.unknown_key.holds(self.clock.unix_seconds());
         }

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use tidegate_proto::FeatureLevel;
-use tidegate_quality::{Experiment, Tally};
+use tidegate_quality::Experiment;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_routing::{EndpointIndex, ModelIndex};
 
 use super::RoutingState;
 use crate::active_config::auth::Caller;
-use crate::shared::Shared;
 
 pub(crate) struct ActiveExperiment {
     pub(crate) config: Experiment,
@@ -30,12 +28,6 @@ impl ActiveExperiment {
     pub(crate) fn payer(&self, limit: u64) -> Arc<Caller> {
         let limit = Limit::new(Scope::Key, Dimension::Spend(Window::Total), limit);
         Arc::new(Caller::of_gateway(&tidegate_ledger::shadow_key(&self.config.name), limit))
-    }
-
-    /// Changes its tally of a workspace's requests.
-    pub(crate) fn tally(&self, shared: &Shared, workspace: Option<&str>, change: impl FnOnce(&mut Tally)) {
-        let slice = shared.may_store(FeatureLevel::V5).then(|| self.config.slice(workspace.unwrap_or_default()));
-        shared.quality.tally(self.id, slice, change);
     }
 
     /// The endpoints of `model` that the experiment tries, if it names a provider.

@@ -10,7 +10,7 @@ use tidegate_wire::{Call, Task};
 use super::main_model;
 use crate::active_config::state::{ActiveExperiment, RoutingState};
 use crate::health::conversations::Identity;
-use crate::pipeline::enrollment::Enrollment;
+use crate::pipeline::enrollment::{self, Enrollment};
 use crate::pipeline::generation::Part;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::phase::ModelRequest;
@@ -37,7 +37,7 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
     let (name, is_chosen) = (&experiment.config.name, assignment.variant == Variant::Candidate);
     // Both variants are held to the same conditions, or the baseline would get the harder requests.
     if let Err(reason) = can_take_part(request, experiment, class.as_deref()) {
-        experiment.tally(&worker.shared, workspace.as_deref(), |tally| tally.skipped += u64::from(is_chosen));
+        enrollment::tally(&worker.shared, experiment, workspace.as_deref(), |tally| tally.skipped += u64::from(is_chosen));
         return request.note(format!("experiment {name}: skipped, because {reason}"));
     }
     let enrollment = Enrollment { at, assignment, model: request.models[0], workspace };
