@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn a_model_is_unavailable_if_most_of_enough_requests_fail_at_all_edges_together() {
-        let table: [(&[(u64, u64, u64)], bool); 6] = [
+        let table: [(&[_], bool); 6] = [
             (&[(0, 4, 0)], false),
             (&[(0, 3, 2)], true),
             (&[(9, 9, 0)], false),

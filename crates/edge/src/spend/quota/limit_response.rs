@@ -134,8 +134,8 @@ pub(crate) fn about_budget(limit: &Limit, limits: &LimitSet, caller: &Caller, no
         None => "does not reset".to_owned(),
     };
     let account = caller.account();
-    let contacts = account.rules.iter().flat_map(|rules| &rules.contacts);
-    let contact = contacts.filter(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope)).next_back();
+    let mut contacts = account.rules.iter().flat_map(|rules| &rules.contacts);
+    let contact = contacts.rfind(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope));
     format!(" It belongs to {owner}, and {reset}.{}", contact.map(|(_, contact)| format!(" Contact: {contact}")).unwrap_or_default())
 }
 

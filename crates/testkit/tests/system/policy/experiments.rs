@@ -147,7 +147,8 @@ async fn a_candidate_that_refuses_only_reasons_or_falls_silent_is_stopped() {
         let mut response = raw::completion("");
         response["choices"][0] =
             json!({ "index": 0, "message": with(json!({ "role": "assistant" }), message), "finish_reason": finish_reason });
-        let provider = tokio::spawn(async move {
+        let mut provider = JoinSet::<()>::new();
+        provider.spawn(async move {
             loop {
                 candidate
                     .accept()
@@ -160,7 +161,6 @@ async fn a_candidate_that_refuses_only_reasons_or_falls_silent_is_stopped() {
             assert_eq!(edge.key("ann").post(CHAT, &with(conversation(number), json!({ "max_tokens": 5 }))).await.status, 200);
         }
         until(async || is_stopped(&edge).await).await;
-        provider.abort();
         edge.stop().await;
     }
 

@@ -76,7 +76,7 @@ fn agent(number: u32, turn: usize, words: usize) -> Value {
     for id in (0..turn).map(|call| format!("call_{call}")) {
         let call = json!({ "id": id, "type": "function", "function": { "name": "send", "arguments": "{}" } });
         let result = json!({ "role": "tool", "tool_call_id": id, "content": "tide ".repeat(words) });
-        request["messages"].as_array_mut().unwrap().extend([json!({ "role": "assistant", "tool_calls": [call] }), result]);
+        request["messages"].as_array_mut().expect("a list").extend([json!({ "role": "assistant", "tool_calls": [call] }), result]);
     }
     request
 }

@@ -13,7 +13,7 @@ use tidegate_admin::{InProcess, PREFIX, Principal, Role};
 use tidegate_ledger::UnixMillis;
 use tidegate_runtime::Clock;
 use tidegate_spec::process::BackupsConfig;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 
 use crate::commands::control::backup;
 use crate::data_dir::DataDir;
@@ -26,7 +26,7 @@ pub(super) struct Backups {
     /// When the newest backup was made; without any, when the server started.
     newest: SystemTime,
     due: Instant,
-    running: Option<JoinHandle<anyhow::Result<PathBuf>>>,
+    running: JoinSet<anyhow::Result<PathBuf>>,
     /// Why the last attempt failed.
     failure: Option<String>,
     age: IntGauge,
@@ -49,16 +49,16 @@ impl Backups {
             keep: config.keep,
             newest: newest.unwrap_or_else(SystemTime::now),
             due: Instant::now() + wait,
-            running: None,
+            running: JoinSet::new(),
             failure: None,
             age,
         })
     }
 
     /// Starts a backup if one is due and `may_start`, and returns the problem of the last one. It does not wait.
-    pub(super) async fn advance(&mut self, may_start: bool) -> Option<String> {
-        if let Some(finished) = self.running.take_if(|running| running.is_finished()) {
-            match finished.await.map_err(anyhow::Error::from).flatten() {
+    pub(super) fn advance(&mut self, may_start: bool) -> Option<String> {
+        if let Some(finished) = self.running.try_join_next() {
+            match finished.map_err(anyhow::Error::from).flatten() {
                 Ok(path) => {
                     tracing::info!(path = %path.display(), "made a backup");
                     self.newest = SystemTime::now();
@@ -72,8 +72,8 @@ impl Backups {
                 }
             }
         }
-        if may_start && self.running.is_none() && Instant::now() >= self.due {
-            self.running = Some(tokio::spawn(make(self.admin.clone(), self.directory.clone(), self.keep)));
+        if may_start && self.running.is_empty() && Instant::now() >= self.due {
+            self.running.spawn(make(self.admin.clone(), self.directory.clone(), self.keep));
         }
         self.age.set(seconds(self.newest.elapsed().unwrap_or_default()));
         self.failure.clone()

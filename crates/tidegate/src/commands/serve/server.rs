@@ -258,7 +258,7 @@ impl Server {
         let empty = empty_start::problem(&self.directory);
         if let Some(backups) = &mut self.backups {
             // The backups of an empty server would displace those that have the data.
-            self.edge.report_problem("backup", backups.advance(empty.is_none()).await);
+            self.edge.report_problem("backup", backups.advance(empty.is_none()));
         }
         let awaits_key = empty_start::awaits_first_key(&self.directory, || self.setup_progress().has_key);
         let unknown_keys = (awaits_key && self.edge.has_rejected_unknown_key()).then(|| empty_start::unknown_keys(&self.directory));

@@ -55,6 +55,7 @@ enum Protocol {
 }
 
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "a request has one, and a box would be another allocation for each")]
 enum Form {
     Scanned { facts: RequestFacts, tools: Option<Bytes>, translation: OnceLock<Result<Box<Translation>, RequestError>> },
     Translated(Translation),
