@@ -10,7 +10,16 @@ import { allPages, assertAccessible, assertTablesFit, DESKTOP, json, launch, ope
 import { newSigningKey, signIn, startIdentityProvider } from "./identity-provider.mjs";
 import { BINARY, chat, freePorts, responds, Sandbox, tidegate, waitFor } from "./processes.mjs";
 
-const GROUPS = { pat: "platform", fay: "finance", lea: "leads", ann: "engineers", bob: "engineers", sam: "sellers", vic: "viewers", oda: "heads" };
+const GROUPS = {
+  pat: "platform",
+  fay: "finance",
+  lea: "leads",
+  ann: "engineers",
+  bob: "engineers",
+  sam: "sellers",
+  vic: "viewers",
+  oda: "heads",
+};
 const sandbox = new Sandbox();
 const signingKey = newSigningKey("first");
 const pages = {};

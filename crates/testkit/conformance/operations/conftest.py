@@ -112,7 +112,9 @@ class Server:
         until(lambda: self.client.get(f"{API}/v1/key", headers={"authorization": f"Bearer {key}"}).status_code == 200)
         return key
 
-    def chat(self, key: str, model: str, headers: dict[str, str] | None = None, timeout: float | None = None, **fields: object) -> httpx.Response:
+    def chat(
+        self, key: str, model: str, headers: dict[str, str] | None = None, timeout: float | None = None, **fields: object
+    ) -> httpx.Response:
         body = {"model": model, "max_tokens": 100, "messages": [{"role": "user", "content": "Hello"}], **fields}
         headers = {"authorization": f"Bearer {key}", **(headers or {})}
         return self.client.post(f"{API}/v1/chat/completions", json=body, headers=headers, timeout=timeout)
