@@ -35,7 +35,12 @@ impl Progress {
                 let is_exhausted = self.tallies().any(|tally| tally.exhausted_budget >= limit);
                 (is_exhausted || self.spent() * 1e6 >= shadow.budget as f64).then(|| "the budget is spent".to_owned())
             }
-            None => breach(&self.periods(None), experiment).or_else(|| breach(&self.recent(), experiment)),
+            None => {
+                // Each recent period stands alone, because one without a baseline has no weight among others.
+                let recent = self.recent();
+                let periods = self.periods(None);
+                [&periods[..]].into_iter().chain(recent.chunks(1)).find_map(|periods| breach(periods, experiment))
+            }
         };
         Some(Stop { reason: reason?, at_ms: now_ms, bounds: bounds(experiment) })
     }

@@ -285,6 +285,18 @@ fn copies_that_fail_are_no_saving() {
 }
 
 #[test]
+fn a_promoted_candidate_that_breaks_is_stopped() {
+    let mut analysis = finalized();
+    let mut rng = Rng::with_seed(1);
+    for (share, candidate, status) in
+        [(0.5, BASELINE, Status::Running), (1.0, BASELINE, Status::Running), (1.0, Truth { invalid: 1.0, ..BASELINE }, Status::Stopped)]
+    {
+        analysis.take(&traffic(&split(share), candidate, 300, &mut rng), &[split(share)], 1);
+        assert_eq!(analysis.report(&split(share), 1).status, status);
+    }
+}
+
+#[test]
 fn a_late_fault_stops_a_split_with_much_good_data() {
     let (experiments, mut analysis, mut rng) = ([split(0.5)], finalized(), Rng::with_seed(1));
     analysis.take(&traffic(&experiments[0], BASELINE, 8_000, &mut rng), &experiments, 1);
