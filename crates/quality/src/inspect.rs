@@ -62,11 +62,16 @@ pub fn inspect(call: &Call, response: &Response<'_>) -> Option<Inspection> {
     })
 }
 
-/// Whether it has used up its limit before any text or call. That is no fault of its endpoint, but a model that does so is of no use.
+/// Whether it has reached its limit before any text, or in a call or JSON. That is no fault of its endpoint, but a model that does so is of no use.
 #[must_use]
 pub fn is_unanswered(call: &Call, body: &Bytes, facts: &Facts) -> bool {
     let is_cut = facts.finish_reason == Some(FinishReason::Length);
-    is_cut && facts.tool_calls == 0 && Output::of(call, body).is_some_and(|output| output.text.trim().is_empty())
+    is_cut && Output::of(call, body).is_some_and(|output| !is_plain_text(call, facts, &output.text))
+}
+
+fn is_plain_text(call: &Call, facts: &Facts, text: &str) -> bool {
+    let is_json = matches!(call.response_format(), Some(ResponseFormat::JsonObject | ResponseFormat::JsonSchema));
+    !text.trim().is_empty() && facts.tool_calls == 0 && !is_json
 }
 
 /// `Some(None)` for a valid response.
@@ -103,8 +108,7 @@ fn judge(call: &Call, response: &Response<'_>, output: &Output) -> Option<Option
                 return Some(Some(Defect::Truncated));
             }
             // Reasoning may have used up the limit, and a call or JSON that was cut cannot be validated.
-            let is_plain_text = !text.trim().is_empty() && facts.tool_calls == 0 && !has_json_format(call);
-            return is_plain_text.then_some(None);
+            return is_plain_text(call, facts, text).then_some(None);
         }
         _ if facts.tool_calls > 0 => return Some((response.tool_calls? != ToolVerdict::Valid).then_some(Defect::InvalidToolCall)),
         reason if reason == Some(FinishReason::ToolCalls) || requires_a_call(call) => Defect::InvalidToolCall,
@@ -159,10 +163,6 @@ fn requires_a_call(call: &Call) -> bool {
         let modes = [&choice, &choice["type"], &choice["mode"], &choice["allowed_tools"]["mode"]];
         modes.into_iter().any(|mode| matches!(mode.as_str(), Some("required" | "any" | "tool" | "function")))
     })
-}
-
-fn has_json_format(call: &Call) -> bool {
-    matches!(call.response_format(), Some(ResponseFormat::JsonObject | ResponseFormat::JsonSchema))
 }
 
 fn violates_format(call: &Call, text: &str) -> bool {

@@ -140,7 +140,10 @@ async fn a_split_whose_candidate_fails_serves_everybody_and_stays_stopped() {
 async fn a_candidate_that_refuses_only_reasons_or_falls_silent_is_stopped() {
     let world = World::new();
     let is_stopped = async |edge: &Gateway| (edge.admin("/experiments").await["experiments"][0]["status"] == "stopped").then_some(());
-    for (message, finish_reason) in [(json!({ "refusal": "I cannot help." }), "stop"), (json!({ "reasoning_content": "Hm." }), "length")] {
+    let cut_call = json!({ "tool_calls": [{ "id": "1", "type": "function", "function": { "name": "f", "arguments": "{\"a" } }] });
+    let useless =
+        [(json!({ "refusal": "I cannot help." }), "stop"), (json!({ "reasoning_content": "Hm." }), "length"), (cut_call, "length")];
+    for (message, finish_reason) in useless {
         let candidate = RawUpstream::bind().await;
         let providers = json!({ "providers": { "chat": { "base_url": candidate.url() } } });
         let edge = world.edge(with(experiment(json!({ "share": 1 })), providers)).await;
