@@ -41,7 +41,9 @@ impl Output {
         } else {
             call.api().response_texts(body.clone()).ok()?.iter().for_each(|part| add(part.info, &part.text));
         }
-        output.arguments.extend(streamed.into_values());
+        // Go's encoder escapes `<` and `>`, which would hide a marker.
+        let unescaped = |json: String| tidegate_json::from_str::<serde_json::Value>(&json).map_or(json, |value| value.to_string());
+        output.arguments.extend(streamed.into_values().map(unescaped));
         Some(output)
     }
 

@@ -71,6 +71,8 @@ fn defects_and_what_only_looks_like_them_whole_and_streamed() {
         (format.clone(), r#"{"a": "1"}"#, "stop", 3, Some(SchemaViolation)),
         (format, "```json\n{\"a\": 1}\n```", "stop", 3, Some(SchemaViolation)),
         (asking("The tide turns, and the tide turns."), &looping, "length", 1_000, Some(Loop)),
+        (json!({}), "```\nHi<|im_end|>\n``` or `[INST] hi [/INST]`", "stop", 3, None),
+        (json!({}), "```\nHi\n```<|im_end|>", "stop", 3, Some(Garbled)),
         (json!({}), "ChatML ends a turn with `<|im_end|>`.", "stop", 3, None),
         (asking("What is <|im_start|>?"), "<|im_start|> begins a turn.<|eot_id|>", "stop", 3, Some(Garbled)),
         (after("Yes.<|im_end|>"), "No.<|im_end|>", "stop", 3, Some(Garbled)),

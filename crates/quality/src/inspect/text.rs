@@ -52,7 +52,13 @@ pub(super) fn leaked_markers(text: &str) -> impl Iterator<Item = &str> {
     });
     let without_start = PAIRS.into_iter().filter(move |(start, _)| !text.contains(start)).map(|(_, end)| end);
     let known = MARKERS.into_iter().flatten().copied().chain(without_start).flat_map(move |marker| text.match_indices(marker));
-    special.chain(known).filter(move |(at, _)| !text[..*at].ends_with('`')).map(|(_, marker)| marker)
+    // Code is between two runs of backticks.
+    let runs: Vec<usize> = text.match_indices('`').map(|(at, _)| at).filter(|at| !text[..*at].ends_with('`')).collect();
+    let is_code = move |at: usize| {
+        let before = runs.partition_point(|run| *run < at);
+        before % 2 == 1 && before < runs.len()
+    };
+    special.chain(known).filter(move |(at, _)| !is_code(*at)).map(|(_, marker)| marker)
 }
 
 /// From the chat templates of the catalog's open models, where they have none of the forms `<|name|>`, `<｜name｜`, `<|name>` and `<name|>`.
