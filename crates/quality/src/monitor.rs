@@ -100,7 +100,8 @@ impl Monitor {
         if is_first && !sample.kind.is_default() {
             self.test(sample, (response.check, TurnKind::default()), now_ms, |_| Some(has_failed));
         }
-        if !self.is_new(sample, Check::InputTokens) {
+        // Tokens per byte change with the workload, which only peers can show.
+        if sample.is_pinned || !self.is_new(sample, Check::InputTokens) {
             return true;
         }
         for (check, ratio) in [(Check::InputTokens, sample.input_ratio), (Check::OutputTokens, sample.output_ratio)] {

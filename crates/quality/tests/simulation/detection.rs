@@ -238,7 +238,8 @@ fn lost_cache_hits_raise_the_price_and_inflated_counts_only_alert() {
         }
         let mut found: Vec<_> = world.monitor.findings().map(|one| (one.check, one.endpoint, one.action())).collect();
         found.sort_by_key(|(check, ..)| *check);
-        assert_eq!(found, [(Check::Cache, CHEAP, Some(Action::Reprice)), (Check::InputTokens, CHEAP, Some(Action::Alert))]);
+        let both = [(Check::Cache, CHEAP, Some(Action::Reprice)), (Check::InputTokens, CHEAP, Some(Action::Alert))];
+        assert_eq!(found, both[..if is_pinned { 1 } else { 2 }]);
     }
 }
 
