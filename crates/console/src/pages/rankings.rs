@@ -147,7 +147,8 @@ fn body(cx: &Context<'_>, view: &View<'_>, data: &Rankings) -> Markup {
         } @else {
             section.card { div.split { div.stack { (weekly(view, data, &axis)) } (leaders(cx, view, data)) } }
             div.columns { (shares(data)) (data.price_against_share.card()) (data.price_index.card(&axis)) }
-            div.split { (savings::card(cx, &data.savings, &view.window())) (trending(cx, view, data)) }
+            (savings::card(cx, &data.savings, &view.window()))
+            (trending(cx, view, data))
             p.note { "Spend is the cost at list prices, without fees. Tokens of different tokenizers are not the same size. Nothing here is adjusted for quality." }
         }
     }

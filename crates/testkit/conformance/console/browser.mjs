@@ -72,7 +72,8 @@ export async function assertAccessible(page) {
 /** Fails if a table must be scrolled sideways. */
 export async function assertTablesFit(page) {
   const isCut = (table) => table.parentElement.scrollWidth > table.parentElement.clientWidth + 1;
-  for (const table of await page.locator("main table").all()) {
+  // The folded data of a chart has a column for each series, and may scroll.
+  for (const table of await page.locator("main table:not(details table)").all()) {
     assert.ok(!(await table.evaluate(isCut)), `${page.url()} hides a part of: ${await table.locator("tr").first().innerText()}`);
   }
 }
