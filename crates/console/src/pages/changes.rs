@@ -23,7 +23,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         return cx.respond(&Value::Null, None, || Page { title: "Changes".into(), body, ..Page::default() });
     }
     let before = cx.query.number::<u64>("cursor")?.map(|index| index.to_string()).unwrap_or_default();
-    let (size, search) = (if cx.format()? == Format::Csv { usize::MAX } else { PAGE }, cx.query.get("q").map(str::to_lowercase));
+    let size = if cx.format()? == Format::Csv { usize::MAX } else { PAGE };
+    let search = cx.query.get("q").map(str::to_lowercase);
     let read = if search.is_some() { READ_AT_ONCE } else { size.min(READ_AT_ONCE) };
     let mut audit: Value = cx.read(Link::new("/audit".to_owned()).with("limit", read).with("before", before)).await?;
     let mut entries = items(&audit["entries"]).to_vec();

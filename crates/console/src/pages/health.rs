@@ -53,7 +53,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if recent.edges == 0 {
         cx.lacks("No edge responds, so the present state of providers is unknown.".to_owned());
     }
-    let (present, history) = (Present::for_viewer(cx, &health).with(&recent), cx.uptime(span.value, &catalog)?);
+    let present = Present::for_viewer(cx, &health).with(&recent);
+    let history = cx.uptime(span.value, &catalog)?;
     let shares = traffic.as_ref().map(|traffic| traffic.shares(&catalog));
     let row = |health: ProviderRow| Row { traffic: shares.as_ref().map_or([None; 2], |shares| shares(&health.slug)), health };
     let incidents =

@@ -82,7 +82,8 @@ pub(super) async fn load(
 ) -> Result<Vec<Item>> {
     let mut used = cx.optional("Usage", load_use(cx, region).await).unwrap_or_default();
     let (health, history) = (cx.data.health()?, cx.uptime(Span::DAY, catalog)?);
-    let (present, mut regions) = (Present::for_viewer(cx, &health), cx.region_names());
+    let present = Present::for_viewer(cx, &health);
+    let mut regions = cx.region_names();
     regions.retain(|one| region.is_none_or(|region| region == one));
     let allowed = allowed_models(cx, catalog);
     let item = |model: &ModelInfo| {

@@ -49,7 +49,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let name =
         offers.first().ok_or_else(|| AdminError::not_found("No endpoint has this provider. Provider health lists all."))?.provider_name;
     let recent = cx.recent().await;
-    let (present, history) = (Present::for_viewer(cx, &health).with(&recent), cx.uptime(span.value, &catalog)?);
+    let present = Present::for_viewer(cx, &health).with(&recent);
+    let history = cx.uptime(span.value, &catalog)?;
     let worst = |offer: &Offer<'_>| regions.iter().map(|region| present.shown(*offer, region)).fold(ProviderState::Up, Ord::min);
     offers.sort_by_cached_key(|offer| (worst(offer), offer.endpoint.name.clone()));
     let mut detours = cx.detours(history.start_ms, &recent);

@@ -172,7 +172,8 @@ impl Generation {
         now: Timestamp,
     ) {
         let (Observed { recording, sampling, part, traced_for, has_stalled, .. }, shared) = (observed, &self.worker.shared);
-        let (recording, enrollment) = (recording.map(Arc::new), part.as_deref().and_then(Part::enrollment).cloned());
+        let recording = recording.map(Arc::new);
+        let enrollment = part.as_deref().and_then(Part::enrollment).cloned();
         let is_complete = end.ending == Ending::Completed;
         if let Some(span) = span {
             match recording.clone().zip(traced_for).zip(shared.quality.inspections.try_reserve().ok()) {
