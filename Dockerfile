@@ -3,7 +3,7 @@
 #   docker build --build-arg COMMIT="$(git describe --always --dirty --abbrev=12)" --tag tidegate .
 #   docker run --rm --publish 8080:8080 tidegate dev --http 0.0.0.0:8080
 #
-# The binary is profile-guided (PGO): it is the one that docs/performance.md measures. `--build-arg PROFILE=dist` builds it without PGO, in
+# The binary is profile-guided (PGO): it is the one that docs/internals/performance.md measures. `--build-arg PROFILE=dist` builds it without PGO, in
 # about half the time; that binary needs more CPU per request.
 #
 # `bash .ci/image` makes the last stage from a binary that exists, and proves that it runs.

@@ -3,9 +3,9 @@ name: chart
 on:
   push:
     branches: [main]
-    paths: [".ci/**", ".github/workflows/chart.yml", "Dockerfile", "crates/**", "helm/**", "k8s/**", "docs/kubernetes.md", "docs/backup.md", "docs/move-to-kubernetes.md"]
+    paths: [".ci/**", ".github/workflows/chart.yml", "Dockerfile", "crates/**", "helm/**", "k8s/**", "docs/operate/kubernetes.md", "docs/operate/backup.md", "docs/operate/move-to-kubernetes.md"]
   pull_request:
-    paths: [".ci/**", ".github/workflows/chart.yml", "Dockerfile", "crates/**", "helm/**", "k8s/**", "docs/kubernetes.md", "docs/backup.md", "docs/move-to-kubernetes.md"]
+    paths: [".ci/**", ".github/workflows/chart.yml", "Dockerfile", "crates/**", "helm/**", "k8s/**", "docs/operate/kubernetes.md", "docs/operate/backup.md", "docs/operate/move-to-kubernetes.md"]
   workflow_dispatch:
   # A release waits for it.
   workflow_call:

@@ -32,7 +32,7 @@ jobs:
           version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$version" --profile minimal --component llvm-tools
           rustup default "$version"
-      - name: The binary that docs/performance.md measures, with the C library in it
+      - name: The binary that docs/internals/performance.md measures, with the C library in it
         run: |
           bash .ci/image build pgo
           install -D target/pgo/tidegate "release/tidegate-${{ matrix.architecture }}"

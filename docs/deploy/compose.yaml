@@ -1,4 +1,4 @@
-# Tidegate on one machine. docs/docker-systemd.md says how to use this file.
+# Tidegate on one machine. docs/operate/docker-systemd.md says how to use this file.
 name: tidegate
 
 services:

@@ -1,4 +1,4 @@
--- Tidegate's export in ClickHouse 24.7 or newer. The console's Requests page reads `tidegate.requests`: see docs/console.md.
+-- Tidegate's export in ClickHouse 24.7 or newer. The console's Requests page reads `tidegate.requests`: see docs/guides/console.md.
 
 CREATE DATABASE IF NOT EXISTS tidegate;
 

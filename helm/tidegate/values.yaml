@@ -350,7 +350,7 @@ control:
   podPatch: {}
 
 # == Console ==
-# The web console, served by control nodes: docs/console.md.
+# The web console, served by control nodes: docs/guides/console.md.
 console:
   # -- Serve the web console. The demo also enables it.
   enabled: false
@@ -485,14 +485,14 @@ monitoring:
   # -- Labels that the operator looks for, such as `{release: prometheus}`.
   # @type map of string
   labels: {}
-  # Alerting and recording rules. docs/alerts.md has a runbook for each alert.
+  # Alerting and recording rules. docs/operate/alerts.md has a runbook for each alert.
   rules:
     # -- Create a PrometheusRule (Prometheus Operator). Enable it in only one release per Prometheus, or alerts fire twice.
     enabled: false
     # -- Error budget, as 1 failed request in this many: 1000 means 99.9% availability.
     # @type integer
     oneFailureIn: 1000
-    # -- Address of your copy of docs/alerts.md, for the links in alerts.
+    # -- Address of your copy of docs/operate/alerts.md, for the links in alerts.
     runbooks: ""
   dashboards:
     # -- Create a ConfigMap for each dashboard of Grafana.

@@ -3,7 +3,7 @@
 //! One binary holds everything a measurement needs: the upstream (`mock`), two relays that mark what is possible (`floor`,
 //! `raw`), the load generator (`run`) and the whole comparison (`compare`). It runs Tidegate as a binary. Only `scale`, which plays
 //! edges to real control nodes, uses crates of Tidegate, for their messages.
-//! Everything runs on loopback addresses; method and figures are in `docs/performance.md`.
+//! Everything runs on loopback addresses; method and figures are in `docs/internals/performance.md`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -33,7 +33,7 @@ use clap::{Parser, Subcommand};
 /// Measure an LLM gateway: upstream, floors, load generator and the interleaved comparison in one binary.
 ///
 /// Start with `tidegate-loadtest compare`: it builds Tidegate, starts everything, measures in interleaved rounds, and prints the
-/// tables of docs/performance.md with a verdict for each target. The other commands are its parts, for experiments by hand:
+/// tables of docs/internals/performance.md with a verdict for each target. The other commands are its parts, for experiments by hand:
 ///
 ///     tidegate-loadtest mock  --listen 127.0.0.1:9100
 ///     tidegate-loadtest floor --listen 127.0.0.1:9200 --upstream 127.0.0.1:9100
@@ -64,11 +64,11 @@ enum Command {
     Build(compare::shipped::Arguments),
     /// Count instructions and system calls per request; with --against, judge a change against an earlier binary.
     Instructions(compare::instructions::Arguments),
-    /// Measure three control nodes that are followed by many simulated edges: the figures of docs/scaling.md.
+    /// Measure three control nodes that are followed by many simulated edges: the figures of docs/operate/scaling.md.
     Scale(scale::Arguments),
-    /// Measure how much usage one control node can store, and what a row costs: the figures of docs/scaling.md.
+    /// Measure how much usage one control node can store, and what a row costs: the figures of docs/operate/scaling.md.
     Usage(scale::usage::Arguments),
-    /// Measure the CPU and size of each page of the console, with a long usage history: the figures of docs/console.md.
+    /// Measure the CPU and size of each page of the console, with a long usage history: the figures of docs/guides/console.md.
     Console(scale::pages::Arguments),
 }
 

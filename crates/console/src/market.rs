@@ -1,4 +1,4 @@
-//! The figures of the Rankings page, as pure functions. `docs/rankings.md` defines them.
+//! The figures of the Rankings page, as pure functions. `docs/internals/rankings.md` defines them.
 //!
 //! Integers are added first and divided last. What is undefined is `None`, never 0.
 

@@ -2,7 +2,7 @@
 //!
 //! With [`RuntimeModel::PerCore`] each worker is a thread with its own single-threaded runtime, its own listening sockets and its own pool of
 //! upstream connections: neither a connection nor a request wakes a thread on another core. With [`RuntimeModel::Shared`] there is one worker
-//! whose runtime steals work between threads, which costs a seventh more CPU per request on two cores: see `docs/performance.md`.
+//! whose runtime steals work between threads, which costs a seventh more CPU per request on two cores: see `docs/internals/performance.md`.
 
 use std::io;
 use std::sync::Arc;

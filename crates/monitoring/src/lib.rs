@@ -4,7 +4,7 @@
 //! expression in a rule or a panel with the list, so that a metric that is renamed cannot leave an alert that never fires or a panel that
 //! stays empty.
 //!
-//! To add a metric, give it a line in `metrics/`. To add an alert: a line in `rules/alerts.rs`, a section in `docs/alerts.md`, and a case in
+//! To add a metric, give it a line in `metrics/`. To add an alert: a line in `rules/alerts.rs`, a section in `docs/operate/alerts.md`, and a case in
 //! `tests/alerts/` for when it fires and when it does not. `TIDEGATE_UPDATE_GOLDEN=1 cargo test -p tidegate-monitoring` writes the files.
 
 #![warn(missing_docs)]

@@ -1,4 +1,4 @@
-//! Generates `docs/metrics.md`.
+//! Generates `docs/reference/metrics.md`.
 
 use std::fmt::Write as _;
 
@@ -18,7 +18,7 @@ const INTRODUCTION: &str = "\
 # Metrics
 
 Every process shows its metrics at `/metrics` of its operations port (`operations.address`), in the text format of Prometheus. What to watch first
-stands on the [dashboards](../helm/tidegate/dashboards), what somebody has to hear of in [alerts.md](alerts.md).
+stands on the [dashboards](../../helm/tidegate/dashboards), what somebody has to hear of in [alerts.md](../operate/alerts.md).
 
 ```sh
 curl -s http://127.0.0.1:9090/metrics | grep tidegate_provider_up

@@ -34,7 +34,7 @@ pub enum Rule {
 /// When to tell whom, and what.
 #[derive(Debug, Clone)]
 pub struct Alert {
-    /// Name, and heading of its section in `docs/alerts.md`.
+    /// Name, and heading of its section in `docs/operate/alerts.md`.
     pub name: &'static str,
     /// How urgent it is.
     pub severity: Severity,
@@ -107,7 +107,7 @@ pub fn file() -> String {
 
 const HEAD: &str = "\
 # Recording rules and alerts of Tidegate: `rule_files` of a Prometheus, or the chart's `monitoring.rules`. What to do about each alert stands in
-# docs/alerts.md. Made from crates/monitoring; a change here is lost.
+# docs/operate/alerts.md. Made from crates/monitoring; a change here is lost.
 groups:
 ";
 
@@ -118,7 +118,7 @@ fn write_rule(rule: &Rule, file: &mut String) {
         Rule::Alert(alert) => write!(
             file,
             "      - alert: {name}\n        expr: |-\n{}        for: {}\n        labels: {{ severity: {} }}\n        annotations:\n          \
-             summary: {}\n          runbook_url: docs/alerts.md#{}\n",
+             summary: {}\n          runbook_url: docs/operate/alerts.md#{}\n",
             block(&alert.expression),
             alert.hold,
             alert.severity.as_str(),

@@ -20,9 +20,9 @@ impl FeatureLevel {
     pub const V2: Self = Self(2);
     /// 0.2.0: the level itself is stored, every process reports the highest level that it supports, and control nodes store usage.
     pub const V3: Self = Self(3);
-    /// 0.3.0. `docs/upgrades.md` lists what it adds.
+    /// 0.3.0. `docs/operate/upgrades.md` lists what it adds.
     pub const V4: Self = Self(4);
-    /// 0.4.0. `docs/upgrades.md` lists what it adds.
+    /// 0.4.0. `docs/operate/upgrades.md` lists what it adds.
     pub const V5: Self = Self(5);
     /// The highest level that this binary supports.
     pub const NEWEST: Self = Self::V5;

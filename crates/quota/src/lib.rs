@@ -18,7 +18,7 @@
 //!
 //! # What a Redis needs
 //!
-//! Redis 7 or Valkey 8 and later. `docs/quotas.md` has its settings and the ACL, which the system tests run with.
+//! Redis 7 or Valkey 8 and later. `docs/guides/quotas.md` has its settings and the ACL, which the system tests run with.
 //!
 //! # Proof
 //!

@@ -179,7 +179,7 @@ pub struct Settings {
 
     /// Minimum requests for a success rate to be reported.
     pub uptime_min_requests: u32,
-    /// Inspect a sample of responses for defects, and route by the results. See `docs/quality.md`.
+    /// Inspect a sample of responses for defects, and route by the results. See `docs/guides/quality.md`.
     pub quality_checks: bool,
     /// Share of the affected requests that an endpoint with poor responses stays eligible for, to see it recover. With 1, findings only alert.
     pub quality_trickle: f64,

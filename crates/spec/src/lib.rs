@@ -1,7 +1,7 @@
 //! Every resource and setting, defined once: its type, its defaults, its schema and its validation.
 //!
 //! The struct that a file is read into is the struct that edges and control nodes use. Its doc comments are the operator's reference
-//! (`docs/configuration.md`). Fields with `#[serde(skip)]` are derived by validation, such as the value of a secret. To add a setting, add its field.
+//! (`docs/reference/configuration.md`). Fields with `#[serde(skip)]` are derived by validation, such as the value of a secret. To add a setting, add its field.
 //!
 //! Nothing here opens a connection or asks the time. Validation reads only the secrets and files that a document names.
 

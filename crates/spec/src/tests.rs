@@ -63,7 +63,7 @@ fn the_example_is_good() {
 
 #[test]
 fn the_file_of_the_getting_started_guide_is_good() {
-    let guide = std::fs::read_to_string(format!("{ROOT}/../../docs/getting-started.md")).unwrap();
+    let guide = std::fs::read_to_string(format!("{ROOT}/../../docs/start/getting-started.md")).unwrap();
     let file = guide.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("the first YAML of the guide");
     let (config, report) = checked(file, &environment(&[("OPENAI_API_KEY", "k")]));
     assert!(report.problems.is_empty(), "{}", report.render(false));

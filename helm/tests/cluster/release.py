@@ -59,7 +59,7 @@ class Release:
     @cached_property
     def admin_options(self) -> tuple[str, ...]:
         """The options with which the CLI reaches a ready control node."""
-        paste(self.namespace, example("kubernetes.md", "Run admin commands"))
+        paste(self.namespace, example("operate/kubernetes.md", "Run admin commands"))
         host, port = self.namespace.expose("tidegate-control", "admin")
         return f"--control=https://{host}:{port}", "--identity=admin"
 

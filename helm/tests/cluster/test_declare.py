@@ -63,7 +63,7 @@ def test_a_missing_provider_key_is_applied_once_its_secret_has_it(release):
     release.install()
     assert "env:OWN_KEY" in failed_test(release)
     release.namespace.put_secret("provider-keys", {"OWN_KEY": "expired"})
-    paste(release.namespace, example("kubernetes.md", CHANGE))
+    paste(release.namespace, example("operate/kubernetes.md", CHANGE))
     release.install(*WAIT)
 
 
@@ -75,7 +75,7 @@ def test_a_provider_key_that_changes_in_its_secret_is_applied(release):
 
 
 def test_the_console_opens_as_the_manual_says(release):
-    link = paste(release.namespace, example("console.md", "Turn it on in Kubernetes").split("&\n")[1]).strip()
+    link = paste(release.namespace, example("guides/console.md", "Turn it on in Kubernetes").split("&\n")[1]).strip()
     console = HTTPConnection(*release.namespace.expose("tidegate-console", "console"), timeout=TIMEOUT)
 
     def get(path, **headers):
@@ -100,7 +100,7 @@ def apply_without_helm(release, title):
     release.write_values(merged(VALUES, {"mesh": {"models": {"tidal/harbor": {"name": title}}}}))
     manifests = release.helm("template", "--skip-tests").stdout
     release.namespace.kubectl("apply", "--server-side", "--force-conflicts", "--field-manager=helm", "--filename=-", stdin=manifests)
-    paste(release.namespace, example("kubernetes.md", CHANGE))
+    paste(release.namespace, example("operate/kubernetes.md", CHANGE))
 
 
 def newest_model(release):
@@ -119,9 +119,9 @@ def test_a_restart_does_not_undo_a_rollback_until_the_operator_asks(release):
     apply_without_helm(release, "bad")
     release.admin("rollback", f"--to={good}", "--yes")
     release.namespace.kubectl("rollout", "restart", "deployment/tidegate-declare")
-    paste(release.namespace, example("kubernetes.md", CHANGE))
+    paste(release.namespace, example("operate/kubernetes.md", CHANGE))
     assert newest_model(release)["spec"]["name"] == "good"
-    paste(release.namespace, example("kubernetes.md", CHANGE, 1), example("kubernetes.md", CHANGE))
+    paste(release.namespace, example("operate/kubernetes.md", CHANGE, 1), example("operate/kubernetes.md", CHANGE))
     assert newest_model(release)["spec"]["name"] == "bad"
 
 

@@ -44,7 +44,7 @@ def under_load(release, *, writes):
 def test_the_commands_of_the_notes_and_the_manual_work(release):
     notes = release.namespace.run("helm", "get", "notes", "tidegate")
     assert '"choices"' in paste(release.namespace, *re.findall(r"(?m)^  (.+)$", notes))
-    status = paste(release.namespace, *(example("kubernetes.md", "Run admin commands", number) for number in (0, 1)))
+    status = paste(release.namespace, *(example("operate/kubernetes.md", "Run admin commands", number) for number in (0, 1)))
     assert "local-tidegate-control-2" in status
     assert (release.namespace.folder / "admin/tls.key").stat().st_mode & 0o077 == 0
 
@@ -135,7 +135,7 @@ def test_edges_serve_while_all_control_volumes_are_lost_and_restored(release):
         namespace.kubectl("delete", "pvc", CONTROL, "--wait=false")
         namespace.kubectl("delete", "pod", CONTROL)
         wait_for("the first node asks for a backup", asks_for_a_backup)
-        paste(namespace, example("kubernetes.md", "Run admin commands"), example("backup.md", "On Kubernetes"))
+        paste(namespace, example("operate/kubernetes.md", "Run admin commands"), example("operate/backup.md", "On Kubernetes"))
         release.settle()
         release.wait_for_voters(3)
     assert not old_edges.keys() & release.containers("edge").keys()
@@ -145,6 +145,6 @@ def test_edges_serve_while_all_control_volumes_are_lost_and_restored(release):
 def test_the_clean_up_of_the_manual_leaves_nothing(release):
     namespace = release.namespace
     namespace.run("helm", "uninstall", "tidegate")
-    paste(namespace, example("kubernetes.md", "Roll back or uninstall"))
+    paste(namespace, example("operate/kubernetes.md", "Roll back or uninstall"))
     kinds = "all,pvc,secrets,configmaps,roles,rolebindings,serviceaccounts"
     wait_for("nothing is left", lambda: not re.search(r"/(data-)?tidegate", namespace.kubectl("get", kinds, "--output=name")))

@@ -23,7 +23,7 @@ def test_kustomize_renders_what_the_chart_renders(namespace, folder, case):
 
 
 def test_the_kind_overlay_serves_a_request(namespace):
-    create, *others = example("kubernetes.md", "Install without Helm").splitlines()
+    create, *others = example("operate/kubernetes.md", "Install without Helm").splitlines()
     paste(namespace, create)
     namespace.enforce_restricted()
     paste(namespace, *others)

@@ -1,4 +1,4 @@
-"""A server grows into the chart's mesh, by the commands of docs/move-to-kubernetes.md."""
+"""A server grows into the chart's mesh, by the commands of docs/operate/move-to-kubernetes.md."""
 
 import json
 import shutil
@@ -17,7 +17,7 @@ from release import WAIT, Release
 
 pytestmark = pytest.mark.whole
 
-PAGE = "move-to-kubernetes.md"
+PAGE = "operate/move-to-kubernetes.md"
 VALUES = {
     "region": "eu",
     "storage": {"secretName": "tidegate-storage"},
@@ -93,7 +93,7 @@ def test_a_server_moves_with_its_keys_usage_credentials_and_roles(new_namespace)
 
         shutil.copytree(namespace.folder / "data/secrets", namespace.folder / "secrets")
         paste(namespace, example(PAGE, "Copy the secrets"), example(PAGE, "Install the chart"))
-        paste(namespace, example("kubernetes.md", "Run admin commands"))
+        paste(namespace, example("operate/kubernetes.md", "Run admin commands"))
 
         def has_all_usage():
             rows = json.loads(namespace.run("tidegate", "usage", "--period=all", "--json"))
@@ -102,7 +102,7 @@ def test_a_server_moves_with_its_keys_usage_credentials_and_roles(new_namespace)
         wait_for("the server has counted the last request", has_all_usage)
         paste(namespace, example(PAGE, "Back up and restore"))
 
-    paste(namespace, example("kubernetes.md", "Run admin commands"), example(PAGE, "Back up and restore", 1))
+    paste(namespace, example("operate/kubernetes.md", "Run admin commands"), example(PAGE, "Back up and restore", 1))
     release.wait_for_voters(3)
     assert "controlling" in release.admin("export")
     client = release.client(limited)

@@ -1,4 +1,4 @@
-//! The tables of `docs/performance.md` as Markdown.
+//! The tables of `docs/internals/performance.md` as Markdown.
 
 use std::fmt::Write as _;
 

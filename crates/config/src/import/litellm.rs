@@ -1,4 +1,4 @@
-//! LiteLLM's `config.yaml`, and the export of its keys that `docs/migration.md` describes.
+//! LiteLLM's `config.yaml`, and the export of its keys that `docs/start/migration.md` describes.
 //!
 //! Every part is validated before it joins the result, so a part that cannot be used costs one finding and not the whole import.
 

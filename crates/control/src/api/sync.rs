@@ -406,7 +406,7 @@ impl Conversation {
 
 /// Version of the protocol.
 const SCHEMA: u32 = 1;
-/// How often edges report health (`control-plane.md`, 2.2).
+/// How often edges report health.
 const REPORT_EVERY_MS: u32 = 250;
 /// An edge says who it is as soon as it is connected.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);

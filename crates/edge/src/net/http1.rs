@@ -1,6 +1,6 @@
 //! The HTTP/1.1 server for clients. It runs entirely in the task of its connection.
 //!
-//! It replaces hyper's server because a relay on tokio and `httparse` alone takes 0.54 of the CPU of a hyper relay (`docs/performance.md`).
+//! It replaces hyper's server because a relay on tokio and `httparse` alone takes 0.54 of the CPU of a hyper relay (`docs/internals/performance.md`).
 //!
 //! The counterpart of [`crate::net::upstream`]: no task and no channel lies between a socket and the request that is served on it, and a
 //! connection that waits holds next to nothing. A head is parsed in the buffer into which the thread reads all of its sockets, and a small body

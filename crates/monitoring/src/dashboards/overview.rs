@@ -49,7 +49,7 @@ fn now() -> Row {
                 .should_be_low(10.0, 30.0)
                 .ask("{{region}}", r#"min by (region) (tidegate_raft_leader_age_seconds{region=~"$region"})"#),
             Panel::new(View::Lines, Unit::Requests, "Failed requests by cause")
-                .about("`provider_…` and `timeout`: theirs. `server`: ours. See docs/errors.md.")
+                .about("`provider_…` and `timeout`: theirs. `server`: ours. See docs/reference/errors.md.")
                 .ask("all", format!("sum(\n  {FAILED}\n    or {UNROUTABLE}\n)"))
                 .ask("{{error_type}}", format!("sum by (error_type) (\n  {FAILED}\n)")),
             Panel::new(View::Lines, Unit::Requests, "Provider errors")
@@ -99,7 +99,7 @@ fn routing() -> Row {
                 .ask("answered elsewhere", r#"sum(rate(tidegate_edge_failovers_total{region=~"$region"}[$__rate_interval]))"#)
                 .ask("asked twice", r#"sum(rate(tidegate_edge_hedges_total{region=~"$region"}[$__rate_interval]))"#),
             Panel::new(View::Table, Unit::Count, "Firing alerts")
-                .about("Empty when none does, and when the rules are not loaded. docs/alerts.md says what to do about each.")
+                .about("Empty when none does, and when the rules are not loaded. docs/operate/alerts.md says what to do about each.")
                 .width(24)
                 .ask(
                     "firing",

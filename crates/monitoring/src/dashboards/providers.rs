@@ -85,7 +85,7 @@ fn quality() -> Row {
         title: "Quality",
         panels: vec![
             Panel::new(View::Lines, Unit::Share, "Valid responses and defects")
-                .about("Shares of a sample, with one response per conversation. See docs/quality.md.")
+                .about("Shares of a sample, with one response per conversation. See docs/guides/quality.md.")
                 .ask(
                     "{{provider}} {{result}}",
                     format!("{}\n  / on (provider) group_left () ({} > 0)", inspected("provider, result"), inspected("provider")),
@@ -171,7 +171,7 @@ fn doubts() -> Row {
                 .should_be_low(0.3, 0.6)
                 .ask("{{instance}}", r#"max by (instance) (tidegate_verdict_disagreement{region=~"$region"})"#),
             Panel::new(View::Table, Unit::Count, "Rejected credentials")
-                .about("Empty if all credentials work. Otherwise add credit or replace the key. See docs/health.md.")
+                .about("Empty if all credentials work. Otherwise add credit or replace the key. See docs/operate/health.md.")
                 .ask(
                     "edges",
                     r#"sum by (provider, credential, reason, region) (tidegate_edge_credential_out{region=~"$region", provider=~"$provider"})"#,

@@ -30,7 +30,7 @@ pub(super) const CONSENSUS: Section = Section {
 pub(super) const HEALTH: Section = Section {
     title: "Shared health",
     role: Role::Control,
-    text: "[health.md](health.md) tells how it works.",
+    text: "[health.md](../operate/health.md) tells how it works.",
     metrics: &[
         gauge(
             "tidegate_fleet_edges",
@@ -58,7 +58,7 @@ pub(super) const SHARES: Section = Section {
 pub(super) const USAGE: Section = Section {
     title: "Usage store",
     role: Role::Control,
-    text: "The usage totals of the mesh; see [Billing and usage](billing.md#where-usage-is-stored).",
+    text: "The usage totals of the mesh; see [Billing and usage](../guides/billing.md#where-usage-is-stored).",
     metrics: &[
         counter("tidegate_usage_batches_total", &["from"], "Batches of usage received from an `edge`, or from another `control` node."),
         gauge("tidegate_usage_store_bytes", &[], "Estimated size of the store, which `usage.max_bytes` limits."),

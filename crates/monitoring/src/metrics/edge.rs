@@ -60,14 +60,14 @@ pub(super) const RESPONSES: Section = Section {
         counter(
             "tidegate_edge_tool_answers_total",
             &["provider", "endpoint", "result"],
-            "Evaluated responses with tool calls: `valid`, `invalid_json`, `unknown_name`, `schema_mismatch`. [Quality checks](quality.md) route by the next one.",
+            "Evaluated responses with tool calls: `valid`, `invalid_json`, `unknown_name`, `schema_mismatch`. [Quality checks](../guides/quality.md) route by the next one.",
         ),
         counter(
             "tidegate_edge_inspected_responses_total",
             &["provider", "endpoint", "result"],
-            "Sampled responses: `valid`, or their [defect](quality.md#signals).",
+            "Sampled responses: `valid`, or their [defect](../guides/quality.md#signals).",
         ),
-        gauge("tidegate_split_stopped", &["experiment"], "1 while a [split](experiments.md#splits) is stopped because of a limit."),
+        gauge("tidegate_split_stopped", &["experiment"], "1 while a [split](../guides/experiments.md#splits) is stopped because of a limit."),
     ],
 };
 
@@ -144,12 +144,12 @@ pub(super) const ROUTING: Section = Section {
         gauge(
             "tidegate_edge_credential_out",
             &["provider", "credential", "reason"],
-            "1 while a provider rejects a credential. See [health.md](health.md#credentials).",
+            "1 while a provider rejects a credential. See [health.md](../operate/health.md#credentials).",
         ),
         gauge(
             "tidegate_edge_prices_age_seconds",
             &["provider"],
-            "Time since the provider's [prices](catalog.md#update-prices) were last checked.",
+            "Time since the provider's [prices](../guides/catalog.md#update-prices) were last checked.",
         ),
         gauge(
             "tidegate_edge_model_remaining_seconds",
@@ -159,13 +159,13 @@ pub(super) const ROUTING: Section = Section {
         gauge(
             "tidegate_edge_server_replicas",
             &["provider", "state"],
-            "Replicas of an [inference server](own-servers.md): `up` or `down`.",
+            "Replicas of an [inference server](../guides/own-servers.md): `up` or `down`.",
         ),
         gauge("tidegate_edge_server_queued_requests", &["provider"], "Requests that wait for a replica of an inference server."),
         gauge(
             "tidegate_edge_token_remaining_seconds",
             &["provider"],
-            "Time until the token of a [cloud identity](clouds.md#identities) expires; 0 without one. Absent for static keys.",
+            "Time until the token of a [cloud identity](../guides/clouds.md#identities) expires; 0 without one. Absent for static keys.",
         ),
         gauge(
             "tidegate_edge_learnt_refusals",
@@ -188,7 +188,7 @@ pub(super) const ROUTING: Section = Section {
 pub(super) const CAPACITY: Section = Section {
     title: "Capacity",
     role: Role::Edge,
-    text: "[Vendor limits](capacity.md). Ratios are parts of a pool's limit, so their sum over all edges is that of the account.",
+    text: "[Vendor limits](../guides/capacity.md). Ratios are parts of a pool's limit, so their sum over all edges is that of the account.",
     metrics: &[
         gauge("tidegate_pool_used_ratio", &["pool", "workspace"], "What a workspace has used over about 15 seconds."),
         gauge(

@@ -5,7 +5,7 @@ use super::{Role, Section, counter, gauge, histogram};
 pub(super) const LIMITS: Section = Section {
     title: "Limits",
     role: Role::Edge,
-    text: "Never by key: `tidegate keys` and `tidegate usage` know those. [quotas.md](quotas.md) explains the words.",
+    text: "Never by key: `tidegate keys` and `tidegate usage` know those. [quotas.md](../guides/quotas.md) explains the words.",
     metrics: &[
         counter(
             "tidegate_quota_decisions_total",

@@ -10,7 +10,7 @@ pub(super) const SHARED: Section = Section {
     title: "Providers",
     role: Role::Both,
     text: "The region's view of every endpoint. Control nodes show those of all regions, edges those of their own, so the same value comes \
-           from several processes: take one for each endpoint and region, as `tidegate:provider_up` does, and never a sum. [health.md](health.md#uptime) says what the states are.",
+           from several processes: take one for each endpoint and region, as `tidegate:provider_up` does, and never a sum. [health.md](../operate/health.md#uptime) says what the states are.",
     metrics: &[UP, STATE, STATE_SECONDS, UPTIME, SUCCESS, FINDINGS],
 };
 
@@ -52,5 +52,5 @@ const SUCCESS: Metric = gauge(
 const FINDINGS: Metric = gauge(
     "tidegate_provider_quality_findings",
     &["provider", "endpoint", "check", "action", "scope"],
-    "Open [quality findings](quality.md), the same in every region. `scope` is `all`, or `tenant` for those that affect one workspace.",
+    "Open [quality findings](../guides/quality.md), the same in every region. `scope` is `all`, or `tenant` for those that affect one workspace.",
 );

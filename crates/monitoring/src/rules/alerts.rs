@@ -1,4 +1,4 @@
-//! The alert rules. `docs/alerts.md` has a runbook for each.
+//! The alert rules. `docs/operate/alerts.md` has a runbook for each.
 
 use super::records::{PROVIDER_REASON, PROVIDER_UP, record};
 use super::{Alert, Group, Rule, Severity};

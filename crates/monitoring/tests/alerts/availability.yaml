@@ -19,7 +19,7 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
-            exp_annotations: &fail { summary: 5% of all requests fail in eu., runbook_url: docs/alerts.md#tidegaterequestsfail }
+            exp_annotations: &fail { summary: 5% of all requests fail in eu., runbook_url: docs/operate/alerts.md#tidegaterequestsfail }
           - exp_labels: { severity: warning, region: eu }
             exp_annotations: *fail
 
@@ -56,7 +56,7 @@ tests:
         eval_time: 70m
         exp_alerts:
           - exp_labels: { severity: warning, region: eu }
-            exp_annotations: { summary: 2.277% of all requests fail in eu., runbook_url: docs/alerts.md#tidegaterequestsfail }
+            exp_annotations: { summary: 2.277% of all requests fail in eu., runbook_url: docs/operate/alerts.md#tidegaterequestsfail }
 
   - name: one of a thousand may fail, and at night three of twenty wake nobody
     interval: 30s

@@ -21,7 +21,7 @@ tests:
           - exp_labels: { severity: info, provider: p, region: eu }
             exp_annotations:
               summary: "p is degraded or down in eu: 1 of its endpoints get less traffic, or none."
-              runbook_url: docs/alerts.md#tidegateproviderunwell
+              runbook_url: docs/operate/alerts.md#tidegateproviderunwell
 
   - name: one provider hangs and another is slow
     interval: 15s
@@ -40,7 +40,7 @@ tests:
           - exp_labels: { severity: info, provider: p, region: eu, reason: not_responding }
             exp_annotations:
               summary: "p is degraded or down in eu (not_responding): 1 of its endpoints get less traffic, or none."
-              runbook_url: docs/alerts.md#tidegateproviderunwell
+              runbook_url: docs/operate/alerts.md#tidegateproviderunwell
       - { alertname: TidegateProviderSlow, eval_time: 1m, exp_alerts: [] }
       - alertname: TidegateProviderSlow
         eval_time: 3m
@@ -48,7 +48,7 @@ tests:
           - exp_labels: { severity: info, provider: q, region: eu }
             exp_annotations:
               summary: "q is slow in eu: 1 of its endpoints take several times as long as usual."
-              runbook_url: docs/alerts.md#tidegateproviderslow
+              runbook_url: docs/operate/alerts.md#tidegateproviderslow
 
   - name: a drained provider is nobody's alarm
     interval: 15s
@@ -73,7 +73,7 @@ tests:
           - exp_labels: { severity: critical, model: m, region: eu }
             exp_annotations: &unavailable
               summary: Most requests for m fail in eu, or it has no endpoint that works.
-              runbook_url: docs/alerts.md#tidegatemodelunavailable
+              runbook_url: docs/operate/alerts.md#tidegatemodelunavailable
 
   - name: most requests of a region fail or hang, though no edge has enough of them
     interval: 15s
@@ -112,7 +112,7 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: { severity: warning, provider: p, credential: main, reason: credit_exhausted, region: eu }
-            exp_annotations: { summary: "p rejects the credential main: credit_exhausted.", runbook_url: docs/alerts.md#tidegatecredentialrefused }
+            exp_annotations: { summary: "p rejects the credential main: credit_exhausted.", runbook_url: docs/operate/alerts.md#tidegatecredentialrefused }
 
   - name: prices grow old, and one of two retiring models is in use
     interval: 1m
@@ -128,12 +128,12 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: info, region: eu }
-            exp_annotations: { summary: Prices in eu have not been updated for more than 90 days., runbook_url: docs/alerts.md#tidegatepricesold }
+            exp_annotations: { summary: Prices in eu have not been updated for more than 90 days., runbook_url: docs/operate/alerts.md#tidegatepricesold }
       - alertname: TidegateModelRetiring
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: warning, model: m, region: eu }
-            exp_annotations: { summary: m is in use in eu and retires within 30 days., runbook_url: docs/alerts.md#tidegatemodelretiring }
+            exp_annotations: { summary: m is in use in eu and retires within 30 days., runbook_url: docs/operate/alerts.md#tidegatemodelretiring }
 
   - name: one response has no price, and one reports another cost
     interval: 1m
@@ -147,7 +147,7 @@ tests:
           - exp_labels: { severity: warning, provider: p, model: m, region: eu }
             exp_annotations:
               summary: p bills something for m that has no configured price.
-              runbook_url: docs/alerts.md#tidegateunpricedusage
+              runbook_url: docs/operate/alerts.md#tidegateunpricedusage
       - { alertname: TidegateUnpricedUsage, eval_time: 70m, exp_alerts: [] }
       - { alertname: TidegateCostMismatch, eval_time: 70m, exp_alerts: [] }
       - alertname: TidegateCostMismatch
@@ -156,7 +156,7 @@ tests:
           - exp_labels: { severity: info, provider: p, model: m, region: eu }
             exp_annotations:
               summary: The cost that p reports for m is far from the configured prices.
-              runbook_url: docs/alerts.md#tidegatecostmismatch
+              runbook_url: docs/operate/alerts.md#tidegatecostmismatch
 
   - name: first tokens come late
     interval: 1m
@@ -179,7 +179,7 @@ tests:
           - exp_labels: { severity: warning, model: m, region: eu }
             exp_annotations:
               summary: Responses of m in eu have a time to first token of 2.75s, 3 times the usual.
-              runbook_url: docs/alerts.md#tidegatefirsttokenslow
+              runbook_url: docs/operate/alerts.md#tidegatefirsttokenslow
 
   - name: no edge of a region is read any more
     interval: 15s
@@ -195,7 +195,7 @@ tests:
           - exp_labels: { severity: critical, region: eu }
             exp_annotations:
               summary: "No edge of eu reports metrics any more: 1 did within the last 6 hours."
-              runbook_url: docs/alerts.md#tidegateregionsilent
+              runbook_url: docs/operate/alerts.md#tidegateregionsilent
 
   - name: an endpoint responds with unusable output
     interval: 15s
@@ -212,7 +212,7 @@ tests:
           - exp_labels: { severity: warning, provider: p, endpoint: p/m, check: tools, scope: all }
             exp_annotations:
               summary: p/m responds, but fails the quality check tools.
-              runbook_url: docs/alerts.md#tidegateproviderquality
+              runbook_url: docs/operate/alerts.md#tidegateproviderquality
       - { alertname: TidegateProviderQuality, eval_time: 18m, exp_alerts: [] }
 
   - name: a pool rejects standard requests, and batch requests do not count
@@ -229,7 +229,7 @@ tests:
           - exp_labels: { severity: warning, pool: claude, priority: standard }
             exp_annotations:
               summary: The pool claude rejects more than 1% of its standard requests.
-              runbook_url: docs/alerts.md#tidegatepoolexhausted
+              runbook_url: docs/operate/alerts.md#tidegatepoolexhausted
 
   - name: a split stops
     interval: 15s
@@ -243,4 +243,4 @@ tests:
           - exp_labels: { severity: info, experiment: small }
             exp_annotations:
               summary: The split small has stopped, because its candidate has exceeded a limit.
-              runbook_url: docs/alerts.md#tidegatesplitstopped
+              runbook_url: docs/operate/alerts.md#tidegatesplitstopped

@@ -26,7 +26,7 @@ fn agrees(path: &str, text: &str) {
 
 #[test]
 fn the_manual_is_that_of_the_list() {
-    agrees("docs/metrics.md", &manual::metrics());
+    agrees("docs/reference/metrics.md", &manual::metrics());
 }
 
 #[test]
@@ -146,12 +146,12 @@ fn a_table_with_one_query_renames_the_column_that_grafana_calls_value() {
 /// The section of an alert begins with what to type.
 #[test]
 fn every_alert_has_a_section_that_begins_with_a_command() {
-    let page = fs::read_to_string(root().join("docs/alerts.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/operate/alerts.md")).unwrap();
     let sections: Vec<(&str, &str)> = page.split("\n## ").skip(1).map(|section| section.split_once('\n').unwrap()).collect();
     let alerts: BTreeSet<&str> = rules::alerts().iter().map(|alert| alert.name).collect();
     for alert in &alerts {
         let section = sections.iter().find(|(heading, _)| heading == alert);
-        assert!(section.is_some_and(|(_, text)| text.trim_start().starts_with("```sh\n")), "docs/alerts.md: {alert}");
+        assert!(section.is_some_and(|(_, text)| text.trim_start().starts_with("```sh\n")), "docs/operate/alerts.md: {alert}");
     }
     let stale: Vec<_> = sections.iter().filter(|(heading, _)| heading.starts_with("Tidegate") && !alerts.contains(heading)).collect();
     assert!(stale.is_empty(), "no such alerts: {stale:?}");

@@ -1,6 +1,6 @@
 //! Crosses workloads with faults, and scores what clients experience with Tidegate, with Envoy's rules and with an oracle.
 //!
-//! `docs/testing.md` has the command for the whole scoreboard, and `docs/routing-scoreboard.md` its results.
+//! `docs/internals/testing.md` has the command for the whole scoreboard, and `docs/internals/routing-scoreboard.md` its results.
 
 #![expect(clippy::disallowed_methods, reason = "variables choose the runs")]
 

@@ -299,7 +299,7 @@ def test_sessions_leave_a_provider_whose_turns_fail(start, vendors):
 
 
 def test_agent_frameworks_work_by_default_with_the_manuals_example(own, vendors):
-    page = (Path(__file__).parents[4] / "docs/voice.md").read_text()
+    page = (Path(__file__).parents[4] / "docs/guides/voice.md").read_text()
     example = yaml.safe_load(page.split("```yaml")[1].split("```")[0])
     example["providers"]["openai-voice"] |= {"base_url": f"{vendors[0].url}/v1", "credentials": ["env:VENDOR"]}
     gateway = own(**example)

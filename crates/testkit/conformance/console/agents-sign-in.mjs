@@ -1,4 +1,4 @@
-// Claude Code and Codex get their tokens from `tidegate token`, as docs/sign-in.md describes. Each begins with a token that must be refreshed.
+// Claude Code and Codex get their tokens from `tidegate token`, as docs/guides/sign-in.md describes. Each begins with a token that must be refreshed.
 //
 //   npm install --prefix FOLDER --ignore-scripts @anthropic-ai/claude-code @openai/codex
 //   node agents-sign-in.mjs FOLDER

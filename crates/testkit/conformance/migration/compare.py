@@ -4,7 +4,7 @@
     PYTHONPATH=.. python compare.py VENV [POSTGRESQL]
 
 VENV has `litellm[proxy]`. With POSTGRESQL, a folder with `initdb`, `postgres` and `psql`, it also applies LiteLLM's migrations to a new
-database, exports keys with the query in docs/migration.md, and uses them. It runs in a network namespace that has loopback only.
+database, exports keys with the query in docs/start/migration.md, and uses them. It runs in a network namespace that has loopback only.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ CHATS: dict[str, dict[str, Any]] = {
     },
 }
 MODELS = ["gpt-4o", "gpt-4", "claude", "gemini", "team/llama", "groq/qwen/qwen3.8-27b", "flaky"]
-# What Tidegate sends differently on purpose, by model. docs/migration.md lists the same.
+# What Tidegate sends differently on purpose, by model. docs/start/migration.md lists the same.
 INTENDED = {
     "claude": r"\.cacheControl: LiteLLM null",
     "gemini": r"\.thinkingConfig: LiteLLM null|\.parameters(JsonSchema)?:|\.functionResponse\.response\.(content|output):",
@@ -129,7 +129,7 @@ def export(venv: Path, programs: Path, folder: Path) -> Path:
         )
         digests = subprocess.run([venv / "bin/python", "-c", hashing, *STATUSES], capture_output=True, text=True, check=True).stdout.split()
         psql(*(f"--set={digest}" for digest in digests), text=ROWS)
-        query = re.findall(r"```sql\n(.*?)```", (harness.ROOT / "docs/migration.md").read_text(), re.DOTALL)[0]
+        query = re.findall(r"```sql\n(.*?)```", (harness.ROOT / "docs/start/migration.md").read_text(), re.DOTALL)[0]
         lines = psql("-At", text=query)
     assert "her-password" not in lines
     print(f"{len(migrations)} migrations applied, {len(lines.splitlines())} keys exported")

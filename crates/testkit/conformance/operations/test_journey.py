@@ -116,7 +116,7 @@ def journey(folder, world, terminals):
         assert sign_in("pat", "platform", console).client.get("/add/provider").status_code == 200
         assert sign_in("ann", "engineering", console).client.get("/add/provider").status_code == 403
 
-    terminal.paste(*blocks("company-setup.md"))
+    terminal.paste(*blocks("start/company-setup.md"))
     service_key = terminal.paste("echo $TIDEGATE_KEY").strip()
     fields = {"vendor": "groq", "secret": "of-the-platform", "base_url": f"{world.url}/groq/v1"}
     added = sign_in("pat", "platform").submit("/add/provider", **fields)
@@ -127,7 +127,7 @@ def journey(folder, world, terminals):
     check(f"https://{HOST}:8443")
     terminal.paste("kill $! && wait")
 
-    with_compose, with_systemd = blocks("docker-systemd.md", "Continue from the setup guide")
+    with_compose, with_systemd = blocks("operate/docker-systemd.md", "Continue from the setup guide")
     assert "search-service" in terminal.paste(with_compose)
     published = json.loads((STATE / "ports").read_text())
     check(f"https://{HOST}:{published['8443']}", f"https://{HOST}:{published['7204']}")
@@ -137,9 +137,9 @@ def journey(folder, world, terminals):
     check(f"https://{HOST}:8443")
     assert "groq" in terminal.paste("sudo tidegate providers list", "sudo tidegate status")
 
-    terminal.paste("mkdir move && cd move", blocks("docker-systemd.md", "Back up")[1])
+    terminal.paste("mkdir move && cd move", blocks("operate/docker-systemd.md", "Back up")[1])
     stop_service()
-    terminal.paste(blocks("move-to-kubernetes.md", "Copy the secrets")[0].splitlines()[0])
+    terminal.paste(blocks("operate/move-to-kubernetes.md", "Copy the secrets")[0].splitlines()[0])
     oidc = {"issuer": f"{world.url}/login", "client_id": "tidegate"}
     control = {
         "name": "control-0",

@@ -30,7 +30,7 @@ from sdks import Sdks, plain_request
 from values import shape
 
 HERE = Path(__file__).parent
-MANUAL = HERE.parents[3] / "docs/recordings.md"
+MANUAL = HERE.parents[3] / "docs/internals/recordings.md"
 TABLE = re.compile(r"^\| Vendor \| API \|.*\n(?:\|.*\n)+", re.MULTILINE)
 PARTS = ("same", "masking", "errors", "translated", "inspected")
 # An edge samples no more of one endpoint at once.

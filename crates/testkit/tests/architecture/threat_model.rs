@@ -1,4 +1,4 @@
-//! Checks that each "cannot" claim of the threat model in `docs/security.md` has tests.
+//! Checks that each "cannot" claim of the threat model in `docs/operate/security.md` has tests.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -53,7 +53,7 @@ const REDIS: &str = "no_redis_gets_a_prompt_or_a_secret_and_a_forged_response_is
 
 #[test]
 fn every_cannot_of_the_threat_model_has_a_test() -> TestResult {
-    let page = fs::read_to_string(root().join("docs/security.md"))?;
+    let page = fs::read_to_string(root().join("docs/operate/security.md"))?;
     let rows = page.lines().skip_while(|line| !line.ends_with("| Cannot |")).skip(2).take_while(|line| line.starts_with('|'));
     let claims: Vec<&str> = rows.filter_map(|row| row.rsplit('|').nth(1)).flat_map(|cell| cell.trim().split("; ")).collect();
     assert_eq!(claims.len(), PROOFS.len(), "name the tests of each claim in `PROOFS`: {claims:#?}");

@@ -117,7 +117,7 @@ impl<'a> Case<'a> {
         cases.filter(|case| case.shape.is_some_and(|shape| shape.suits(case.own()))).collect()
     }
 
-    /// Bytes above the bound that `docs/request-limits.md` allows for an input of this size, under "Exceptions".
+    /// Bytes above the bound that `docs/reference/request-limits.md` allows for an input of this size, under "Exceptions".
     pub(crate) fn allowance(&self, size: usize) -> usize {
         let repeats = |name| matches!(self.shape, Some(Shape::Repeated)) && self.field.ends_with(name);
         let elements = size / Shape::Repeated.element_bytes(self.own());

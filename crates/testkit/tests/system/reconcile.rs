@@ -52,7 +52,7 @@ async fn edge(topology: RedisTopology, directory: &Path) -> Mesh {
 
 /// A server on which edges have the permissions that the manual names, and no others. Tests use the default user.
 fn server(arguments: &[&str]) -> Server {
-    let manual = include_str!("../../../../docs/quotas.md");
+    let manual = include_str!("../../../../docs/guides/quotas.md");
     let rule = manual.lines().find_map(|line| line.strip_prefix("ACL SETUSER ")).expect("the manual has an ACL");
     let arguments: Vec<&str> = arguments.iter().copied().chain(["--user"]).chain(rule.split(' ')).collect();
     let server = Server::start(&arguments);

@@ -15,7 +15,7 @@ use crate::output::{Output, table};
 /// `tidegate batches`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Lists up to 200 batches of each region, open ones first. Only a batch's own API key can read its lines and results. See docs/batches.md.
+Lists up to 200 batches of each region, open ones first. Only a batch's own API key can read its lines and results. See docs/guides/batches.md.
 
 Examples:
   tidegate batches
@@ -52,7 +52,7 @@ pub(super) fn run(args: &BatchesArgs, output: &mut Output) -> anyhow::Result<Exi
     if !missing.is_empty() {
         output.note(format!("No list from {}: its edges or its store of files do not respond.", missing.join(", ")));
     } else if batches.is_empty() {
-        output.note("There are no batches. Clients create them with OpenAI's or Anthropic's SDK: see docs/batches.md.");
+        output.note("There are no batches. Clients create them with OpenAI's or Anthropic's SDK: see docs/guides/batches.md.");
     }
     if !batches.is_empty() {
         output.line(table(

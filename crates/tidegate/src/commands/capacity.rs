@@ -13,7 +13,7 @@ use crate::output::{Output, table};
 /// `tidegate capacity`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Use is a part of the vendor's limit, over about 15 seconds. Counts begin when an edge starts. See docs/capacity.md for how to declare a pool.
+Use is a part of the vendor's limit, over about 15 seconds. Counts begin when an edge starts. See docs/guides/capacity.md for how to declare a pool.
 
 Examples:
   tidegate capacity
@@ -34,7 +34,7 @@ pub(super) fn run(args: &CapacityArgs, output: &mut Output) -> anyhow::Result<Ex
         output.note(format!("No response from {}.", missing.join(", ")));
     }
     if pools.is_empty() {
-        output.note("No pool is configured. Add one under `pools`: see docs/capacity.md.");
+        output.note("No pool is configured. Add one under `pools`: see docs/guides/capacity.md.");
     } else {
         output.line(pools.iter().map(render).collect::<Vec<_>>().join("\n\n"));
     }

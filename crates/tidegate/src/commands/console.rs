@@ -64,7 +64,7 @@ fn of_file(path: &Path, output: &mut Output) -> anyhow::Result<ExitCode> {
         show_problems(&report, output);
         return Ok(ExitCode::from(BAD_CONFIG));
     };
-    let console = console.with_context(|| format!("{} has no `console` section; `docs/console.md` shows one", path.display()))?;
+    let console = console.with_context(|| format!("{} has no `console` section; `docs/guides/console.md` shows one", path.display()))?;
     output.line(tidegate_console::sign_in_link(&console.url, &console.session_key, Clock::start().unix_millis(), VALID_FOR));
     Ok(ExitCode::SUCCESS)
 }

@@ -14,7 +14,7 @@ use crate::output::{Output, table};
 #[command(after_help = "\
 Prints cost, latency, errors, invalid responses and scores of both models, each with its 95% confidence interval, and the monthly saving.
 The conclusion says whether the candidate is good enough, worse, or needs more data.
-Without a control node on this machine, it asks the edge at http://127.0.0.1:9090. See docs/experiments.md for how to start one.
+Without a control node on this machine, it asks the edge at http://127.0.0.1:9090. See docs/guides/experiments.md for how to start one.
 
 Examples:
   tidegate experiments
@@ -39,7 +39,7 @@ pub(super) fn run(args: &ExperimentsArgs, output: &mut Output) -> anyhow::Result
     }
     let reports: Vec<ExperimentReport> = serde_json::from_value(list["experiments"].take()).context("cannot read the reports")?;
     if reports.is_empty() {
-        output.note("No experiment is configured. Add one under `experiments`: see docs/experiments.md.");
+        output.note("No experiment is configured. Add one under `experiments`: see docs/guides/experiments.md.");
         return Ok(ExitCode::SUCCESS);
     }
     if list["scope"] == "edge" {

@@ -17,7 +17,7 @@ use crate::output::{Output, table};
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Lists the storage of each workspace, and the largest 200 files of each region. Only a file's own API key can read its name and content. The input
-of a batch can be deleted once the batch has ended or is cancelled. See docs/batches.md.
+of a batch can be deleted once the batch has ended or is cancelled. See docs/guides/batches.md.
 
 Examples:
   tidegate files
@@ -49,7 +49,7 @@ pub(super) fn run(args: &FilesArgs, output: &mut Output) -> anyhow::Result<ExitC
     if !missing.is_empty() {
         output.note(format!("No list from {}: its edges or its store of files do not respond.", missing.join(", ")));
     } else if files.is_empty() {
-        output.note("There are no files. Clients upload them for batches: see docs/batches.md.");
+        output.note("There are no files. Clients upload them for batches: see docs/guides/batches.md.");
     }
     if !files.is_empty() {
         let name = |workspace: Option<String>| workspace.unwrap_or_else(|| "-".to_owned());

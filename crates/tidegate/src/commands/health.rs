@@ -18,8 +18,8 @@ use crate::output::Output;
 #[command(after_help = "\
 Prints one line per endpoint and region: state, verdict and the rule behind it, uptime over 5 minutes, 30 minutes, 1 day and 30 days, a
 chart of the last 24 hours, successful and total requests of one day, time to first token, the number of reporting edges, and the
-share of valid responses with its sample size. Uptime excludes periods without data. Failing requests and quality findings come first. See docs/health.md for
-states, verdicts and rules, and docs/quality.md for findings.
+share of valid responses with its sample size. Uptime excludes periods without data. Failing requests and quality findings come first. See docs/operate/health.md for
+states, verdicts and rules, and docs/guides/quality.md for findings.
 
 Examples:
   tidegate health
@@ -187,7 +187,7 @@ fn render(table: &Value) -> String {
     for refusal in table["refusals"].as_array().into_iter().flatten() {
         let text = |field: &str| refusal[field].as_str().unwrap_or("-");
         let what = super::status::avoided(refusal["left_out"] == true);
-        head.push_str(&format!("\n{} rejects `{}`{}: {what} (docs/models.md)", text("endpoint"), text("field"), to_edges(refusal)));
+        head.push_str(&format!("\n{} rejects `{}`{}: {what} (docs/reference/models.md)", text("endpoint"), text("field"), to_edges(refusal)));
     }
     for finding in open_findings(table) {
         head.push_str(&format!("\n{}", finding_line(finding)));
@@ -295,7 +295,7 @@ mod tests {
     fn a_refused_field_stands_above_the_table() {
         let refusal = json!([{ "provider": "acme", "endpoint": "a/m@acme", "field": "store", "left_out": true, "edges": 2 }]);
         let text = render(&json!({ "region": "eu", "active_edges": 2, "suspect_edges": 0, "rows": [], "refusals": refusal }));
-        assert!(text.contains("\na/m@acme rejects `store` to 2 edges: it is left out (docs/models.md)"), "{text}");
+        assert!(text.contains("\na/m@acme rejects `store` to 2 edges: it is left out (docs/reference/models.md)"), "{text}");
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(crate) enum ImportCommand {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Run it with LiteLLM's environment variables: addresses and regions are read from them. Secrets are not copied.
-Settings that were not carried over exactly are listed by line. docs/migration.md has the query that exports the keys.
+Settings that were not carried over exactly are listed by line. docs/start/migration.md has the query that exports the keys.
 Exit codes: 0 written, 2 the input cannot be converted.
 
 Examples:

@@ -69,8 +69,8 @@ mod tests {
 
     #[test]
     fn the_published_reference_is_the_one_of_the_schema() {
-        agrees("configuration.md", &reference::document(reference::EDGE, &schema()));
-        agrees("control-configuration.md", &reference::document(reference::CONTROL, &control_schema()));
+        agrees("reference/configuration.md", &reference::document(reference::EDGE, &schema()));
+        agrees("reference/control-configuration.md", &reference::document(reference::CONTROL, &control_schema()));
     }
 
     #[test]

@@ -210,7 +210,7 @@ impl Edge {
         lines.extend(self.refusals.iter().map(|refusal| {
             let Refusal { endpoint, field, left_out, seconds_left } = refusal;
             let what = avoided(*left_out);
-            format!("  {endpoint} rejects `{field}`: {what} for another {} h (docs/models.md)", seconds_left.div_ceil(3600))
+            format!("  {endpoint} rejects `{field}`: {what} for another {} h (docs/reference/models.md)", seconds_left.div_ceil(3600))
         }));
         lines.extend(self.overrides.iter().map(|forced| format!("  {}", super::overrides::sentence(forced))));
         let reminder = self.control_plane.as_ref().and_then(|plane| super::control::finalize::reminder(&plane.feature_level));
@@ -293,7 +293,7 @@ fn redis_advice(only_in_redis: &str) -> &'static str {
         "nothing" => "Redis may be replaced: the control plane has all of its usage totals",
         "everything" => "keep Redis: it has the only copy of the region's usage totals until the upgrade is finalized",
         "ambiguous" => {
-            "an older edge has refilled Redis with usage totals that cannot be imported: reports may lack some (docs/upgrades.md)"
+            "an older edge has refilled Redis with usage totals that cannot be imported: reports may lack some (docs/operate/upgrades.md)"
         }
         _ => "keep Redis: its usage totals are being imported, and reports are incomplete until then",
     }
@@ -370,7 +370,7 @@ mod tests {
             "refusals": [{ "endpoint": "a/b@groq", "field": "store", "left_out": true, "seconds_left": 80_000 }],
         });
         let lines = Edge::deserialize(&learnt).unwrap().lines();
-        assert_eq!(lines[1], "  a/b@groq rejects `store`: it is left out for another 23 h (docs/models.md)");
+        assert_eq!(lines[1], "  a/b@groq rejects `store`: it is left out for another 23 h (docs/reference/models.md)");
         assert_eq!(ill.len(), 4, "{ill:?}");
         assert!(ill[0].starts_with("  unhealthy:") && ill[1].contains("12 settlements wait") && ill[3].contains("90 s ago"), "{ill:?}");
     }

@@ -108,7 +108,7 @@ fn no_example_names_a_retired_model() {
 
 #[test]
 fn user_pages_have_no_test_commands_and_no_commit_hashes() {
-    let for_users = manual().map(|page| page.path).filter(|path| !path.ends_with("CONTRIBUTING.md") && !path.ends_with("docs/testing.md"));
+    let for_users = manual().map(|page| page.path).filter(|path| !path.ends_with("CONTRIBUTING.md") && !path.ends_with("docs/internals/testing.md"));
     let mut found = Vec::new();
     for path in for_users.chain([root().join("CHANGELOG.md"), root().join("helm/tidegate/README.md")]) {
         let text = fs::read_to_string(&path).unwrap();
@@ -120,13 +120,13 @@ fn user_pages_have_no_test_commands_and_no_commit_hashes() {
             }
         }
     }
-    assert!(found.is_empty(), "these belong in docs/testing.md: {found:#?}");
+    assert!(found.is_empty(), "these belong in docs/internals/testing.md: {found:#?}");
 }
 
 #[test]
 fn the_list_of_providers_is_up_to_date() {
     const UPDATE: &str = "TIDEGATE_UPDATE_GOLDEN=1 cargo test -p tidegate --test integration docs::";
-    let path = root().join("docs/providers.md");
+    let path = root().join("docs/guides/providers.md");
     let published = fs::read_to_string(&path).unwrap();
     let marker = format!("<!-- Generated from here on: {UPDATE} -->\n");
     let (prose, _) = published.split_once(&marker).expect("the marker before the list");
@@ -134,7 +134,7 @@ fn the_list_of_providers_is_up_to_date() {
     if std::env::var_os("TIDEGATE_UPDATE_GOLDEN").is_some() {
         fs::write(&path, page).unwrap();
     } else {
-        assert!(published == page, "docs/providers.md is out of date: run `{UPDATE}`");
+        assert!(published == page, "docs/guides/providers.md is out of date: run `{UPDATE}`");
     }
 }
 

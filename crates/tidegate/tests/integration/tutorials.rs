@@ -1,11 +1,11 @@
-//! Runs the shell commands of `docs/control-plane.md` and `docs/backup.md` in order, as a reader would paste them into a terminal.
+//! Runs the shell commands of `docs/operate/control-plane.md` and `docs/operate/backup.md` in order, as a reader would paste them into a terminal.
 
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../../../docs/control-plane.md");
-const BACKUP_PAGE: &str = include_str!("../../../../docs/backup.md");
+const PAGE: &str = include_str!("../../../../docs/operate/control-plane.md");
+const BACKUP_PAGE: &str = include_str!("../../../../docs/operate/backup.md");
 
 #[test]
 fn the_commands_of_the_control_plane_page_run_as_pasted() {

@@ -92,7 +92,7 @@ impl ReadLimits {
 }
 
 impl Default for ReadLimits {
-    /// Far above what real clients send. `docs/request-limits.md` lists them.
+    /// Far above what real clients send. `docs/reference/request-limits.md` lists them.
     fn default() -> Self {
         Self {
             max_body: 32 << 20,

@@ -1,4 +1,4 @@
-//! Fixed limits on requests and responses. `docs/request-limits.md` lists them for users.
+//! Fixed limits on requests and responses. `docs/reference/request-limits.md` lists them for users.
 //!
 //! Work on client or provider data is linear in its size. A limit is needed in two cases: one value is copied many times, or a few bytes of JSON
 //! become a large struct in memory. The limits that a caller of this crate can set are in [`ReadLimits`](crate::ReadLimits).

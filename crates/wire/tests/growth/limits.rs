@@ -1,4 +1,4 @@
-//! The limits of `docs/request-limits.md`: input at a limit is accepted, and input beyond it gets an error that names the limit.
+//! The limits of `docs/reference/request-limits.md`: input at a limit is accepted, and input beyond it gets an error that names the limit.
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};

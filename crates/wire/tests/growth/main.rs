@@ -1,4 +1,4 @@
-//! Checks the limits of `docs/request-limits.md`, and that work is linear for inputs whose parts refer to each other. The growth test of `testkit`
+//! Checks the limits of `docs/reference/request-limits.md`, and that work is linear for inputs whose parts refer to each other. The growth test of `testkit`
 //! generates the shapes that need only one field.
 //!
 //! Each input shape is generated with `n` and with `10 n` elements and goes through every client API and provider dialect. Work is counted, never

@@ -90,7 +90,7 @@ impl<'a> Deployment<'_, 'a> {
             },
         };
         if is_media(&output) && [BEDROCK, MANTLE, VERTEX, FOUNDRY].contains(&account.vendor) {
-            return Err(format!("`{}` is not a provider of images or audio; see docs/images-audio.md", account.vendor));
+            return Err(format!("`{}` is not a provider of images or audio; see docs/guides/images-audio.md", account.vendor));
         }
         Ok(output)
     }

@@ -30,21 +30,21 @@ pub(super) fn of(key: &str) -> (Outcome, &'static str) {
         | "global_max_parallel_requests" => {
             return (
                 Outcome::Todo,
-                "this restriction is not enforced; see `limits`, `preferences` and `guardrails` in docs/configuration.md",
+                "this restriction is not enforced; see `limits`, `preferences` and `guardrails` in docs/reference/configuration.md",
             );
         }
         "store_model_in_db" => return (Outcome::Todo, "models in LiteLLM's database are not imported; add them to `model_list` first"),
         "environment_variables" => return (Outcome::Todo, "the values were not copied; set the variables that `tidegate check` asks for"),
-        "enable_jwt_auth" | "litellm_jwtauth" => return (Outcome::Todo, "configure `issuers`; see docs/sign-in.md"),
+        "enable_jwt_auth" | "litellm_jwtauth" => return (Outcome::Todo, "configure `issuers`; see docs/guides/sign-in.md"),
         "rpm" | "tpm" | "itpm" | "otpm" | "weight" | "order" => {
-            "endpoints are chosen by price, health and rate-limit headers; see docs/routing.md"
+            "endpoints are chosen by price, health and rate-limit headers; see docs/guides/routing.md"
         }
         "allowed_fails"
         | "allowed_fails_policy"
         | "cooldown_time"
         | "disable_cooldowns"
         | "background_health_checks"
-        | "health_check_interval" => "circuit breakers are always on; see docs/health.md",
+        | "health_check_interval" => "circuit breakers are always on; see docs/operate/health.md",
         "timeout" | "request_timeout" | "stream_timeout" | "num_retries" | "max_retries" | "retry_policy" | "retry_after" => {
             "`defaults.deadline` and `defaults.max_attempts` apply to all endpoints"
         }

@@ -73,7 +73,7 @@ impl<'a> Keys<'a> {
         let rows = lines.map(|(number, line)| match row(line) {
             Ok(row) => Ok((number, row)),
             Err(problem) => {
-                Err(format!("{}:{number}: {problem}; export the keys with `psql -At` and the query in docs/migration.md", export.name))
+                Err(format!("{}:{number}: {problem}; export the keys with `psql -At` and the query in docs/start/migration.md", export.name))
             }
         });
         let mut rows: Vec<(usize, Value)> = rows.collect::<Result<_, _>>()?;

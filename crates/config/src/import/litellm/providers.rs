@@ -231,7 +231,7 @@ impl<'c, 'a> Params<'c, 'a> {
             self.cx.source.note(
                 self.own,
                 Outcome::Todo,
-                "no AWS credentials are given, so `aws-web-identity` is assumed: see docs/clouds.md",
+                "no AWS credentials are given, so `aws-web-identity` is assumed: see docs/guides/clouds.md",
             );
         }
         settings["identity"] = without_empty(json!({
@@ -255,7 +255,7 @@ impl<'c, 'a> Params<'c, 'a> {
             self.cx.source.note(
                 self.own,
                 Outcome::Todo,
-                "no Google credentials are given, so `google-metadata` is assumed: see docs/clouds.md",
+                "no Google credentials are given, so `google-metadata` is assumed: see docs/guides/clouds.md",
             );
             settings["identity"] = json!({ "type": "google-metadata" });
             return Ok(());

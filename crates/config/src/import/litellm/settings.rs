@@ -19,7 +19,7 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
             Some("cost-based-routing") => "price",
             _ => "balanced",
         };
-        cx.source.note(node, Outcome::Changed, format!("`routing_strategy` became the mode `{mode}`; see docs/routing.md"));
+        cx.source.note(node, Outcome::Changed, format!("`routing_strategy` became the mode `{mode}`; see docs/guides/routing.md"));
         defaults["mode"] = mode.into();
     }
     // LiteLLM counts retries per model, and Tidegate attempts per request.

@@ -14,5 +14,5 @@ pub(super) fn document() -> Reply {
 }
 
 pub(super) fn errors() -> Reply {
-    Reply::whole(StatusCode::OK, Content::Markdown, include_str!("../../../../../docs/errors.md")).public()
+    Reply::whole(StatusCode::OK, Content::Markdown, include_str!("../../../../../docs/reference/errors.md")).public()
 }

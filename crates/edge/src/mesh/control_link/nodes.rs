@@ -60,7 +60,6 @@ impl Nodes {
     }
 }
 
-/// `control-plane.md`, 2.5.
 const BACKOFF: BackoffBounds = BackoffBounds { base: Duration::from_millis(200), cap: Duration::from_secs(10) };
 
 #[cfg(test)]

@@ -284,7 +284,7 @@ const A_MINUTE: Duration = Duration::from_secs(60);
 const LARGEST_BODY: usize = 1 << 20;
 /// Bytes of all bodies but those of keys.
 const LARGEST_SET: usize = 64 << 20;
-/// Twice what the design's largest mesh has (`scale.md`), so that a file that doubled is still noticed.
+/// Twice what the largest supported mesh has, so that a file that doubled is still noticed.
 const MOST: [(Kind, usize); 6] = [
     (Kind::Provider, 2_000),
     (Kind::Credential, 20_000),

@@ -91,7 +91,7 @@ impl Importer<'_> {
             state = Import::Done;
         }
         if state == Import::Ambiguous && unsent.import() != state {
-            tracing::warn!("an older edge has refilled Redis with usage totals that cannot be imported; see docs/upgrades.md");
+            tracing::warn!("an older edge has refilled Redis with usage totals that cannot be imported; see docs/operate/upgrades.md");
         }
         self.totals.imported_requests.store(originals.requests, Ordering::Relaxed);
         unsent.set_import(state);

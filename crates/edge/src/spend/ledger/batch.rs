@@ -1,7 +1,7 @@
 //! Per-thread batches of ledger records, which the writer collects every few milliseconds.
 //!
 //! A request writes its record itself, when it ends: everything that the record is made of is then in this core's cache, and the writer
-//! need not fetch it from there field by field. That halves the writer's work (`docs/performance.md`). The writer keeps only the beginning
+//! need not fetch it from there field by field. That halves the writer's work (`docs/internals/performance.md`). The writer keeps only the beginning
 //! of an open request, and gives it back to be freed by the thread that made it.
 //!
 //! Nobody waits for a disk here: a thread's lock is held by its own requests while one writes its record, and by the writer only to exchange the

@@ -10,7 +10,7 @@ import pytest
 
 from edge import ROOT
 
-PAGES = ["README.md", "docs/getting-started.md", "docs/sdks.md"]
+PAGES = ["README.md", "docs/start/getting-started.md", "docs/start/sdks.md"]
 ADDRESS = "http://127.0.0.1:8080"
 COMMANDS = {"python": [sys.executable, "-"], "js": ["node", "--input-type=module"], "sh": ["bash", "-eu"]}
 NODE_PACKAGES = Path(__file__).parents[2] / "node"

@@ -367,5 +367,5 @@ const ORDERS: usize = 1;
 const STEP: Duration = Duration::from_millis(100);
 /// A reconnection backs off for up to ten seconds, and one that leads nowhere takes ten more.
 const SETTLED_WITHIN: Duration = Duration::from_secs(120);
-/// `control-plane.md`, 2.5: what a slow edge costs.
+/// What a slow edge costs.
 const MOST_WAITING: u64 = 64 * 1024;

@@ -1,6 +1,6 @@
 //! Every route of the edge against every guarantee of a policy, alone and with all other features on.
 //!
-//! A route that [`routes::of`] does not know fails the test. So does a cell that neither holds nor has an exemption. `docs/policy.md` shows the table.
+//! A route that [`routes::of`] does not know fails the test. So does a cell that neither holds nor has an exemption. `docs/guides/policy.md` shows the table.
 
 #![expect(clippy::unwrap_used, reason = "a cell that cannot run has failed")]
 
@@ -315,12 +315,12 @@ fn the_manual_has_the_table_with_its_exemptions() {
     table.push_str("\n| Other routes | Why the table does not apply |\n|---|---|\n");
     exempt_routes.iter().for_each(|(reason, routes)| writeln!(table, "| {} | {reason} |", routes.join(", ")).unwrap());
 
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/policy.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/policy.md");
     let (begin, end) = ("<!-- generated: guarantees -->\n", "<!-- end -->\n");
     let page = std::fs::read_to_string(path).unwrap();
     let expected = [page.split_once(begin).unwrap().0, begin, &table, end, page.split_once(end).unwrap().1].concat();
     if std::env::var_os("TIDEGATE_UPDATE_GOLDEN").is_some() {
         return std::fs::write(path, expected).unwrap();
     }
-    assert!(page == expected, "docs/policy.md is out of date: run this test with TIDEGATE_UPDATE_GOLDEN=1");
+    assert!(page == expected, "docs/guides/policy.md is out of date: run this test with TIDEGATE_UPDATE_GOLDEN=1");
 }

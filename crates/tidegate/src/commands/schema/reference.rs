@@ -52,12 +52,12 @@ fn anchor(path: &str) -> String {
     path.chars().filter(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-')).collect()
 }
 
-/// How `docs/configuration.md` begins.
+/// How `docs/reference/configuration.md` begins.
 pub(super) const EDGE: &str = "\
 # Configuration
 
 An edge is configured by one YAML file. `tidegate check FILE` reports every problem with its line, cause and fix. `tidegate edge
---config FILE` runs the edge and hot-reloads changes. See [examples/tidegate.yaml](examples/tidegate.yaml) for a complete example.
+--config FILE` runs the edge and hot-reloads changes. See [examples/tidegate.yaml](../examples/tidegate.yaml) for a complete example.
 
 * Unknown and duplicate keys are errors.
 * Secrets are references, never values: `env:NAME` or `file:/path` (surrounding whitespace is trimmed).
@@ -75,19 +75,19 @@ An edge is configured by one YAML file. `tidegate check FILE` reports every prob
 
 In headings, `*` stands for a name in a mapping and `[]` for an item of a list.
 
-Editors complete and check the file with [tidegate.schema.json](tidegate.schema.json); its first line is then
+Editors complete and check the file with [tidegate.schema.json](../tidegate.schema.json); its first line is then
 `# yaml-language-server: $schema=tidegate.schema.json`.
 
 This page is generated from the schema. The file of a control node has [its own](control-configuration.md).
 ";
 
-/// How `docs/control-configuration.md` begins.
+/// How `docs/reference/control-configuration.md` begins.
 pub(super) const CONTROL: &str = "\
 # Configuration of a control node
 
 A control node is configured by one YAML file. `tidegate check control.yaml` reports every problem with its line, cause and fix.
 `tidegate control --config control.yaml` runs the node. Changes require a restart. Providers, models, prices and keys are not in this
-file: `tidegate apply` sends them to the cluster, which replicates them ([control-plane.md](control-plane.md)).
+file: `tidegate apply` sends them to the cluster, which replicates them ([control-plane.md](../operate/control-plane.md)).
 
 A single local node, without TLS:
 
@@ -101,7 +101,7 @@ raft: { listen: 127.0.0.1:7201 }
 
 Unknown keys are errors. Secrets, durations, sizes and variables such as `TIDEGATE__ADMIN__LISTEN` are written as in [the file of an edge](configuration.md).
 
-Editors complete and check the file with [control.schema.json](control.schema.json); its first line is then
+Editors complete and check the file with [control.schema.json](../control.schema.json); its first line is then
 `# yaml-language-server: $schema=control.schema.json`.
 
 This page is generated from the schema.

@@ -1,4 +1,4 @@
-//! Runs the shell commands of `docs/company-setup.md` in order, as a reader would paste them into a terminal.
+//! Runs the shell commands of `docs/start/company-setup.md` in order, as a reader would paste them into a terminal.
 
 use std::fs;
 use std::net::TcpListener;
@@ -8,7 +8,7 @@ use tidegate_testkit::{Canned, TestCa};
 
 use super::rig::{CREDENTIAL, Machine, succeeded};
 
-const PAGE: &str = include_str!("../../../../../docs/company-setup.md");
+const PAGE: &str = include_str!("../../../../../docs/start/company-setup.md");
 
 #[test]
 fn the_commands_of_the_setup_guide_run_as_pasted() {

@@ -1,4 +1,4 @@
-//! The steps of docs/move-to-kubernetes.md, with processes in place of pods. `helm/tests/cluster/test_move.py` runs them on Kubernetes.
+//! The steps of docs/operate/move-to-kubernetes.md, with processes in place of pods. `helm/tests/cluster/test_move.py` runs them on Kubernetes.
 
 use std::fs;
 

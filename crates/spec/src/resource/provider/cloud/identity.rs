@@ -82,7 +82,7 @@ impl Validator<'_> {
         let is_unread = secret.as_ref().is_some_and(is_placeholder);
         let config = identity_of(raw, audience, secret.map(Secret)).map_err(str::to_owned);
         let config = config.and_then(|config| if is_unread { Ok(config) } else { config.validate().map(|()| config) });
-        config.inspect_err(|problem| self.error(place, problem, "docs/clouds.md lists what each `type` needs")).ok()
+        config.inspect_err(|problem| self.error(place, problem, "docs/guides/clouds.md lists what each `type` needs")).ok()
     }
 }
 
