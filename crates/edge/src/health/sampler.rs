@@ -14,7 +14,7 @@ pub(crate) struct Sampler {
     edge: Sample,
     /// Microseconds between two samples of this edge.
     edge_interval: AtomicU64,
-    /// By the hash of a tenant, and by that of a tenant and an endpoint.
+    /// By the hash of a tenant, and by that of a tenant, an endpoint and whether the turn is early.
     tenants: Box<[Sample]>,
     /// The high half of one of the [`Keys`], the minute of its last sample, and whether the next turn is to be checked for a cache hit.
     seen: Box<[AtomicU64]>,
@@ -35,6 +35,8 @@ pub(crate) struct Keys {
     kind: u64,
     /// Of the turn itself. 0 if its lot has left it out.
     turn: u64,
+    /// It is one of the first few, which are all sampled.
+    is_early: bool,
     /// Of its conversation and the endpoint.
     pub(crate) cache: u64,
 }
@@ -46,6 +48,7 @@ impl Keys {
         Self {
             kind: mix(conversation ^ u64::from(follows_result)),
             turn: if (turn >> 16) % u64::from(messages.max(1)) < CHANCES { turn } else { 0 },
+            is_early: u64::from(messages) <= CHANCES,
             cache: mix(conversation ^ endpoint),
         }
     }
@@ -81,12 +84,12 @@ impl Sampler {
         if !inspection && !usage {
             return None;
         }
-        // The later turns of long conversations leave room for new ones.
-        let rate = |rate: Rate| if is_first { rate } else { Rate { burst: rate.burst * 3 / 4, ..rate } };
         let tenant = tenant();
-        let [own, at_endpoint] = [tenant, mix(tenant ^ endpoint)].map(|hash| &self.tenants[hash as usize % TENANT_SLOTS]);
-        let is_taken = own.has_room(rate(TENANT), now) && at_endpoint.takes(rate(TENANT_AT_ENDPOINT), now) && own.takes(TENANT, now);
-        (is_taken && self.edge.takes(rate(self.edge_rate()), now)).then_some(Wanted { inspection, usage })
+        let own = &self.tenants[tenant as usize % TENANT_SLOTS];
+        // Early and later turns each have a rate, so that neither can crowd the other out.
+        let at_endpoint = &self.tenants[mix(tenant ^ endpoint ^ u64::from(keys.is_early)) as usize % TENANT_SLOTS];
+        let is_taken = own.has_room(TENANT, now) && at_endpoint.takes(TENANT_AT_ENDPOINT, now) && own.takes(TENANT, now);
+        (is_taken && self.edge.takes(self.edge_rate(), now)).then_some(Wanted { inspection, usage })
     }
 
     /// Notes that a turn has had its sample.
@@ -158,6 +161,24 @@ mod tests {
         }
         assert!(sampled[..2] == [200, 200] && sampled.iter().all(|count| *count >= 10), "{sampled:?}");
         assert!(sampled.iter().sum::<u32>() < 10 * 200, "{sampled:?}");
+    }
+
+    #[test]
+    fn many_new_conversations_leave_room_for_later_turns() {
+        let sampler = Sampler::default();
+        let mut late = 0;
+        // 10 conversations a second, so that the bursts are spent after the first 1,000.
+        for conversation in 1..=2_000 {
+            let now = Timestamp(conversation * 100_000);
+            for turn in 0..20 {
+                let keys = Keys::of(mix(conversation), turn > 0, 2 * turn + 1, 2);
+                if let Some(wanted) = sampler.choose(keys, 2, || 1, now) {
+                    sampler.remember(keys, wanted, false, now);
+                    late += u32::from(conversation > 1_000 && turn >= 3);
+                }
+            }
+        }
+        assert!(late >= 150, "{late} in 100 seconds");
     }
 
     #[test]
