@@ -184,6 +184,8 @@ impl Monitor {
         if self.strata.len() >= MAX_STRATA && !self.strata.contains_key(&key) {
             return;
         }
+        let shorter = subject.1.shorter().filter(|_| !sample.is_pinned).map(|kind| ((sample.model, (check, kind), false), tenant));
+        let shorter = shorter.and_then(|key| self.strata.get(&key)).map(|stratum| stratum.all().faded(LENT_SAMPLES)).unwrap_or_default();
         let stratum = self.strata.entry(key).or_default();
         stratum.last_ms = now_ms;
         let Some(has_failed) = has_failed(stratum) else { return };
@@ -201,13 +203,16 @@ impl Monitor {
         }
 
         let track = stratum.track(endpoint);
+        let assumed = if check.is_of_responses() { peers.plus(PRIOR) } else { peers };
+        // The peers of an endpoint with nearly all the traffic have few samples. Until one of those fails, shorter prompts lend their rate.
+        let lent = if peers.failed > 0.0 { Counts::default() } else { shorter };
         let step = Step {
             id: id_of(endpoint, subject, Some(tenant), sample.is_pinned),
             sample,
             subject,
             scope: Scope::Tenant,
             trial,
-            baseline: track.baseline(if check.is_of_responses() { peers.plus(PRIOR) } else { peers }),
+            baseline: track.baseline(assumed).min(track.baseline(assumed.plus(lent))),
             has_history: track.all().plus(peers).all >= 30.0,
             now_ms,
         };
@@ -347,6 +352,8 @@ const RECOVERED: f64 = 8.0;
 const MAX_WAIT: u32 = 200;
 /// Responses are assumed to be mostly valid, so that a gross fault is found without any history.
 const PRIOR: Counts = Counts { failed: 0.0, all: 6.0 };
+/// What the samples of the next shorter prompts are worth for a baseline.
+const LENT_SAMPLES: f64 = 10.0;
 /// Responses of one conversation and kind of turn in a window. A long one has about 6.
 const MAX_WEIGHT: u8 = 8;
 /// A conversation gets its weight anew after 10 to 20 minutes.

@@ -64,6 +64,11 @@ impl TurnKind {
         u64::from(self.length) << 1 | u64::from(self.follows_result)
     }
 
+    /// The same with a prompt of half the length.
+    pub(crate) fn shorter(self) -> Option<Self> {
+        Some(Self { length: self.length.checked_sub(1)?, ..self })
+    }
+
     /// The kinds before it, whose findings move all of its turns.
     pub(crate) fn wider(self) -> impl Iterator<Item = Self> {
         let all = (0..=self.length.min(LENGTHS)).flat_map(|length| [false, true].map(|follows_result| Self { length, follows_result }));

@@ -29,6 +29,11 @@ impl Stratum {
         &mut self.tracks[at]
     }
 
+    /// The samples of all endpoints.
+    pub(super) fn all(&self) -> Counts {
+        self.tracks.iter().fold(Counts::default(), |sum, track| sum.plus(track.all()))
+    }
+
     /// The samples of the other endpoints that pass `is_sound`.
     pub(super) fn peers(&self, endpoint: u64, is_sound: impl Fn(u64) -> bool) -> Counts {
         let others = self.tracks.iter().filter(|track| track.endpoint != endpoint && is_sound(track.endpoint));

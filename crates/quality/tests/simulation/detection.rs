@@ -1,7 +1,7 @@
 //! Two endpoints of one model, and tenants whose own failure rates differ.
 
 use fastrand::Rng;
-use tidegate_quality::{Action, Analysis, Check, Defect, Finding, Inspected, Monitor, Report, Sample};
+use tidegate_quality::{Action, Analysis, Check, Defect, Finding, Inspected, Monitor, Report, Sample, TurnKind};
 
 /// Gets 80% of the traffic, as an endpoint at half the price does.
 const CHEAP: u64 = 1;
@@ -263,4 +263,35 @@ fn a_new_leader_keeps_a_finding_until_the_recovery_and_then_has_an_incident() {
     }
     let analysis = Analysis::restore(stored.iter().map(|(key, value)| (&**key, &**value)), 0);
     assert_eq!(analysis.valid_responses().map(|(_, all)| (all.samples, all.valid)).collect::<Vec<_>>(), [(300, 100), (300, 300)]);
+}
+
+/// Whether the cheap endpoint is demoted after each conversation. Agents have 20 turns, sampled as an edge does, and their prompts double at turns 6
+/// and 12. The last 4 turns fail at the `broken` endpoints.
+fn with_late_faults(seed: u64, broken: &[u64]) -> impl Iterator<Item = bool> {
+    let mut world = World { cheap_share: 0.96, ..World::new(seed, &[0.0]) };
+    (0..300).map(move |_| {
+        let conversation = world.rng.u32(..);
+        for turn in 0..20 {
+            if world.rng.u32(..=2 * turn) < 6 {
+                let endpoint = world.route("t0");
+                let kind = TurnKind { length: (turn / 6).min(2) as u8 + 2, follows_result: turn > 0 };
+                let sample = world.sample("t0", endpoint, turn >= 16 && broken.contains(&endpoint));
+                world.observe(&Sample { conversation, kind, ..sample });
+            }
+        }
+        world.action(CHEAP, "t0") == Some(Action::Demote)
+    })
+}
+
+#[test]
+fn a_fault_of_the_last_turns_is_found_although_the_peer_has_little_traffic() {
+    let needed = (0..200).map(|seed| with_late_faults(seed, &[CHEAP]).position(|is_demoted| is_demoted).unwrap_or(usize::MAX));
+    let (median, p95) = spread(needed.collect());
+    let everywhere: Vec<Vec<bool>> = (0..200).map(|seed| with_late_faults(seed, &[CHEAP, OTHER]).collect()).collect();
+    let ever = everywhere.iter().filter(|run| run.contains(&true)).count();
+    let lasting = everywhere.iter().filter(|run| run.ends_with(&[true])).count();
+    println!(
+        "the last 4 of 20 turns: demoted after {median} conversations, p95 {p95}; at all endpoints in {ever} of 200 runs, lasting in {lasting}"
+    );
+    assert!(p95 <= 120 && ever <= 20 && lasting <= 2);
 }

@@ -83,8 +83,8 @@ fn agent(number: u32, turn: usize, words: usize) -> Value {
 
 #[tokio::test]
 async fn a_host_that_breaks_only_late_turns_loses_them_within_150_conversations() {
-    // After every tool result; from about 1,500 tokens on; and from 5,500, which are the last 4 turns.
-    for (words, broken_from) in [(1, 1), (100, 10), (250, 16)] {
+    // After every tool result, and from about 1,500 tokens on. Rarer faults take too long by chance, so a seeded simulation of `quality` has them.
+    for (words, broken_from) in [(1, 1), (100, 10)] {
         let world = World::new();
         let edge = two_endpoints(&world).await;
         let ann = edge.key("ann");
