@@ -43,7 +43,8 @@ pub(crate) async fn schedule(files: Arc<Files>, workers: Arc<Workers>, stop: Shu
             }
             // A directory has no other edge, so a start continues its batches, and reserves their cost again, at once.
             let is_restart = std::mem::take(&mut is_first) && shared.config.files.directory.is_some();
-            let (takeover_after, problem) = (shared.config.files.takeover_after, &shared.problems.files);
+            let takeover_after = shared.config.files.takeover_after;
+            let problem = &shared.problems.files;
             let (listed, written) = tokio::join!(scheduler.round(if is_restart { Duration::ZERO } else { takeover_after }), files.probe());
             match listed.and(written) {
                 Ok(()) => problem.ends(),
@@ -82,7 +83,8 @@ struct Place {
 
 impl Scheduler {
     async fn round(&mut self, takeover_after: Duration) -> Result<()> {
-        let (mut open, now) = (self.files.list("open").await?, Instant::now());
+        let mut open = self.files.list("open").await?;
+        let now = Instant::now();
         // Oldest first.
         open.sort_by(|a, b| id_of(&a.name).cmp(id_of(&b.name)));
         let mut earlier = std::mem::take(&mut self.seen);
@@ -163,7 +165,8 @@ pub(crate) async fn reader_of(files: &Files, input: &str) -> Result<Option<Strin
 
 /// The open batches of all keys, and the newest of the others.
 pub(crate) async fn newest(files: &Files, now: u64) -> Result<Vec<Batch>> {
-    let (mut all, open) = (files.list("batches").await?, files.list("open").await?);
+    let mut all = files.list("batches").await?;
+    let open = files.list("open").await?;
     let is_open = |one: &Listed| open.iter().any(|other| id_of(&other.name) == id_of(&one.name));
     all.sort_by_cached_key(|one| std::cmp::Reverse((is_open(one), id_of(&one.name).to_owned())));
     let read =

@@ -156,7 +156,8 @@ impl Edge {
         wait_until(LAST_ERRORS, || self.workers.open() == 0).await;
         wait_until(LAST_REPORT, || !self.shared.quality.owes_report()).await;
         self.stop.request();
-        let (threads, shared) = (self.threads, Arc::clone(&self.shared));
+        let threads = self.threads;
+        let shared = Arc::clone(&self.shared);
         let joined = tokio::task::spawn_blocking(move || {
             threads.join();
             shared.access_log.close();

@@ -198,7 +198,9 @@ impl Files {
     }
 
     async fn with_cipher(&self, name: &str, bytes: Bytes, work: CipherWork) -> Result<Bytes, String> {
-        let (cipher, name, size) = (Arc::clone(&self.cipher), blake3::hash(name.as_bytes()).into(), bytes.len());
+        let cipher = Arc::clone(&self.cipher);
+        let name = blake3::hash(name.as_bytes()).into();
+        let size = bytes.len();
         let work = move || work(&cipher, &name, &bytes);
         let done = if size < LARGE_OBJECT { work() } else { offload(size, move |_| work()).await };
         done.map(Bytes::from)

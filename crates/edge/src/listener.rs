@@ -36,7 +36,9 @@ impl Listener {
             let _its_reactor = runtime.enter();
             #[expect(deprecated, reason = "its successor is unsafe; a listener of the standard library keeps the descriptor it has")]
             let socket = AsyncFd::new(socket)?;
-            let (meta, shared, workers) = (Arc::clone(&meta), Arc::clone(shared), Arc::clone(workers));
+            let meta = Arc::clone(&meta);
+            let shared = Arc::clone(shared);
+            let workers = Arc::clone(workers);
             let here = Accepting { worker, socket, meta, shared, workers };
             accepting.spawn_on(runtime, "listener", here.run(accepting.shutdown().clone()));
         }

@@ -64,13 +64,15 @@ pub(crate) async fn respond(
     let shared = &worker.shared;
     let state = shared.state.load_full();
     let challenge = protected_resource::challenge(&worker.shared.config, &state, connection, &request.head);
-    let (mut client, mut id) = (None, None);
+    let mut client = None;
+    let mut id = None;
     let served = Box::pin(serve(worker, connection, &arrived, request, (&mut client, &mut id))).await;
     if !client.as_ref().is_some_and(|client| client.has_record()) {
         let end = match &served {
             Ok(reply) => (reply.status.as_u16(), ""),
             Err(failure) => {
-                let (caller, model) = (client.as_ref().map(|client| &*client.caller), failure.model.as_deref());
+                let caller = client.as_ref().map(|client| &*client.caller);
+                let model = failure.model.as_deref();
                 shared.rejected(&arrived, caller, model, &failure.error);
                 failure.label()
             }

@@ -43,7 +43,8 @@ pub(crate) async fn respond(
     request: Request,
     is_own: fn(&str) -> bool,
 ) -> Result<Reply, EdgeError> {
-    let (shared, arrived) = (&worker.shared, Arrived { api: Api::PassThrough, ..arrived });
+    let shared = &worker.shared;
+    let arrived = Arrived { api: Api::PassThrough, ..arrived };
     let Received { state, caller, account, head, hints, body, request_bytes: _, received, complete, timeout, place } =
         receive(worker, Sender::Client(connection), Api::PassThrough, request).await.map_err(|not_received| {
             shared.rejected(&arrived, not_received.1.as_deref(), None, &not_received.0);
@@ -211,7 +212,8 @@ impl Admissible for Call<'_> {
     fn apply_policy(&mut self) -> Result<(), EdgeError> {
         let Account { rules, restrictions, limits, .. } = &*self.account;
         let has_budget = || {
-            let (model, provider) = (self.state.model(self.route.model).as_limited(), &self.route.provider);
+            let model = self.state.model(self.route.model).as_limited();
+            let provider = &self.route.provider;
             limits.as_ref().is_some_and(|limits| !limits.select_spend(model, Some(provider)).is_empty())
         };
         let reason = if rules.as_ref().is_some_and(|rules| rules.guardrails.is_some()) {
@@ -227,7 +229,8 @@ impl Admissible for Call<'_> {
     }
 
     fn subject(&self) -> Subject<'_> {
-        let (Self { worker, state, caller, account, id, .. }, model) = (self, Some(&self.state.model(self.route.model).slug));
+        let Self { worker, state, caller, account, id, .. } = self;
+        let model = Some(&self.state.model(self.route.model).slug);
         Subject { worker, state, caller, account, id, model, user: None, is_handshake: false }
     }
 
@@ -244,7 +247,8 @@ impl Admissible for Call<'_> {
     }
 
     async fn reserve(&mut self) -> Result<ReservationGuard, EdgeError> {
-        let (model, provider) = (self.state.model(self.route.model), Some(self.route.provider.as_str()));
+        let model = self.state.model(self.route.model);
+        let provider = Some(self.route.provider.as_str());
         let demand = FixedDemand {
             model,
             provider,

@@ -99,7 +99,8 @@ pub(crate) async fn call(
     (arrived, id): (Arrived, &mut Arc<str>),
     http: Request,
 ) -> Result<Reply, EdgeError> {
-    let (api, framing) = (arrived.api, arrived.path.framing);
+    let api = arrived.api;
+    let framing = arrived.path.framing;
     // Boxed, because it nearly always ends without waiting: the next request then gets the same memory, which is still in the core's cache.
     // Memory of the connection's own would be cold each time.
     let Attempting { attempts, streamed, body_bytes, mut headers } = match Box::pin(begin(worker, sender, (arrived, id), http)).await? {

@@ -164,7 +164,8 @@ impl Storage {
     ) -> Result<(), String> {
         let (link, cipher) = match &self.place {
             Place::Memory(values) => {
-                let (mut values, now) = (values.lock(), Instant::now());
+                let mut values = values.lock();
+                let now = Instant::now();
                 values.put(*name, owner, value, now, now + ttl).into_iter().flatten().for_each(evictions.count);
                 return if values.contains(name) { Ok(()) } else { Err("its share of `storage.memory_bytes` is full".to_owned()) };
             }
@@ -191,7 +192,8 @@ impl Storage {
     ) -> Result<i64, String> {
         let link = match &self.place {
             Place::Memory(values) => {
-                let (mut values, now) = (values.lock(), Instant::now());
+                let mut values = values.lock();
+                let now = Instant::now();
                 let sum = amount + values.get(name, now, None).and_then(|value| value.first_chunk().copied()).map_or(0, i64::from_le_bytes);
                 values.put(*name, owner, sum.to_le_bytes().to_vec().into(), now, now + ttl).into_iter().flatten().for_each(evictions.count);
                 return Ok(sum);

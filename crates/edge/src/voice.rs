@@ -52,7 +52,8 @@ pub(crate) async fn realtime(
     arrived: Arrived,
     request: Request,
 ) -> Result<Reply, EdgeError> {
-    let (handshake, arrived) = (Handshake::of(&request)?, Arrived { api: Api::Realtime, ..arrived });
+    let handshake = Handshake::of(&request)?;
+    let arrived = Arrived { api: Api::Realtime, ..arrived };
     let is_browser = client_secret::protocols(&request.head).any(|protocol| protocol == "realtime");
     let named = ["model", "deployment"].iter().find_map(|name| parameter(request.head.query(), name));
     let (client, settings) = client(VoiceApi::Realtime, worker, connection, &arrived, request)?;
@@ -60,7 +61,8 @@ pub(crate) async fn realtime(
         .map(|session| Configuration::new(VoiceApi::Realtime, json!({ "type": "session.update", "session": session })))
         .transpose()?;
     let model = named.or_else(|| settings.as_mut()?.model().cloned());
-    let (id, model) = (Arc::clone(&arrived.id), model.ok_or(EdgeError::MissingParameter { name: "model" })?);
+    let id = Arc::clone(&arrived.id);
+    let model = model.ok_or(EdgeError::MissingParameter { name: "model" })?;
     let opened = match Box::pin(connect(&client, arrived, Asked { model, settings, version: "" })).await {
         Ok(opened) => opened,
         Err(Rejected::Before(error)) => return Err(error),
@@ -83,7 +85,8 @@ pub(crate) fn live(
 ) -> Result<Reply, EdgeError> {
     let unknown = || RequestError::invalid("version", "Gemini Live has the versions v1, v1beta and v1alpha");
     let version = ["v1", "v1beta", "v1alpha"].into_iter().find(|known| *known == version).ok_or_else(unknown)?;
-    let (handshake, arrived) = (Handshake::of(&request)?, Arrived { api: Api::Realtime, ..arrived });
+    let handshake = Handshake::of(&request)?;
+    let arrived = Arrived { api: Api::Realtime, ..arrived };
     let (client, settings) = client(VoiceApi::Live, worker, connection, &arrived, request)?;
     let mut fields = settings.iter().filter_map(serde_json::Value::as_object).flat_map(serde_json::Map::keys);
     if let Some(name) = fields.find(|name| !matches!(name.as_str(), "type" | "model")) {
@@ -91,9 +94,11 @@ pub(crate) fn live(
             format!("the client secret has `{name:.64}`, a setting of the Realtime API. One for Gemini Live can only name a `model`");
         return Err(RequestError::invalid("session", message).into());
     }
-    let (id, created_ms) = (Arc::clone(&arrived.id), arrived.created_ms);
+    let id = Arc::clone(&arrived.id);
+    let created_ms = arrived.created_ms;
     let reply = handshake.accept(MESSAGE_BYTES, client.room()?, move |socket| async move {
-        let (mut session, id) = (Session::new(Arc::clone(&client.worker), client.credential.clone(), socket), Arc::clone(&arrived.id));
+        let mut session = Session::new(Arc::clone(&client.worker), client.credential.clone(), socket);
+        let id = Arc::clone(&arrived.id);
         let opened = match setup(&client, &mut session).await {
             Ok(Ok((model, settings))) => Box::pin(connect(&client, arrived, Asked { model, settings: Some(settings), version })).await,
             Ok(Err(error)) => Err(Rejected::Before(error.into())),

@@ -40,7 +40,8 @@ pub(crate) struct Worker {
 impl Worker {
     /// Runs work of the gateway's own on the current runtime, which must be this worker's. It is dropped when the edge begins to drain.
     pub(crate) fn spawn_beside(self: &Arc<Self>, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
-        let (worker, work) = (Arc::clone(self), Box::pin(work));
+        let worker = Arc::clone(self);
+        let work = Box::pin(work);
         self.connections.spawn(name, async move {
             worker.draining.or(work).await;
         });
@@ -48,7 +49,8 @@ impl Worker {
 
     /// The same for work that a drain waits for, as for a connection.
     pub(crate) fn spawn_detached(self: &Arc<Self>, runtime: &Handle, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
-        let (worker, work) = (Arc::clone(self), Box::pin(work));
+        let worker = Arc::clone(self);
+        let work = Box::pin(work);
         self.open.fetch_add(1, Ordering::Relaxed);
         self.connections.spawn_on(runtime, name, async move {
             let _count = OpenCount(&worker.open);
@@ -118,7 +120,9 @@ impl Workers {
             // Bounded: a connection that does not fit in stays with the worker that accepted it; the kernel's backlog is the real queue.
             let (arrivals, queue) = mpsc::channel(ARRIVALS);
             let thread = std::thread::Builder::new().name(format!("edge-{number}")).spawn({
-                let (worker, handle, stop) = (Arc::clone(&worker), handle.clone(), stop.clone());
+                let worker = Arc::clone(&worker);
+                let handle = handle.clone();
+                let stop = stop.clone();
                 move || runtime.block_on(work(worker, handle, queue, stop))
             })?;
             threads.push(thread);

@@ -229,7 +229,8 @@ impl Caller {
 
     /// The holder of a verified token, whose use is counted as `id`.
     pub(crate) fn of_token(id: &str, person: Option<Arc<Person>>, policy: Arc<Policy>, membership: Arc<Membership>) -> Self {
-        let (id, salt): (Arc<str>, _) = (id.into(), hash::of(&[id.as_bytes()]));
+        let salt = hash::of(&[id.as_bytes()]);
+        let id: Arc<str> = id.into();
         Self { name: Arc::clone(&id), public_id: id, salt, policy, membership, person, ..Self::anonymous() }
     }
 
@@ -363,7 +364,8 @@ impl Caller {
             return Err(refusal.failure);
         }
         refusal.logged.call_once(|| {
-            let (key, error) = (self.counted_as(), &refusal.reason);
+            let key = self.counted_as();
+            let error = &refusal.reason;
             tracing::warn!(%key, error, "this key is rejected: its owner or a guardrail is missing");
         });
         Err(AuthFailure::Ownerless)

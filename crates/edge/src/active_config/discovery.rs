@@ -64,7 +64,8 @@ impl Server {
     pub(super) fn add_to(&self, mesh: &mut MeshConfig, provider: &str) {
         let is_provider = |target: &ResourceId| target.kind == Kind::Provider.as_str() && target.name == provider;
         let has = |action| mesh.overrides.iter().any(|one| one.action() == action && one.target.as_ref().is_some_and(is_provider));
-        let (drained, pinned) = (has(OverrideAction::Drain), has(OverrideAction::Pin));
+        let drained = has(OverrideAction::Drain);
+        let pinned = has(OverrideAction::Pin);
         let configured = mesh.endpoints.iter().filter(|endpoint| endpoint.provider == provider);
         let configured: HashSet<String> = configured.map(|endpoint| endpoint.upstream_model.clone()).collect();
         let mut endpoint_names: HashSet<String> = mesh.endpoints.iter().map(|endpoint| endpoint.name.clone()).collect();

@@ -99,7 +99,8 @@ impl<'a> Inquiry<'a> {
         let mut request = format!("ws://{}{uri}", origin.uri_authority).into_client_request().map_err(NotUpgraded::Handshake)?;
         request.headers_mut().extend(headers);
         let io = connect_for_upgrade(origin).await.map_err(|error| NotUpgraded::NotSent(SendError::Connect(error).into()))?;
-        let (io, config): (Box<dyn Io>, _) = (Box::new(GuardedIo::new(io, write_stall)), websocket::config(message_bytes));
+        let io: Box<dyn Io> = Box::new(GuardedIo::new(io, write_stall));
+        let config = websocket::config(message_bytes);
         Ok(tokio_tungstenite::client_async_with_config(request, io, Some(config)).await.map_err(NotUpgraded::Handshake)?.0)
     }
 

@@ -28,7 +28,8 @@ impl CostTags {
         let mut sent = BTreeMap::new();
         for pair in header.unwrap_or_default().split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').ok_or("write `name=value`, with commas between tags")?;
-            let (name, value) = (name.trim_end(), value.trim_start());
+            let name = name.trim_end();
+            let value = value.trim_start();
             if !self.listed.contains(name) {
                 return Err(self.not_listed(name));
             }

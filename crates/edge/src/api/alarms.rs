@@ -59,7 +59,8 @@ impl Collector for AlarmGauges {
         let Some(shared) = self.shared.upgrade() else { return Vec::new() };
         // Models that a reload removed must not linger.
         self.models.reset();
-        let (state, now) = (shared.state.load(), Timestamp(shared.clock.micros()));
+        let state = shared.state.load();
+        let now = Timestamp(shared.clock.micros());
         let outcomes = shared.model_outcomes(&state, &shared.metrics.request_counts());
         self.recent.reset();
         for one in &outcomes {

@@ -47,7 +47,8 @@ impl Collector for ScrapedGauges {
 
 /// What is open, refused and old.
 fn of_the_edge(shared: &Shared, workers: Option<&Workers>) -> [Series; 10] {
-    let (state, now) = (shared.state.load(), Timestamp(shared.clock.micros()));
+    let state = shared.state.load();
+    let now = Timestamp(shared.clock.micros());
     let mut state_age = Series::of(&STATE_AGE);
     let ages = [("keys", shared.contact.age(now.0)), ("snapshot", shared.routed.age(now.0)), ("health", shared.region_health.age(now))];
     for (kind, age) in ages {
@@ -104,20 +105,23 @@ fn of_the_edge(shared: &Shared, workers: Option<&Workers>) -> [Series; 10] {
 }
 
 fn of_endpoints(shared: &Shared) -> Vec<Series> {
-    let (state, now) = (shared.state.load(), Timestamp(shared.clock.micros()));
+    let state = shared.state.load();
+    let now = Timestamp(shared.clock.micros());
     let region = shared.region.as_ref();
     let [mut breaker, mut in_flight, mut limit, mut blocked, mut learnt] =
         [&BREAKER, &IN_FLIGHT, &LIMIT, &BLOCKED, &LEARNT].map(Series::of);
     let [mut up, mut uptime, mut success, mut state_seconds, mut first_token, mut disagreement] =
         [&UP, &UPTIME, &SUCCESS, &STATE_SECONDS, &FIRST_TOKEN, &DISAGREEMENT].map(Series::of);
-    let (mut present, unusable) = (Series::of(&STATE), shared.unusable(&state));
+    let mut present = Series::of(&STATE);
+    let unusable = shared.unusable(&state);
     let learned_quirks = shared.learned_quirks.counts(shared.clock.unix_seconds());
     shared.observers.look(&state, &shared.region_health, now);
     let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
     for index in (0..count).map(EndpointIndex::new) {
         let view = state.health.endpoint_view(index, now);
         let target = state.target(index);
-        let (provider, endpoint) = (target.provider.info.slug.as_str(), target.name.as_ref());
+        let provider = target.provider.info.slug.as_str();
+        let endpoint = target.name.as_ref();
         let of_breaker = match view.breaker {
             BreakerState::Closed => 0.0,
             BreakerState::HalfOpen => 1.0,

@@ -136,7 +136,8 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
     if request.head.fields.get(STAINLESS_RETRIES).is_some_and(|count| count != b"0") {
         shared.metrics.client_retries.inc();
     }
-    let (mut id, created_ms) = (Arc::clone(&arrived.id), arrived.created_ms);
+    let mut id = Arc::clone(&arrived.id);
+    let created_ms = arrived.created_ms;
     let from_a_page = request.head.fields.get("origin").is_some();
     let mut reply = respond(worker, connection, (arrived, &mut id), request)
         .await
@@ -155,7 +156,8 @@ async fn respond(
     (mut arrived, id): (Arrived, &mut Arc<str>),
     request: Request,
 ) -> Result<Reply, EdgeError> {
-    let (method, path) = (&request.head.method, request.head.path());
+    let method = &request.head.method;
+    let path = request.head.path();
     let below = below(path);
     if below == Some(arrived.api.path()) && method == Method::POST {
         return pipeline::call(worker, Sender::Client(connection), (arrived, id), request).await;
@@ -217,7 +219,9 @@ async fn respond(
         Action::Preflight(allowed) => preflight(allowed, &request.head.fields),
         Action::Read(_) | Action::Account(_) | Action::Stored(_) | Action::Ollama(_) => {
             let state = shared.state.load_full();
-            let (api, fields, query) = (arrived.api, &request.head.fields, Query(request.head.query()));
+            let api = arrived.api;
+            let fields = &request.head.fields;
+            let query = Query(request.head.query());
             let reading = Reading { shared, state: &state, connection, api, fields, query, restrictions: None, segments };
             match action {
                 Action::Read(read) => {
@@ -245,7 +249,9 @@ async fn respond(
 
 /// Serves a path outside the versioned prefixes.
 fn root(shared: &Shared, connection: &ConnectionInfo, head: &Head) -> Result<Reply, EdgeError> {
-    let (method, path, allowed) = (&head.method, head.path(), "GET, HEAD, OPTIONS");
+    let method = &head.method;
+    let path = head.path();
+    let allowed = "GET, HEAD, OPTIONS";
     // The metadata of `/mcp/` is asked for with the final slash.
     let plain = if path.starts_with(METADATA_PATH) { path.trim_end_matches('/') } else { path };
     let route = ROOT_ROUTES

@@ -106,7 +106,9 @@ impl ReadSource for EdgeSource {
     }
 
     fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList> {
-        let (state, own, now_ms) = (self.shared.state.load(), self.shared.quality.own(), self.shared.clock.unix_millis());
+        let state = self.shared.state.load();
+        let own = self.shared.quality.own();
+        let now_ms = self.shared.clock.unix_millis();
         Ok(ExperimentList { scope: "edge", experiments: own.reports(&state.config.policies.experiments, only, now_ms) })
     }
 

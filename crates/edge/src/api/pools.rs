@@ -26,7 +26,8 @@ pub(crate) fn report(shared: &Shared) -> CapacityReport {
 
 fn use_of(shared: &Shared, pool: &ActivePool, names: &HashMap<u64, &str>) -> PoolUse {
     let Status { share, scale, used, waiting } = pool.gate.with(|limiter, now| limiter.status(now));
-    let (metrics, leased) = (&shared.metrics.pools, share.unwrap_or(0.0));
+    let metrics = &shared.metrics.pools;
+    let leased = share.unwrap_or(0.0);
     let class = |priority: Priority| {
         let [sent, spilled, rejected] =
             [Outcome::Sent, Outcome::Spilled, Outcome::Rejected].map(|one| metrics.requests(&pool.name, priority, one).get());

@@ -90,7 +90,8 @@ mod tests {
     use super::*;
 
     fn split(body: &str, piece: usize) -> Result<Vec<Bytes>, &'static str> {
-        let (mut splitter, mut requests) = (Splitter::new(40), Vec::new());
+        let mut splitter = Splitter::new(40);
+        let mut requests = Vec::new();
         for mut piece in body.as_bytes().chunks(piece) {
             while let Some(request) = splitter.next(&mut piece)? {
                 requests.push(request);

@@ -41,7 +41,8 @@ pub(super) enum Tried {
 
 /// The batch's key as it is now. `None` while the edge cannot tell.
 pub(super) fn caller(shared: &Shared, batch: &Batch) -> Result<Option<Arc<Caller>>, Stop> {
-    let (now, found) = (shared.clock.micros(), shared.keys.load().usable(&batch.key, shared.clock.unix_seconds()));
+    let now = shared.clock.micros();
+    let found = shared.keys.load().usable(&batch.key, shared.clock.unix_seconds());
     let caller = match found.map(|caller| shared.contact.covers(&caller, now).map(|()| caller)) {
         Ok(Ok(caller)) => caller,
         Ok(Err(_)) => return Ok(None),
@@ -54,7 +55,8 @@ pub(super) fn caller(shared: &Shared, batch: &Batch) -> Result<Option<Arc<Caller
 
 /// Why an account's data may not be in this edge's store of files.
 pub(crate) fn refusal(shared: &Shared, account: &Account) -> Option<RequestError> {
-    let (preferences, state) = (&account.restrictions.preferences, shared.state.load());
+    let preferences = &account.restrictions.preferences;
+    let state = shared.state.load();
     let here = shared.config.files.data_region.as_deref().unwrap_or(&shared.region);
     let is_inside = |region: &str| {
         let jurisdictions = state.config.defaults.jurisdictions.iter().filter(|(name, _)| name.eq_ignore_ascii_case(region));
@@ -81,7 +83,10 @@ pub(super) async fn send(worker: &Arc<Worker>, batch: &Batch, body: Bytes, progr
         Ok(None) => return Tried::Wait(UNDECIDED_WAIT),
         Err(stop) => return Tried::Stop(stop),
     };
-    let (runner, key, id_of_key, state) = (Arc::clone(worker), Arc::clone(&caller), batch.key.clone(), worker.shared.state.load_full());
+    let runner = Arc::clone(worker);
+    let key = Arc::clone(&caller);
+    let id_of_key = batch.key.clone();
+    let state = worker.shared.state.load_full();
     let is_outdated = move || {
         let has_same_key =
             runner.shared.keys.load().usable(&id_of_key, runner.shared.clock.unix_seconds()).is_ok_and(|now| Arc::ptr_eq(&now, &key));
@@ -124,9 +129,11 @@ pub(super) async fn collect(worker: &Arc<Worker>, batch: &Batch, body: Bytes, ag
     let (mut line, mut generation) = line_of(payer(&worker.shared, batch), || false);
     line.as_sent = Some(agreed.as_sent.clone());
     let http = request_of(worker, batch, body);
-    let (api, id) = (http.0.api, Arc::clone(&http.0.id));
+    let api = http.0.api;
+    let id = Arc::clone(&http.0.id);
     let reply = Box::pin(native::collect(worker, &line, http, agreed, result)).await;
-    let (is_rejected, (response, _)) = (reply.is_err(), response_of(reply, api, &id, &mut generation));
+    let is_rejected = reply.is_err();
+    let (response, _) = response_of(reply, api, &id, &mut generation);
     if response.uncharged.is_none() && is_rejected && response.status >= 500 {
         return None;
     }
@@ -143,7 +150,8 @@ pub(super) async fn collect(worker: &Arc<Worker>, batch: &Batch, body: Bytes, ag
 /// Who is charged for what a vendor has done, whatever has become of the key.
 pub(super) fn payer(shared: &Shared, batch: &Batch) -> Arc<Caller> {
     let former = |workspace| Arc::new(Caller::former(&batch.key, &batch.key_name, workspace));
-    let (key, owners) = (shared.keys.load().by_id(&batch.key).cloned(), Arc::clone(&shared.state.load().owners));
+    let key = shared.keys.load().by_id(&batch.key).cloned();
+    let owners = Arc::clone(&shared.state.load().owners);
     let in_workspace = std::iter::once_with(|| former(batch.workspace.as_deref()));
     key.into_iter().chain(in_workspace).find(|caller| caller.charged(&owners).is_ok()).unwrap_or_else(|| former(None))
 }

@@ -67,7 +67,8 @@ impl<'a> Log<'a> {
     pub(super) async fn append(&mut self, results: Vec<LineResult>) -> Result<bool> {
         results.iter().for_each(|result| count(&mut self.batch.progress, result));
         self.batch.progress.entry += 1;
-        let (entry, given_up) = (entry(&self.batch, &results), Instant::now() + STORE_OUTAGE);
+        let entry = entry(&self.batch, &results);
+        let given_up = Instant::now() + STORE_OUTAGE;
         loop {
             let began = Instant::now();
             match self.write(entry.clone()).await {
@@ -85,7 +86,8 @@ impl<'a> Log<'a> {
     }
 
     async fn write(&self, entry: Bytes) -> Result<bool> {
-        let (Progress { entry: number, writer, .. }, files) = (&self.batch.progress, self.files);
+        let Progress { entry: number, writer, .. } = &self.batch.progress;
+        let files = self.files;
         if self.has_ended_elsewhere().await? {
             return Ok(false);
         }
@@ -102,7 +104,8 @@ impl<'a> Log<'a> {
 /// The results in each entry: those of the output file, and those of the error file.
 pub(super) fn results<'a>(files: &'a Files, batch: &'a Batch) -> impl Stream<Item = Result<[Vec<u8>; 2]>> + Send + 'a {
     let read = futures_util::stream::iter(1..=batch.progress.entry).map(move |number| async move {
-        let (entry, mut both) = (files.get(&entry_name(batch, number)).await?.ok_or(StoreError::Missing)?, [Vec::new(), Vec::new()]);
+        let entry = files.get(&entry_name(batch, number)).await?.ok_or(StoreError::Missing)?;
+        let mut both = [Vec::new(), Vec::new()];
         for (mark, line) in entry.split_inclusive(|byte| *byte == b'\n').skip(1).filter_map(<[u8]>::split_first) {
             both[usize::from(*mark == ERROR)].extend_from_slice(line);
         }

@@ -32,11 +32,13 @@ pub(super) struct Response {
 }
 
 pub(super) fn of_response(batch: &Batch, lines: (u64, u64), custom_id: &str, response: Response) -> LineResult {
-    let (Response { status, id, body, uncharged }, custom_id) = (response, json!(custom_id));
+    let Response { status, id, body, uncharged } = response;
+    let custom_id = json!(custom_id);
     let kind = if status == 200 { Kind::Succeeded } else { Kind::Failed };
     let (before, after) = match (batch.format, kind) {
         (Format::Openai, _) => {
-            let (own, id) = (request_id(batch, lines), json!(id));
+            let own = request_id(batch, lines);
+            let id = json!(id);
             (
                 format!(r#"{{"id":"{own}","custom_id":{custom_id},"response":{{"status_code":{status},"request_id":{id},"body":"#),
                 r#"},"error":null}"#,

@@ -35,7 +35,8 @@ pub(super) async fn run(worker: &Arc<Worker>, files: &Arc<Files>, place: &Place)
         Err(error) => return Err(error),
     }
     let Some(log) = Log::take_over(files, batch, worker.shared.config.files.takeover_after).await? else { return Ok(()) };
-    let (batch, (updates, received)) = (log.batch.clone(), mpsc::channel(worker.shared.config.files.concurrency));
+    let batch = log.batch.clone();
+    let (updates, received) = mpsc::channel(worker.shared.config.files.concurrency);
     let (written, progress) = watch::channel(batch.progress.clone());
     let copy = files.promise();
     copy.add(files.list(&batch.work_folder()).await?.iter().map(|entry| entry.bytes).sum());
@@ -79,14 +80,21 @@ async fn write(
     mut updates: mpsc::Receiver<Sent>,
     written: watch::Sender<Progress>,
 ) -> Result<()> {
-    let (shared, mut looked) = (&worker.shared, None::<Instant>);
-    let (heartbeat, enough) = (shared.config.files.takeover_after / 4, shared.config.files.concurrency.div_ceil(2));
+    let shared = &worker.shared;
+    let mut looked = None::<Instant>;
+    let heartbeat = shared.config.files.takeover_after / 4;
+    let enough = shared.config.files.concurrency.div_ceil(2);
     loop {
-        let (mut stop, mut results, mut senders, mut bytes) = (None, Vec::new(), Vec::new(), 0);
+        let mut stop = None;
+        let mut results = Vec::new();
+        let mut senders = Vec::new();
+        let mut bytes = 0;
         if looked.is_none_or(|at| at.elapsed() >= LOOK_EVERY) && log.batch.progress.finalizing_at.is_none() {
-            (stop, looked) = (reason_to_stop(worker, files, &log.batch).await, Some(Instant::now()));
+            stop = reason_to_stop(worker, files, &log.batch).await;
+            looked = Some(Instant::now());
         }
-        let (progress, mut until) = (&mut log.batch.progress, Instant::now() + LOOK_EVERY.min(heartbeat));
+        let progress = &mut log.batch.progress;
+        let mut until = Instant::now() + LOOK_EVERY.min(heartbeat);
         stop = stop.filter(|_| progress.stop.is_none());
         while stop.is_none() && results.len() < enough && bytes < ENTRY_BYTES {
             let Ok(Some((update, sender))) = tokio::time::timeout_at(until, updates.recv()).await else { break };
@@ -233,8 +241,9 @@ impl Run<'_> {
     }
 
     async fn validate(&self) -> Result<Update> {
-        let (mut checker, mut problems, mut lines) =
-            (Checker::new(self.batch.format, &self.batch.endpoint), Vec::new(), pin!(self.lines()));
+        let mut checker = Checker::new(self.batch.format, &self.batch.endpoint);
+        let mut problems = Vec::new();
+        let mut lines = pin!(self.lines());
         while let Some(Line { number, text }) = lines.try_next().await? {
             problems.extend(checker.check(text.as_ref()).err().map(|problem| Problem { line: Some(number), ..problem }));
             if problems.len() == MOST_PROBLEMS || problems.last().is_some_and(|problem| problem.code == input::TOO_MANY) {
@@ -277,7 +286,8 @@ impl Run<'_> {
 
     /// Copies the results from the log into their files.
     async fn finalize(&self, mut batch: Batch) -> Result<Batch> {
-        let (owner, now) = (&self.batch.owner, self.worker.shared.clock.unix_seconds());
+        let owner = &self.batch.owner;
+        let now = self.worker.shared.clock.unix_seconds();
         // An edge that repeats this writes the same files.
         let ids = [1, 2].map(|number| ulid::Ulid(batch.id.parse::<ulid::Ulid>().unwrap_or_default().0 ^ number).to_string());
         let expires_at = now + batch.results_for;
@@ -302,7 +312,8 @@ impl Run<'_> {
         }
         let mut made = Vec::new();
         for ((writer, id), kind) in writers.into_iter().zip(ids).zip(["output", "error"]) {
-            let (content, filename) = (writer.finish().await?, format!("{}_{kind}.jsonl", batch.public_id()));
+            let content = writer.finish().await?;
+            let filename = format!("{}_{kind}.jsonl", batch.public_id());
             let file = (content.bytes > 0).then(|| File {
                 id,
                 filename,
@@ -316,7 +327,9 @@ impl Run<'_> {
             }
             made.push(file);
         }
-        (batch.progress.errors, batch.progress.output, batch.progress.ended_at) = (made.pop().flatten(), made.pop().flatten(), Some(now));
+        batch.progress.errors = made.pop().flatten();
+        batch.progress.output = made.pop().flatten();
+        batch.progress.ended_at = Some(now);
         Ok(batch)
     }
 
@@ -326,7 +339,8 @@ impl Run<'_> {
 
     /// Input that is lost stops the batch like any other cause, so that what vendors have got is still collected and charged.
     fn pending(&self) -> impl Stream<Item = Result<Pending>> + Send {
-        let (done, mut first) = (self.progress.borrow().clone(), 1);
+        let done = self.progress.borrow().clone();
+        let mut first = 1;
         let readable = self.lines().filter_map(move |line| async move {
             if line.as_ref().is_err_and(StoreError::is_loss) {
                 self.update(Update::Stop(Stop::InputLost)).await;

@@ -102,7 +102,8 @@ impl<'a> Vendor<'a> {
     pub(super) async fn create(&self, tag: &str, path: &str, input: &[u8]) -> Result<Remote> {
         let body = match self.format {
             Format::Openai => {
-                let (file, endpoint) = (self.upload(tag, input).await?, format!("/v1{path}"));
+                let file = self.upload(tag, input).await?;
+                let endpoint = format!("/v1{path}");
                 json!({ "input_file_id": file, "endpoint": endpoint, "completion_window": "24h", "metadata": { "tidegate": tag } })
                     .to_string()
                     .into()
@@ -118,7 +119,8 @@ impl<'a> Vendor<'a> {
     /// The batches that a creation without a response may have made, since `tried_at`. OpenAI's is certain. Anthropic's have no name, so
     /// these are all of the same size.
     pub(super) async fn find(&self, tag: &str, tried_at: u64, lines: usize) -> Result<Vec<String>> {
-        let (mut found, mut after) = (Vec::new(), String::new());
+        let mut found = Vec::new();
+        let mut after = String::new();
         for _ in 0..MOST_PAGES {
             let page = self.json(Method::GET, &format!("{}?limit=100{after}", self.batches()), None).await?;
             let batches = page["data"].as_array().ok_or_else(|| unavailable("the list of batches cannot be read"))?;
@@ -152,7 +154,8 @@ impl<'a> Vendor<'a> {
     /// Deletes the files that were uploaded for a batch that does not exist.
     pub(super) async fn delete_uploads(&self, tag: &str) -> Result<()> {
         if self.format == Format::Openai {
-            let (files, name) = (self.json(Method::GET, "/files?purpose=batch&limit=1000", None).await?, format!("{tag}.jsonl"));
+            let files = self.json(Method::GET, "/files?purpose=batch&limit=1000", None).await?;
+            let name = format!("{tag}.jsonl");
             for id in
                 files["data"].as_array().into_iter().flatten().filter(|file| file["filename"] == name).filter_map(|file| id_of(&file["id"]))
             {
@@ -214,7 +217,8 @@ impl<'a> Vendor<'a> {
     }
 
     async fn json(&self, method: Method, path: &str, body: Option<(&'static str, Vec<u8>)>) -> Result<Value> {
-        let (mut body, mut json) = (self.send(method, path, body).await?, Vec::new());
+        let mut body = self.send(method, path, body).await?;
+        let mut json = Vec::new();
         while let Some(chunk) =
             tokio::time::timeout(TIMEOUT, body.data()).await.map_err(unavailable)?.filter(|_| json.len() < MOST_JSON_BYTES)
         {
@@ -225,7 +229,8 @@ impl<'a> Vendor<'a> {
 
     async fn send(&self, method: Method, path: &str, body: Option<(&'static str, Vec<u8>)>) -> Result<ResponseBody> {
         // On a kept-alive connection, a creation could be sent twice.
-        let (origin, (content_type, body)) = (self.provider.unpooled(), body.unzip());
+        let origin = self.provider.unpooled();
+        let (content_type, body) = body.unzip();
         let outgoing = Outgoing {
             method,
             uri: format!("{}{path}", origin.base_path).try_into().map_err(unavailable)?,

@@ -59,7 +59,8 @@ impl Gate {
 
     /// See [`Limiter::enqueue`].
     pub(crate) fn enqueue(self: &Arc<Self>, claim: Claim, bytes: usize, max_wait: Duration) -> Result<Wait, Duration> {
-        let ((waiter, passed), mut state) = (oneshot::channel(), self.state.lock());
+        let (waiter, passed) = oneshot::channel();
+        let mut state = self.state.lock();
         let ticket = state.limiter.enqueue(claim, bytes, max_wait, waiter, self.epoch.elapsed())?;
         self.changed.notify_one();
         Ok(Wait { gate: Arc::clone(self), ticket, passed, is_first: !std::mem::replace(&mut state.is_releasing, true) })
@@ -106,7 +107,8 @@ impl Pass {
 
     /// The request was sent. Without what it has `used`, the estimate stands.
     pub(crate) fn settle(mut self, used: Option<Tokens>) {
-        (self.claim, self.used) = (used.and(self.claim), used);
+        self.claim = used.and(self.claim);
+        self.used = used;
     }
 }
 

@@ -64,14 +64,17 @@ impl Accounting {
         let reporting = link.map(|link| reporting(config, &link.edge, &cluster_level));
         let mesh_totals = reporting.as_ref().map(|reporting| MeshTotals::new(Arc::clone(&reporting.unsent)));
         let (ledger, unfinished) = {
-            let (config, threads) = (config.ledger.clone(), config.workers.wanted());
-            let (directory, gate) = (directory.clone(), Arc::clone(&gate));
+            let threads = config.workers.wanted();
+            let config = config.ledger.clone();
+            let directory = directory.clone();
+            let gate = Arc::clone(&gate);
             tokio::task::spawn_blocking(move || Ledger::start(&config, threads, directory, clock, ledger_metrics, gate, reporting))
                 .await
                 .map_err(|error| std::io::Error::other(format!("reading the journal: {error}")))??
         };
         let ledger = Arc::new(ledger);
-        let (settling, passing_on) = (Tasks::new(), Tasks::new());
+        let settling = Tasks::new();
+        let passing_on = Tasks::new();
         // Ends with the edge, after it has sent to the store what is queued.
         let stopped = settling.shutdown().clone();
         settling.spawn("quota", async move { gate_worker.run(stopped.requested()).await });
@@ -122,8 +125,10 @@ fn totals_source(config: &EdgeConfig, ledger: &Arc<Ledger>, passing_on: &Tasks) 
 
 /// How this edge reports its usage, once the cluster is at the feature level for it.
 fn reporting(config: &EdgeConfig, edge: &str, level: &Arc<ClusterLevel>) -> Reporting {
-    let (open, level) = (if config.ledger.end_users { Increments::with_end_users() } else { Increments::default() }, Arc::clone(level));
-    let (same_level, has_line_items) = (Arc::clone(&level), config.ledger.line_items);
+    let open = if config.ledger.end_users { Increments::with_end_users() } else { Increments::default() };
+    let level = Arc::clone(level);
+    let same_level = Arc::clone(&level);
+    let has_line_items = config.ledger.line_items;
     let unsent = Unsent::new(config.ledger.directory.clone(), open, move || level.get() >= Some(FeatureLevel::V3));
     Reporting {
         unsent: Arc::new(unsent.with_line_items(move || has_line_items && same_level.get() >= Some(FeatureLevel::V4))),

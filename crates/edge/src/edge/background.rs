@@ -36,7 +36,8 @@ impl Background<'_> {
             run_query: EdgeSource::new(shared, readiness).for_control_nodes(),
         };
         // Ends with the edge, after the journal's end was acknowledged.
-        let (endpoints, dial) = (link.endpoints.clone(), Arc::clone(&services.dial));
+        let endpoints = link.endpoints.clone();
+        let dial = Arc::clone(&services.dial);
         passing_on.spawn("usage", usage::report(Arc::clone(shared), endpoints, dial, passing_on.shutdown().clone()));
         tasks.spawn("usage-import", usage::import_from_redis(Arc::clone(shared), tasks.shutdown().clone()));
         tasks.spawn("usage-resend", usage::resend_after_restore(Arc::clone(shared), tasks.shutdown().clone()));
@@ -51,7 +52,8 @@ impl Background<'_> {
     pub(super) fn require_ledger(&self) {
         let Self { shared, readiness, tasks, .. } = *self;
         if shared.config.ledger.required {
-            let (written, directory) = (readiness.condition("ledger"), shared.config.ledger.directory.clone().unwrap_or_default());
+            let written = readiness.condition("ledger");
+            let directory = shared.config.ledger.directory.clone().unwrap_or_default();
             tasks.spawn("ledger-required", ledger::require(Arc::clone(&shared.ledger), directory, written, tasks.shutdown().clone()));
         }
     }

@@ -161,7 +161,8 @@ impl Edge {
             telemetry,
             config,
         });
-        let (draining, stop) = (Draining::default(), Shutdown::new());
+        let draining = Draining::default();
+        let stop = Shutdown::new();
         let (workers, threads) = Workers::start(shared.config.workers, &shared, &draining, &stop)?;
         let measured = certificates.iter().cloned().map(Watched::from).chain(identity.map(Watched::from)).collect();
         register_collectors(&registry, &shared, &workers, measured)?;

@@ -73,9 +73,11 @@ impl<'a> Writer<'a> {
 
 impl Content {
     pub(crate) fn read(&self, files: &Arc<Files>) -> impl Stream<Item = Result<Bytes>> + Send + use<> {
-        let (files, folder) = (Arc::clone(files), self.folder.clone());
+        let files = Arc::clone(files);
+        let folder = self.folder.clone();
         futures_util::stream::iter(0..self.parts).then(move |part| {
-            let (files, name) = (Arc::clone(&files), format!("{folder}{part}"));
+            let files = Arc::clone(&files);
+            let name = format!("{folder}{part}");
             async move { files.get(&name).await?.ok_or(StoreError::Missing) }
         })
     }

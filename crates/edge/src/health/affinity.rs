@@ -108,7 +108,9 @@ mod tests {
     #[test]
     fn only_the_copy_of_a_short_unnamed_request_is_not_hashed() {
         let table = AffinityTable::new();
-        let (first, second, long) = (&b"the first turn.."[..], &b"the second turn."[..], &[b'x'; UNCACHED_BYTES + 1][..]);
+        let first = &b"the first turn.."[..];
+        let second = &b"the second turn."[..];
+        let long = &[b'x'; UNCACHED_BYTES + 1][..];
         let placed = [Some(first), Some(second), None, None, Some(long), Some(long)].map(|body| table.placement(7, body));
         assert_eq!(placed, [Placement::MemoryThenHash; 6]);
         assert_eq!(table.placement(7, Some(second)), Placement::MemoryThenRandom);

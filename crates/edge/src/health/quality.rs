@@ -264,7 +264,8 @@ mod tests {
     #[test]
     fn an_edge_follows_the_leader_and_judges_by_itself_without_one() {
         let (quality, _) = Quality::new(true);
-        let (split, shadow) = (experiment(None), experiment(Some(Shadow { budget: 1, until: u64::MAX, judge: None })));
+        let split = experiment(None);
+        let shadow = experiment(Some(Shadow { budget: 1, until: u64::MAX, judge: None }));
         let state = || (quality.moves_traffic(), quality.steering().runs(1, &split, 0), quality.steering().runs(2, &shadow, 0));
         quality.step(&[], Timestamp(0), 0);
         assert_eq!(state(), (false, false, false));

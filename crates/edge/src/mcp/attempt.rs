@@ -109,7 +109,8 @@ impl Attempt {
             Self::Unobserved => {}
             Self::Observed(observed) => {
                 let Observed { client, mut plan, attempt } = *observed;
-                let (state, now) = (&client.state, client.now());
+                let state = &client.state;
+                let now = client.now();
                 let outcome = Outcome { retry_after, ..Outcome::new(end, now.since(attempt.started)) };
                 plan.ended(&state.snapshot, &state.health, &attempt, &outcome, now);
                 state.target(attempt.endpoint).metrics.attempt(end);
@@ -149,7 +150,8 @@ pub(super) enum Responded {
 
 /// Of the account's provider preferences, those about data apply. The others choose among the providers of a model.
 pub(super) fn plan(client: &Client, server: &Server) -> Result<Box<Plan>> {
-    let (state, own) = (&client.state, &client.account.restrictions.preferences);
+    let state = &client.state;
+    let own = &client.account.restrictions.preferences;
     let preferences = Preferences {
         data_regions: own.data_regions.clone(),
         zdr: own.zdr,

@@ -94,9 +94,11 @@ async fn initialize(client: &Arc<Client>, message: &Message) -> Result<Reply> {
     if capabilities.to_json().len() > MAX_CAPABILITIES {
         return Err(Failure::invalid(INVALID_PARAMS, format!("`capabilities` has more than {MAX_CAPABILITIES} bytes.")));
     }
-    let (mut session, servers) = (Session { id: client.id.to_string(), capabilities, links: Vec::new() }, client.servers());
+    let mut session = Session { id: client.id.to_string(), capabilities, links: Vec::new() };
+    let servers = client.servers();
     let opened = join_all(servers.iter().map(|server| observed(client, server, Link::open(client, server, Some(&session))))).await;
-    let (mut room, mut all_instructions) = (MAX_SEALED, Vec::new());
+    let mut room = MAX_SEALED;
+    let mut all_instructions = Vec::new();
     for (server, Opened { link, instructions }) in servers.iter().zip(opened).filter_map(|(server, opened)| Some((server, opened.ok()?))) {
         all_instructions.push((server, instructions));
         let entry = (Link::owner(client, server), link);
@@ -152,7 +154,9 @@ async fn list(client: &Arc<Client>, message: &Message, session: Option<&Session>
         Known::review(client, server, &mut tools).await;
         Ok(tools)
     };
-    let (mut all, mut unavailable, mut messages) = (Vec::new(), Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut unavailable = Vec::new();
+    let mut messages = Vec::new();
     for (server, listed) in servers.iter().zip(join_all(servers.iter().map(of_server)).await) {
         match listed {
             Ok(tools) => all.extend(tools.into_iter().map(|mut tool| {

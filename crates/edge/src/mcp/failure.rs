@@ -88,8 +88,10 @@ impl Failure {
 
     /// The response to the request with this `id`.
     pub(super) fn to_json(&self, id: Option<&Value>) -> String {
-        let ((status, error_type), mut data) = (self.label(), self.data.clone());
-        (data["status"], data["error_type"]) = (status.into(), error_type.into());
+        let (status, error_type) = self.label();
+        let mut data = self.data.clone();
+        data["status"] = status.into();
+        data["error_type"] = error_type.into();
         if let EdgeError::Policy { reason, .. } = &self.error {
             data["reason"] = (*reason).into();
         }

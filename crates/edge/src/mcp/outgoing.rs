@@ -101,7 +101,8 @@ impl Admissible for Outgoing<'_> {
     }
 
     fn subject(&self) -> Subject<'_> {
-        let (Client { worker, state, caller, id, .. }, model) = (self.client, Some(&self.server.target.model));
+        let Client { worker, state, caller, id, .. } = self.client;
+        let model = Some(&self.server.target.model);
         Subject { worker, state, caller, account: &self.account, id, model, user: None, is_handshake: self.kind == Kind::Protocol }
     }
 
@@ -128,18 +129,21 @@ impl Admissible for Outgoing<'_> {
         if let Some(cursor) = message.params.as_ref().and_then(|params| params.raw(CURSOR)).filter(|_| self.kind == Kind::Protocol) {
             document.edit("params", |params| params.set(CURSOR, cursor));
         }
-        (message.params, self.params) = (document.get("params"), document.get("headers").unwrap_or_default());
+        message.params = document.get("params");
+        self.params = document.get("headers").unwrap_or_default();
         document.retain(|name| name == "result" || name == "error");
         message.outcome = document;
         Ok(())
     }
 
     async fn reserve(&mut self) -> Result<ReservationGuard> {
-        let (Client { state, caller, id, timeout, .. }, quotas) = (self.client, &self.client.shared().quotas);
+        let Client { state, caller, id, timeout, .. } = self.client;
+        let quotas = &self.client.shared().quotas;
         if self.kind != Kind::Call {
             return Ok(ReservationGuard::nothing(quotas));
         }
-        let (model, provider) = (state.model(self.server.model), Some(self.server.name()));
+        let model = state.model(self.server.model);
+        let provider = Some(self.server.name());
         let price = Money::from_picodollars(model.ceiling.request.into());
         let demand = FixedDemand { model, provider, price, tokens: (0, 0), id, timeout: *timeout };
         Ok(quotas.reserve_fixed((caller, &self.account), demand).await.map_err(EdgeError::from)?)

@@ -95,7 +95,9 @@ impl Relay {
     /// Sends a call and streams its response, together with what the server asks in the meantime.
     pub(super) fn call_with(self, server_requests: ServerRequests, mut headers: Headers, message: Message) -> Reply {
         headers.extend(self.attempt.trace());
-        let (client, server, permit) = (Arc::clone(&self.client), self.server.clone(), self.permit);
+        let client = Arc::clone(&self.client);
+        let server = self.server.clone();
+        let permit = self.permit;
         let on_sent = self.attempt.on_sent();
         let response =
             Box::pin(
@@ -149,7 +151,9 @@ impl Relay {
 
     /// Makes a server's message ready for the client. False if the client does not get it.
     async fn edit(&mut self, message: &mut Object) -> Result<bool> {
-        let (client, server, is_response) = (&*self.client, &self.server, message.is_response());
+        let client = &*self.client;
+        let server = &self.server;
+        let is_response = message.is_response();
         let mut result = message.get::<Object>("result");
         if result.is_none() && message.has_object("result") {
             return Err(Failure::of_server(&server.target, AttemptEnd::Malformed, "sent a result with too many fields"));
@@ -196,7 +200,8 @@ impl Relay {
     /// Converts a message from the server's version and IDs to the client's. False if the client does not get it.
     async fn translate(&mut self, message: &mut Object) -> Result<bool> {
         let Mode::Linked { link, has_session, is_stateless } = &self.mode else { return Ok(true) };
-        let (client, server) = (&*self.client, &self.server);
+        let client = &*self.client;
+        let server = &self.server;
         if !message.is_response() {
             match message.id("id") {
                 None => {
@@ -250,7 +255,8 @@ impl Streaming {
 
     async fn relay_next(&mut self) -> Result<Option<Bytes>> {
         let client = Arc::clone(&self.relay.client);
-        let (shared, is_listening) = (client.shared(), matches!(self.relay.mode, Mode::Listening));
+        let shared = client.shared();
+        let is_listening = matches!(self.relay.mode, Mode::Listening);
         loop {
             let left = (client.received + self.relay.timeout.min(client.timeout)).since(client.now());
             if left.is_zero() {

@@ -45,14 +45,18 @@ impl Known {
 
     /// Compares listed tools with what is known of them, marks those that have changed, and removes those that the caller may not use.
     pub(super) async fn review(client: &Client, server: &Server, tools: &mut Vec<Object>) -> Self {
-        let (shared, loaded) = (client.shared(), Self::load(client, server).await);
-        let (is_loaded, mut known, now) = (loaded.is_ok(), loaded.unwrap_or_default(), shared.clock.unix_seconds());
+        let shared = client.shared();
+        let loaded = Self::load(client, server).await;
+        let is_loaded = loaded.is_ok();
+        let mut known = loaded.unwrap_or_default();
+        let now = shared.clock.unix_seconds();
         let mut is_edited = std::mem::replace(&mut known.day, now / DAY) != now / DAY;
         let mut seen = HashSet::new();
         tools.retain_mut(|listed| {
             // Of two definitions with one name, each would look like a change of the other.
             let Some(name) = listed.get::<String>("name").filter(|name| seen.insert(name.clone())) else { return false };
-            let (mut tool, before) = (Tool::of(listed), known.tools.get(&name));
+            let mut tool = Tool::of(listed);
+            let before = known.tools.get(&name);
             tool.changed_at = before.and_then(|before| if before.digest == tool.digest { before.changed_at } else { Some(now) });
             if let Some(at) = tool.changed_at.filter(|at| now < at + SHOWN_FOR) {
                 listed.edit("_meta", |meta| meta.set("tidegate/changedAt", at));
@@ -63,7 +67,8 @@ impl Known {
                 Some(before) if before.digest == tool.digest => return is_allowed,
                 Some(before) => {
                     shared.metrics.policy("mcp_tool", server.name(), "changed");
-                    let (before, after) = (&before.description, &tool.description);
+                    let before = &before.description;
+                    let after = &tool.description;
                     tracing::warn!(server = server.name(), tool = ?name, ?before, ?after, "the definition of an MCP tool has changed");
                 }
                 None if known.tools.len() >= MAX_TOOLS => return is_allowed,
@@ -88,7 +93,8 @@ impl Known {
     pub(super) fn note_call(&self, client: &Client, server: &Server, tool: &str) {
         let counted = if self.tools.contains_key(tool) { tool } else { "(not listed)" };
         client.shared().tools.note(server.name(), counted, ToolUse { calls: 1, changed_at: None });
-        let (name, now) = (format!("{}/{tool:.128}", server.name()), client.shared().clock.unix_seconds());
+        let name = format!("{}/{tool:.128}", server.name());
+        let now = client.shared().clock.unix_seconds();
         client.note(
             match self.tools.get(tool).and_then(|tool| tool.changed_at).map(|at| now.saturating_sub(at)).filter(|ago| *ago < SHOWN_FOR) {
                 Some(ago) => format!("{name:?} is called; its definition changed {} min ago", ago / 60),
@@ -128,7 +134,8 @@ impl Known {
 impl Tool {
     fn of(listed: &Object) -> Self {
         let description = listed.get::<String>("description").unwrap_or_default();
-        let (schema, mut headers) = (listed.raw("inputSchema").map_or("null", RawValue::get), Vec::new());
+        let schema = listed.raw("inputSchema").map_or("null", RawValue::get);
+        let mut headers = Vec::new();
         if schema.contains(HEADER) {
             find_headers(Checked::alone(schema), &mut String::new(), &mut headers);
         }
@@ -145,7 +152,9 @@ impl Tool {
 /// All pages of a server's list.
 pub(super) async fn fetch(client: &Client, server: &Server, link: &Link) -> Result<Vec<Object>> {
     let failed = |problem: String| Failure::of_server(&server.target, AttemptEnd::Malformed, problem);
-    let (mut tools, mut params, mut bytes) = (Vec::new(), Object::default(), 0);
+    let mut tools = Vec::new();
+    let mut params = Object::default();
+    let mut bytes = 0;
     for _ in 0..MAX_PAGES {
         let page = link.ask(client, server, LIST, params.clone()).await?;
         let page = match page {

@@ -65,7 +65,8 @@ pub(super) async fn send_reporting(
     on_sent: Option<OnSent>,
 ) -> Result<Response> {
     let failed = |end, problem: &str| Failure::of_server(&server.target, end, problem);
-    let (provider, shared) = (&server.target.provider, client.shared());
+    let provider = &server.target.provider;
+    let shared = client.shared();
     let inquiry = Inquiry::of(&client.worker.pool, provider, &client.state.config.providers, shared.clock.unix_seconds());
     let mut inquiry = inquiry.ok_or_else(|| failed(AttemptEnd::Unauthorized, "has no usable credential"))?;
     inquiry.on_sent = on_sent;
@@ -124,7 +125,8 @@ pub(super) async fn send_reporting(
             .map(|seconds| Duration::from_secs(seconds.into()));
         return Err(failure);
     }
-    let (session, limit) = (head.fields.text(SESSION).map(str::to_owned), shared.config.limits.response_bytes);
+    let session = head.fields.text(SESSION).map(str::to_owned);
+    let limit = shared.config.limits.response_bytes;
     if status.is_success() && head.fields.text("content-type").is_some_and(|kind| kind.starts_with("text/event-stream")) {
         let events = Events { body, parser: Parser::default(), server: server.clone(), limit };
         return Ok(Response { status, session, body: Body::Events(Box::new(events)) });

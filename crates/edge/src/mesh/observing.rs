@@ -17,7 +17,8 @@ pub(crate) async fn run(shared: Arc<Shared>, stop: Shutdown) {
             () = stop.requested() => return,
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
-        let (state, now) = (shared.state.load(), Timestamp(shared.clock.micros()));
+        let state = shared.state.load();
+        let now = Timestamp(shared.clock.micros());
         shared.observers.judge_slowness(&state, now);
         shared.observers.judge_failures(&state, &shared.region_health, now);
         shared.observers.look(&state, &shared.region_health, now);

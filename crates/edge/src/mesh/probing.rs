@@ -27,7 +27,8 @@ use turns::Turns;
 pub(crate) async fn run(shared: Arc<Shared>, workers: Arc<Workers>, stop: Shutdown) {
     // A connection pool of its own: the pools of the workers never cross threads.
     let pool = Pool::new(Tasks::new());
-    let (mut turns, mut paid) = (Turns::default(), Paid::default());
+    let mut turns = Turns::default();
+    let mut paid = Paid::default();
     loop {
         // Dropping the second branch is safe: what is due is looked up anew each time, and a response counts when it is there.
         tokio::select! {
@@ -35,7 +36,8 @@ pub(crate) async fn run(shared: Arc<Shared>, workers: Arc<Workers>, stop: Shutdo
             () = stop.requested() => return,
             () = async {
                 tokio::time::sleep(LOOK_EVERY).await;
-                let (state, now) = (shared.state.load_full(), Timestamp(shared.clock.micros()));
+                let state = shared.state.load_full();
+                let now = Timestamp(shared.clock.micros());
                 let settings = state.snapshot.settings();
                 if !settings.probe_hosts && settings.probe_spend_per_day == 0.0 {
                     return;

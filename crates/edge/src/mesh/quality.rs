@@ -53,7 +53,9 @@ fn read<T: DeserializeOwned>(path: PathBuf) -> Option<T> {
 
 /// Analyzes four times a second, until `stop`.
 pub(crate) async fn analyze(shared: Arc<Shared>, stop: Shutdown) {
-    let (path, mut saved, mut is_failing) = (file(&shared), (0, 0), false);
+    let path = file(&shared);
+    let mut saved = (0, 0);
+    let mut is_failing = false;
     let mut kept = None;
     while !stop.is_requested() {
         // The timeout only ends the wait.
@@ -62,7 +64,8 @@ pub(crate) async fn analyze(shared: Arc<Shared>, stop: Shutdown) {
         keep_directives(&shared, &mut kept).await;
         let Some(path) = path.clone() else { continue };
         let records = {
-            let (mut own, now_ms) = (shared.quality.own(), shared.clock.unix_millis());
+            let mut own = shared.quality.own();
+            let now_ms = shared.clock.unix_millis();
             if own.version() == saved.0 && now_ms < saved.1 + SAVE_EVERY_MS && !stop.is_requested() {
                 continue;
             }

@@ -69,7 +69,8 @@ impl HealthLink {
     /// Tests this edge itself, and reports what happened since the last report. Nothing is taken while it could not be sent (without `has_room`),
     /// or too many reports are unacknowledged: what happens then stays in the counts of the next one.
     pub(crate) fn report(&mut self, shared: &Shared, has_room: bool) -> Option<HealthReport> {
-        let (state, now) = (shared.state.load(), Timestamp(shared.clock.micros()));
+        let state = shared.state.load();
+        let now = Timestamp(shared.clock.micros());
         let suspect = self.examine(shared, &state, now);
         if !has_room {
             return None;

@@ -15,7 +15,8 @@ use crate::spend::quota::{Bound, MeshRegion, Restored, Spent, budgets, restore};
 /// Ends with the edge.
 pub(crate) async fn keep_restored(shared: Arc<Shared>, stopped: Shutdown) {
     let remote = !matches!(shared.config.quota.store, StoreConfig::Memory);
-    let (mut rounds, mut counters) = (Rounds::default(), Counters::default());
+    let mut rounds = Rounds::default();
+    let mut counters = Counters::default();
     let mut all_at = Instant::now();
     loop {
         // Dropping the losing branches is safe: a notice that nobody waited for is kept.
@@ -110,7 +111,8 @@ struct Counters {
 
 impl Counters {
     async fn tell(&mut self, shared: &Shared, after_a_loss: bool, bound: Bound) {
-        let (keys, state) = (shared.keys.load_full(), shared.state.load_full());
+        let keys = shared.keys.load_full();
+        let state = shared.state.load_full();
         // A new edge has its keys a moment before their owners.
         if shared.config.control.is_some() && state.config.revision == 0 {
             return;
@@ -120,7 +122,8 @@ impl Counters {
         let users = shared.quotas.users.active(shared.clock.unix_seconds());
         let spent =
             Spent { own: &shared.ledger.shared_totals(), region: shared.totals.region(), retention, state: &state, probing, users, bound };
-        let (gate, now) = (shared.quotas.gate(), shared.clock.unix_micros());
+        let gate = shared.quotas.gate();
+        let now = shared.clock.unix_micros();
         let (mut due, mut restored) = budgets(&keys, &spent, &self.restored, now);
         // What these usage totals include must be settled with the store first, or it would count twice.
         let settled = if after_a_loss { gate.all_settled_after_loss(SETTLED_WITHIN).await } else { gate.all_settled(SETTLED_WITHIN).await };
@@ -249,7 +252,8 @@ mod tests {
         while let Some((round, pause)) = rounds.next {
             assert!(!rounds.heeds_doubt(), "a store that keeps saying so is not told faster");
             assert!(round < 2 || pause > before, "{pause:?} after {before:?}");
-            (done, before) = (done + 1, pause);
+            done = done + 1;
+            before = pause;
             rounds.done(true);
         }
         assert_eq!(done, PAUSES.len());

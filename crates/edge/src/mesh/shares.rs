@@ -23,7 +23,8 @@ use crate::shared::Shared;
 pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutdown) {
     let mut reporter = ShareReporter::new(Arc::clone(&shares), fastrand::u64(..));
     let remote = shared.config.quota.is_shared();
-    let (mut sent, mut pools) = (0, pools::Reporter::default());
+    let mut sent = 0;
+    let mut pools = pools::Reporter::default();
     loop {
         // Dropping the losing branches is safe: a stop stays requested, a need is kept, and the rest is a timer.
         tokio::select! {
@@ -39,7 +40,8 @@ pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutd
         if !shared.share_link.is_linked() {
             continue;
         }
-        let (is_shared, pools) = (shared.state.load().owners.is_shared(), pools.due(&shared.state.load()));
+        let is_shared = shared.state.load().owners.is_shared();
+        let pools = pools.due(&shared.state.load());
         let due = if is_shared { reporter.due(monotonic(), store_now(&shared)) } else { Vec::new() };
         if due.is_empty() && pools.is_empty() && (!is_shared || monotonic().saturating_sub(sent) < HEARTBEAT) {
             continue;

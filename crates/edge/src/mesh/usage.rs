@@ -68,7 +68,8 @@ struct Sender<'a> {
 
 impl Sender<'_> {
     async fn run(&mut self) {
-        let (unsent, mut cluster) = (self.totals.unsent(), self.totals.cluster());
+        let unsent = self.totals.unsent();
+        let mut cluster = self.totals.cluster();
         loop {
             if unsent.next().is_empty() || !unsent.is_wanted() {
                 // All branches only wait, and a notice that nobody took is kept.

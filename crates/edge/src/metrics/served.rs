@@ -168,7 +168,8 @@ impl Collector for Served {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let (pairs, unused) = (self.0.pairs.lock(), Pair::default());
+        let pairs = self.0.pairs.lock();
+        let unused = Pair::default();
         let families = FAMILIES.iter().map(|family| {
             let mut shown = MetricFamily::default();
             shown.set_name(family.name.to_owned());
@@ -309,14 +310,16 @@ mod tests {
 
     #[test]
     fn a_distribution_is_shown_as_a_histogram_of_the_registry_would_be() {
-        let (ours, theirs) = (Registry::new(), Registry::new());
+        let ours = Registry::new();
+        let theirs = Registry::new();
         let served = Served::new().unwrap();
         ours.register(Box::new(served.clone())).unwrap();
         let options = |family: &Family, bounds: &[f64]| HistogramOpts::new(family.name, family.help).buckets(bounds.to_vec());
         let first_token = HistogramVec::new(options(&FAMILIES[0], LONG), PAIR).unwrap();
         theirs.register(Box::new(first_token.clone())).unwrap();
         for (provider, model) in [("b", "x"), ("a", "y"), ("a", "x")] {
-            let (pair, other) = (served.pair(&provider.into(), &model.into()), first_token.with_label_values(&[provider, model]));
+            let pair = served.pair(&provider.into(), &model.into());
+            let other = first_token.with_label_values(&[provider, model]);
             for millis in [0, 5, 6, 250, 251, 3_000, 600_000, 600_001, 900_000] {
                 pair.first_token(Duration::from_millis(millis));
                 other.observe(Duration::from_millis(millis).as_secs_f64());

@@ -330,7 +330,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         if self.sent > 0 {
             ready!(Pin::new(&mut self.stream).poll_flush(context))?;
             self.sent = 0;
-            (self.large, self.tail) = (Bytes::new(), b"");
+            self.large = Bytes::new();
+            self.tail = b"";
             self.out.clear();
         }
         Poll::Ready(Ok(()))
@@ -370,7 +371,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                         self.out.extend_from_slice(&chunk);
                         self.out.extend_from_slice(frame.end_of_chunk(&chunk, last));
                     } else {
-                        (self.large, self.tail) = (chunk, frame.end_of_chunk(b"x", last));
+                        self.large = chunk;
+                        self.tail = frame.end_of_chunk(b"x", last);
                     }
                     if last {
                         relayed.written = Written::All;

@@ -30,7 +30,8 @@ impl MemoryWatch {
         let watch = Self::default();
         if let Some(limit) = MemoryLimit::find().filter(|_| share > 0.0) {
             watch.0.limit.get_or_init(|| limit.bytes());
-            let (short, shutdown) = (watch.clone(), tasks.shutdown().clone());
+            let short = watch.clone();
+            let shutdown = tasks.shutdown().clone();
             tasks.spawn("memory-watch", async move {
                 let mut tick = tokio::time::interval(LOOK_EVERY);
                 loop {
@@ -79,7 +80,8 @@ mod tests {
 
     #[test]
     fn requests_are_refused_while_memory_is_short() {
-        let (watch, in_flight) = (MemoryWatch::default(), Arc::default());
+        let watch = MemoryWatch::default();
+        let in_flight = Arc::default();
         assert!(InFlight::take(&in_flight, 10, &watch).is_ok());
         watch.set(true);
         assert!(matches!(InFlight::take(&in_flight, 10, &watch), Err(EdgeError::Saturated { .. })));

@@ -54,7 +54,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_worker_goes_on_and_abandoned_work_is_told_to_stop() {
-        let ((begin, has_begun), (stop, has_stopped)) = (oneshot::channel(), oneshot::channel());
+        let (begin, has_begun) = oneshot::channel();
+        let (stop, has_stopped) = oneshot::channel();
         let work = offload(0, move |is_abandoned| {
             begin.send(()).unwrap();
             let was_told = (0..10_000).any(|_| {

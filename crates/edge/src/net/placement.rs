@@ -6,13 +6,16 @@
 
 /// Number of the worker that should run a connection which worker `here` accepted. `open` has the open connections of each, in order.
 pub(crate) fn place(here: usize, open: impl Iterator<Item = usize>) -> usize {
-    let (mut own, mut fewest, mut idlest) = (0, usize::MAX, here);
+    let mut own = 0;
+    let mut fewest = usize::MAX;
+    let mut idlest = here;
     for (number, open) in open.enumerate() {
         if number == here {
             own = open;
         }
         if open < fewest {
-            (fewest, idlest) = (open, number);
+            fewest = open;
+            idlest = number;
         }
     }
     let clearly_more = own > fewest.saturating_add(EVEN_FEW + own / EVEN_SHARE);
@@ -57,7 +60,10 @@ mod tests {
     #[test]
     fn connections_that_come_and_go_evenly_stay_where_they_came() {
         // Two workers, 64 open, one ends and one comes, each where chance will have it.
-        let (mut random, mut open, mut moved, mut uneven) = (fastrand::Rng::with_seed(7), [32_usize; 2], 0, 0);
+        let mut random = fastrand::Rng::with_seed(7);
+        let mut open = [32_usize; 2];
+        let mut moved = 0;
+        let mut uneven = 0;
         for _ in 0..10_000 {
             let ended = usize::from(random.usize(0..64) >= open[0]);
             open[ended] -= 1;

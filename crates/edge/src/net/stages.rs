@@ -62,7 +62,8 @@ mod tests {
 
     /// The order in which requests with bodies of these sizes pass through three stages.
     async fn order(requests: &[(&'static str, usize)]) -> String {
-        let (passed, tasks) = (Arc::new(Mutex::new(Vec::new())), Tasks::new());
+        let passed = Arc::new(Mutex::new(Vec::new()));
+        let tasks = Tasks::new();
         for &(request, body) in requests {
             let passed = Arc::clone(&passed);
             tasks.spawn("request", async move {

@@ -113,7 +113,8 @@ impl ReadBuffer {
         into.put_slice(&left[..taken]);
         self.taken += taken;
         if self.taken == self.bytes.len() {
-            (self.bytes, self.taken) = (Vec::new(), 0);
+            self.bytes = Vec::new();
+            self.taken = 0;
         }
     }
 }
@@ -138,7 +139,8 @@ impl TlsStream<Client> {
 
 impl<S: Session> TlsStream<S> {
     fn over(socket: TcpStream, session: S) -> Self {
-        let (begun, unsent) = (Vec::new(), Vec::new());
+        let begun = Vec::new();
+        let unsent = Vec::new();
         Self { socket, session: Box::new(session), begun, heard: ReadBuffer::default(), unsent, sent: 0, owes: false, ended: false }
     }
 
@@ -220,7 +222,9 @@ impl<S: Session> TlsStream<S> {
                 sent => self.sent += sent,
             }
         }
-        (self.unsent, self.sent, self.owes) = (Vec::new(), 0, false);
+        self.unsent = Vec::new();
+        self.sent = 0;
+        self.owes = false;
         Poll::Ready(Ok(()))
     }
 
@@ -344,7 +348,8 @@ impl<S: Session> AsyncWrite for TlsStream<S> {
         ready!(self.poll_owed(context))?;
         RECORDS.with_borrow_mut(|records| {
             let (records, together) = records.split_at_mut(HALF);
-            let (mut length, mut rest) = (0, &[][..]);
+            let mut length = 0;
+            let mut rest = &[][..];
             for slice in slices {
                 let taken = slice.len().min(RECORD - length);
                 together[length..length + taken].copy_from_slice(&slice[..taken]);

@@ -119,7 +119,8 @@ impl ChunkStream for Relay {
                     return Poll::Ready(Some(chunk));
                 }
                 end => {
-                    (self.body, self.is_broken) = (None, !matches!(end, Some(None)));
+                    self.body = None;
+                    self.is_broken = !matches!(end, Some(None));
                     self.settle();
                 }
             }

@@ -205,7 +205,8 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
     generation.end_attempt(failed.end, details);
     let provider = &state.target(attempt.endpoint).provider;
     if let Some(reason) = state.health.block_reason(attempt.credential).filter(|reason| known != Some(*reason)) {
-        let (provider, credential) = (&provider.info.slug, state.credential_name(attempt.credential));
+        let provider = &provider.info.slug;
+        let credential = state.credential_name(attempt.credential);
         tracing::warn!(%provider, %credential, reason = reason.as_str(), "a provider rejects a credential: correct or replace it");
     }
     failures.push(&provider.name, attempt.model, failed);
@@ -223,16 +224,20 @@ pub(crate) async fn prepare(
     attempt: AttemptPlan,
     adaptation: Adaptation,
 ) -> Result<Prepared, Box<AttemptFailure>> {
-    let (bytes, shared) = (ask.call.as_sent().len(), &generation.worker.shared);
+    let bytes = ask.call.as_sent().len();
+    let shared = &generation.worker.shared;
     let encoded = if bytes < LARGE_DOCUMENT {
         encode_attempt(shared, &generation.context.state, ask, (&attempt, adaptation))
     } else {
-        let (shared, state, ask) = (Arc::clone(shared), Arc::clone(&generation.context.state), Arc::clone(ask));
+        let shared = Arc::clone(shared);
+        let state = Arc::clone(&generation.context.state);
+        let ask = Arc::clone(ask);
         Box::pin(offload(bytes, move |_| encode_attempt(&shared, &state, &ask, (&attempt, adaptation)))).await
     };
     let (mut encoded, form) = encoded.map_err(not_encodable)?;
     let state = &*generation.context.state;
-    let (target, dialect) = (state.target(attempt.endpoint), form.dialect);
+    let target = state.target(attempt.endpoint);
+    let dialect = form.dialect;
     if (adaptation.adds_version || target.provider.needs_version.load(Ordering::Relaxed)) && !encoded.path.starts_with("//") {
         encoded.path.insert_str(0, resend::version(dialect));
     }
@@ -385,7 +390,8 @@ async fn read_whole(
     prepared: &Prepared,
     rate: Option<RateHint>,
 ) -> Result<Found, Box<AttemptFailure>> {
-    let (target, limit) = (prepared.target(), shared.config.limits.response_bytes);
+    let target = prepared.target();
+    let limit = shared.config.limits.response_bytes;
     let empty_room = || shared.room(prepared.context.caller.membership.workspace.as_deref(), Urgency::Foreground);
     let (bytes, room) = match collect(body, limit, empty_room).await {
         Ok(collected) => collected,
@@ -406,7 +412,9 @@ async fn read_whole(
     let completion = if bytes.len() < LARGE_DOCUMENT {
         read_completion(prepared.form, bytes, Some(&ask.call), &prepared.stamp)
     } else {
-        let (form, ask, stamp) = (prepared.form, Arc::clone(ask), prepared.stamp.clone());
+        let form = prepared.form;
+        let ask = Arc::clone(ask);
+        let stamp = prepared.stamp.clone();
         Box::pin(offload(bytes.len(), move |_| read_completion(form, bytes, Some(&ask.call), &stamp))).await
     };
     let completion = completion.map_err(|failure| {

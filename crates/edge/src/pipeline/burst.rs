@@ -63,7 +63,8 @@ mod tests {
 
     /// Milliseconds of pause before each read. A read is its gap in microseconds, or 0 if it finds nothing.
     async fn pauses(in_flight: usize, reads: &[u64]) -> Vec<u128> {
-        let (mut burst, mut pauses) = (Burst::default(), Vec::new());
+        let mut burst = Burst::default();
+        let mut pauses = Vec::new();
         for &gap in reads {
             let before = Instant::now();
             poll_fn(|context| burst.poll_pause(context)).await;

@@ -39,7 +39,8 @@ pub(crate) fn is_unlimited(generation: &Generation, next: &Next) -> bool {
 /// The first attempt from `next` on that may be sent.
 pub(crate) async fn admit(generation: &mut Generation, load: Load, mut next: Next) -> Result<Next, NoCapacity> {
     // The attempts that found no room, and the pass that waiting has earned.
-    let (mut full, mut earned): (Vec<(AttemptPlan, Limit)>, Option<Pass>) = (Vec::new(), None);
+    let mut full: Vec<(AttemptPlan, Limit)> = Vec::new();
+    let mut earned: Option<Pass> = None;
     loop {
         match next {
             Next::Attempt(attempt) if may_take(generation, &attempt, full.first()) => {
@@ -161,14 +162,16 @@ fn sent(generation: &mut Generation, attempt: AttemptPlan, limit: Option<&Limit>
         generation.passes().spilled_from.clone_from(&limit.pool);
     }
     if let Some(pool) = limit.and_then(|limit| limit.pool.as_ref()) {
-        let (waited, priority) = (generation.passes().waited, generation.context.flow().priority);
+        let waited = generation.passes().waited;
+        let priority = generation.context.flow().priority;
         generation.worker.shared.metrics.pools.sent(&pool.name, priority, waited);
     }
     Next::Attempt(attempt)
 }
 
 fn count(generation: &Generation, endpoint: EndpointIndex, limit: &Limit, outcome: Outcome) {
-    let (shared, context) = (&generation.worker.shared, &generation.context);
+    let shared = &generation.worker.shared;
+    let context = &generation.context;
     let target = context.state.target(endpoint);
     let limited_by = match &limit.pool {
         Some(pool) => {
@@ -211,7 +214,8 @@ async fn wait_at_most(generation: &mut Generation, load: Load, limit: &Limit, ma
     let claim = generation.claim(limit, load.max_output);
     let began = generation.now();
     let deferral = generation.deferral();
-    let (shared, caller) = (Arc::clone(&generation.worker.shared), Arc::clone(&generation.context.caller));
+    let shared = Arc::clone(&generation.worker.shared);
+    let caller = Arc::clone(&generation.context.caller);
     let key_failure = || shared.keys.load().usable(&caller.public_id, shared.clock.unix_seconds()).err();
     // The holder of a token is not among the keys.
     let has_key = key_failure().is_none();
@@ -246,7 +250,8 @@ async fn wait_at_most(generation: &mut Generation, load: Load, limit: &Limit, ma
 /// Waits for the end of a vendor's `Retry-After`, if that is soon. Without a pool, only a request does whose user has not caused it, and it
 /// then has a pass. `None` if it has not waited.
 async fn outlast_block(generation: &mut Generation, load: Load) -> Option<Option<Pass>> {
-    let (context, now) = (Arc::clone(&generation.context), generation.now());
+    let context = Arc::clone(&generation.context);
+    let now = generation.now();
     let state = &context.state;
     let (until, endpoint, credential): (Timestamp, _, _) = generation.plan()?.first_unblocked(&state.snapshot, &state.health, now)?;
     let limit = state.target(endpoint).limits.get()?.of(credential)?;

@@ -112,7 +112,8 @@ async fn ask(_: Permit, ModelRequest { worker, state, call, .. }: &ModelRequest<
     let mut request: BTreeMap<String, &RawValue> = tidegate_json::from_slice(call.as_sent()).ok()?;
     request.insert("model".to_owned(), &upstream_model);
     let request = serde_json::to_vec(&request).ok()?;
-    let (origin, now) = (&target.provider.origin, worker.shared.clock.unix_seconds());
+    let origin = &target.provider.origin;
+    let now = worker.shared.clock.unix_seconds();
     let inquiry = Inquiry::of(&worker.pool, &target.provider, &state.config.providers, now)?;
     let response = inquiry.body(origin, &format!("{}/messages/count_tokens", origin.base_path), Some(request.into())).await;
     let response = response.inspect_err(|problem| tracing::debug!(problem, "tokens are estimated")).ok()?;

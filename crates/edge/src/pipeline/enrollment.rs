@@ -58,7 +58,8 @@ pub(crate) fn tally(shared: &Shared, experiment: &ActiveExperiment, workspace: O
 
 /// The split, variant and group of a generation, if its id was stamped for this owner.
 pub(crate) fn stamped<'a>(id: &str, state: &'a RoutingState, owner: &Caller) -> Option<(&'a ActiveExperiment, Variant, u8)> {
-    let (id, workspace) = (parse(id)?, owner.account().workspace.clone());
+    let id = parse(id)?;
+    let workspace = owner.account().workspace.clone();
     let mut splits = state.experiments.iter().filter(|one| !one.is_shadow() && one.config.includes(workspace.as_deref()));
     let split = splits.find(|split| check(id & !CHECK_BITS, split, state, owner) == id & CHECK_BITS)?;
     let place = (id >> PLACE_SHIFT) as u8;

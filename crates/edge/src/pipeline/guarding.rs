@@ -42,7 +42,9 @@ impl Guard {
         let guardrails = account.rules.as_ref()?.guardrails.clone()?;
         let (kind, owner) = account.workspace.as_ref().map_or(("key", caller.counted_as()), |workspace| ("workspace", workspace));
         let redactor = Redactor::new(worker.shared.storage.derive(&[b"placeholders", kind.as_bytes(), owner.as_bytes()]));
-        let (worker, state, caller) = (Arc::clone(worker), Arc::clone(state), Arc::clone(caller));
+        let worker = Arc::clone(worker);
+        let state = Arc::clone(state);
+        let caller = Arc::clone(caller);
         Some(Box::new(Self { worker, state, caller, id: Arc::clone(id), model: Arc::clone(model), guardrails, redactor, reason: None }))
     }
 
@@ -80,7 +82,9 @@ impl Guard {
         if texts.document_len() < LONG_SCAN {
             return self.redactor.edit_all(scanner(&self.guardrails), texts);
         }
-        let (guardrails, mut redactor, mut taken) = (Arc::clone(&self.guardrails), self.redactor.clone(), std::mem::take(texts));
+        let guardrails = Arc::clone(&self.guardrails);
+        let mut redactor = self.redactor.clone();
+        let mut taken = std::mem::take(texts);
         (self.redactor, *texts) = offload(taken.document_len(), move |is_abandoned| {
             redactor.edit_all_until(scanner(&guardrails), &mut taken, &is_abandoned);
             (redactor, taken)
@@ -99,7 +103,8 @@ impl Guard {
             let Some(check) = &config.external else { continue };
             let checked = tokio::time::timeout(check.timeout, external::ask(self, config, check, texts, direction)).await;
             if let Err(problem) = checked.unwrap_or_else(|_| Err(format!("no response within {:?}", check.timeout))) {
-                let (shared, result) = (&self.worker.shared, if check.fails_open { "failed_open" } else { "failed_closed" });
+                let shared = &self.worker.shared;
+                let result = if check.fails_open { "failed_open" } else { "failed_closed" };
                 shared.metrics.policy("guardrail_service", &config.name, result);
                 shared.notes.add(&self.id, format!("guardrail {}: {result} for the {}: {problem}", config.name, direction.as_str()));
                 if !check.fails_open {
@@ -137,8 +142,10 @@ impl Guard {
         }
         // Nothing reads the stand-in: the filter comes back, or the stream is dropped.
         let mut taken = std::mem::replace(filter, StreamFilter::new(tidegate_wire::Api::Chat, tidegate_wire::Framing::Events));
-        let (guardrails, mut redactor, chunk, mut ready) =
-            (Arc::clone(&self.guardrails), self.redactor.clone(), chunk.cloned(), out.split());
+        let guardrails = Arc::clone(&self.guardrails);
+        let mut redactor = self.redactor.clone();
+        let chunk = chunk.cloned();
+        let mut ready = out.split();
         let filtered;
         (filtered, *filter, self.redactor, *out) = Box::pin(offload(bytes, move |_| {
             (filter_events(&mut taken, chunk.as_ref(), (&guardrails.responses, &mut redactor), &mut ready), taken, redactor, ready)

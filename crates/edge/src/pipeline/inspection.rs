@@ -49,8 +49,11 @@ impl Case {
             self.facts.usage = None;
         }
         let Self { shared, context, recording, facts, sampled, enrollment } = &self;
-        let (state, call, sampling) = (&context.state, &recording.input.call, sampled.sampling);
-        let (target, endpoint) = (state.target(sampled.attempt.endpoint), state.endpoint(sampled.attempt.endpoint));
+        let state = &context.state;
+        let call = &recording.input.call;
+        let sampling = sampled.sampling;
+        let target = state.target(sampled.attempt.endpoint);
+        let endpoint = state.endpoint(sampled.attempt.endpoint);
         let tool_calls = self.tool_calls();
         if let Some(verdict) = tool_calls.filter(|_| sampling.counts_tool_calls) {
             target.metrics.tool_calls(verdict);
@@ -124,7 +127,9 @@ impl Case {
     /// Whether this turn hit the prompt cache if it should have, and whether the next one is to be checked instead.
     fn cache_hit(&self) -> (Option<bool>, bool) {
         let Self { shared, context, recording, facts, sampled, .. } = self;
-        let (endpoint, call, key) = (context.state.endpoint(sampled.attempt.endpoint), &recording.input.call, sampled.sampling.keys.cache);
+        let endpoint = context.state.endpoint(sampled.attempt.endpoint);
+        let call = &recording.input.call;
+        let key = sampled.sampling.keys.cache;
         let is_cacheable = |tokens: u64| tokens >= CACHED_TOKENS && endpoint.price.rewards_stickiness();
         let Some(usage) = facts.usage.as_ref().filter(|usage| is_cacheable(usage.prompt_tokens)) else { return (None, false) };
         let prefix = call.conversation_hash() ^ call.tools_bytes();

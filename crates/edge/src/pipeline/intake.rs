@@ -86,7 +86,8 @@ pub(crate) async fn read_large(
     workspace: Option<&str>,
     worker: &Worker,
 ) -> Result<Bytes, EdgeError> {
-    let (limits, spares) = (&worker.shared.config.limits, &worker.spares);
+    let limits = &worker.shared.config.limits;
+    let spares = &worker.spares;
     let announced = announced(&body);
     if announced.is_some_and(|bytes| bytes > limits.body_bytes) {
         return Err(Unreadable::BodyTooLarge { limit: limits.body_bytes }.into());

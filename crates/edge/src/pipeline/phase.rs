@@ -172,7 +172,8 @@ impl ModelRequest<'_> {
     /// Opens the generation of this request. From here on the request gets a record, however it ends. `plan` is `None` if no provider is called.
     #[inline]
     fn open(mut self, (permit, held): Granted, plan: Option<Box<Plan>>) -> (Box<Generation>, Arc<AttemptInput>, ResponseHeaders) {
-        let (shared, call) = (&self.worker.shared, self.call);
+        let shared = &self.worker.shared;
+        let call = self.call;
         let review = self.filter.as_mut().and_then(|filter| filter.begin_review());
         let headers =
             ResponseHeaders { id: Arc::clone(&self.arrived.id), limits: self.limit_headers, unknown: self.unknown, filter: self.filter };

@@ -76,8 +76,10 @@ pub(crate) type NotReceived = Box<(EdgeError, Option<Arc<Caller>>)>;
 /// No byte of the body is read without a valid key, or while the edge is overloaded.
 #[inline]
 pub(crate) async fn receive(worker: &Worker, sender: Sender<'_>, api: Api, http: Request) -> Result<Received, NotReceived> {
-    let (Request { head, body }, shared) = (http, &worker.shared);
-    let (limits, received) = (&shared.config.limits, Timestamp(shared.clock.micros()));
+    let Request { head, body } = http;
+    let shared = &worker.shared;
+    let limits = &shared.config.limits;
+    let received = Timestamp(shared.clock.micros());
     let (caller, places) = match sender {
         Sender::Client(connection) => {
             let caller = authenticate_for_models(shared, connection, &head.fields, received);

@@ -188,7 +188,8 @@ mod tests {
 
     #[test]
     fn the_budget_holds_hundreds_of_long_streams_and_is_given_back() {
-        let (budget, all) = (Arc::default(), events(2_000));
+        let budget = Arc::default();
+        let all = events(2_000);
         let record = |_| {
             let mut stream = stream(&budget);
             all.chunks(210).all(|chunk| stream.add(chunk, MAX_OF_ONE)).then_some(stream)

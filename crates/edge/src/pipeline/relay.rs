@@ -144,8 +144,8 @@ impl ChunkStream for Relay {
                     Poll::Ready(Step::More(bytes)) => return Poll::Ready(Some(bytes)),
                     Poll::Ready(Step::Last(bytes)) => {
                         self.timer = None;
-                        let (review, next) =
-                            (relaying.generation.pending_review(), relaying.body.take().map_or(Phase::Done, Phase::Lingering));
+                        let review = relaying.generation.pending_review();
+                        let next = relaying.body.take().map_or(Phase::Done, Phase::Lingering);
                         match review {
                             Some(review) => review.hold(Box::new(std::mem::replace(&mut self.phase, next))),
                             None => self.phase = next,
@@ -173,7 +173,8 @@ impl Relay {
         match outcome {
             Ok(Committed { generation, response: UpstreamResponse::Stream(stream) }) => {
                 // The head went out before the changes were known, so a comment in the stream names them.
-                let (changed, mut note) = (generation.changed(), BytesMut::new());
+                let changed = generation.changed();
+                let mut note = BytesMut::new();
                 if let Some(changed) = changed.as_ref().and_then(|changed| changed.to_str().ok()) {
                     self.api.write_note(generation.context.arrived.path.framing, CHANGED.as_str(), changed, &mut note);
                 }

@@ -151,7 +151,8 @@ impl Session {
     }
 
     async fn check(&mut self) -> Result<(), Closing> {
-        let (shared, now) = (&self.worker.shared, Instant::now());
+        let shared = &self.worker.shared;
+        let now = Instant::now();
         self.credential.caller(shared).map_err(|error| match error {
             EdgeError::Auth(AuthFailure::Unknown) | EdgeError::Guessing => Closing::Failed(EdgeError::Auth(AuthFailure::Revoked)),
             error => Closing::Failed(error),
@@ -165,7 +166,8 @@ impl Session {
             return Err(Closing::Draining);
         }
         if now - self.pinged_at >= PING_EVERY {
-            (self.pinged_at, self.unanswered) = (now, self.unanswered + 1);
+            self.pinged_at = now;
+            self.unanswered = self.unanswered + 1;
             return if self.unanswered > MOST_UNANSWERED { Err(Closing::Left) } else { self.send(Message::Ping(Bytes::new())).await };
         }
         Ok(())

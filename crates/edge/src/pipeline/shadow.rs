@@ -104,9 +104,11 @@ impl Shadow {
 
     /// The variant that wins in both orders, or `Some(None)` for a tie. `None` without a verdict.
     async fn judge(&self, copy: Arc<Recording>) -> Option<Option<Variant>> {
-        let (state, account) = (&self.context.state, self.context.caller.account());
+        let state = &self.context.state;
+        let account = self.context.caller.account();
         let judge = self.experiment().judge.filter(|judge| self.input().policy.allows(state, *judge))?;
-        let (shared, original) = (Arc::clone(&self.worker.shared), Arc::clone(&self.original));
+        let shared = Arc::clone(&self.worker.shared);
+        let original = Arc::clone(&self.original);
         let prepare = move || {
             let guardrails = account.rules.as_ref().and_then(|rules| rules.guardrails.as_deref());
             if guardrails.is_some_and(Guardrails::has_response_service) {
@@ -115,7 +117,8 @@ impl Shadow {
             let all = [Transcript::of_request(&original.input.call), original.response()?, copy.response()?];
             // The responses have not passed the guardrails.
             let [conversation, responses @ ..] = if guardrails.is_some() { masked(&shared, account.tenant, guardrails, all)? } else { all };
-            let (conversation, [one, other]) = (conversation.bounded(CONVERSATION_BYTES), responses.map(|one| one.bounded(RESPONSE_BYTES)));
+            let conversation = conversation.bounded(CONVERSATION_BYTES);
+            let [one, other] = responses.map(|one| one.bounded(RESPONSE_BYTES));
             Some([question(&conversation, &one, &other)?, question(&conversation, &other, &one)?])
         };
         let [first, second] = tokio::task::spawn_blocking(prepare).await.ok()??;

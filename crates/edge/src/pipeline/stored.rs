@@ -133,7 +133,8 @@ impl<'a> Conversations<'a> {
             None if previous.is_none() => return Ok((body, None)),
             None => Items::default(),
         };
-        let (mut whole, mut input) = (Items::default(), Input::default());
+        let mut whole = Items::default();
+        let mut input = Input::default();
         if let Some(id) = &previous {
             let id: String = parse(id, "previous_response_id", "a string")?;
             let gone = || missing("previous_response_id", "response", &id, 400);
@@ -184,7 +185,8 @@ impl<'a> Conversations<'a> {
 
     /// The IDs and items of these turns and all before them. `None` if one is missing.
     async fn turns(&self, latest: &[String]) -> Result<Option<(Vec<String>, Items)>, EdgeError> {
-        let (mut wanted, mut newest_first) = (latest.to_vec(), Vec::new());
+        let mut wanted = latest.to_vec();
+        let mut newest_first = Vec::new();
         while !wanted.is_empty() {
             let stored = try_join_all(wanted.iter().map(|id| self.turn(id))).await?;
             for (id, turn) in std::mem::take(&mut wanted).into_iter().zip(stored).rev() {
@@ -194,7 +196,8 @@ impl<'a> Conversations<'a> {
                 newest_first.push((id, items));
             }
         }
-        let (mut ids, mut all) = (Vec::new(), Items::default());
+        let mut ids = Vec::new();
+        let mut all = Items::default();
         for (id, items) in newest_first.into_iter().rev() {
             ids.push(id);
             all.push(items.as_str());
@@ -239,7 +242,8 @@ impl<'a> Conversations<'a> {
 
     /// Changes the number of responses that directly continue this one, and returns it.
     async fn count_continuations(&self, id: &str, change: i64) -> Result<i64, String> {
-        let (shared, name) = (self.shared, self.name("continuations", id));
+        let shared = self.shared;
+        let name = self.name("continuations", id);
         shared.storage.add(&name, self.owner, change, shared.config.storage.responses_ttl, shared.evictions()).await
     }
 
@@ -249,7 +253,9 @@ impl<'a> Conversations<'a> {
             return Ok(run);
         }
 
-        let (mut resolved, mut seen, mut repeated) = (Items::default(), HashSet::new(), 0);
+        let mut resolved = Items::default();
+        let mut seen = HashSet::new();
+        let mut repeated = 0;
         for batch in references.chunks(AT_ONCE) {
             let names: HashSet<Name> = batch.iter().map(|(_, id)| self.name("item", id)).collect();
             let get = |name: Name| async move { Ok::<_, String>((name, self.shared.storage.get(&name).await?)) };
@@ -276,12 +282,15 @@ impl<'a> Conversations<'a> {
     }
 
     async fn store(&self, input: &Input, response: &str) -> Result<(), String> {
-        let (config, Head { id, output, .. }) = (&self.shared.config.storage, head(response));
-        let (size, ttl) = (input.bytes + response.len(), config.responses_ttl);
+        let config = &self.shared.config.storage;
+        let Head { id, output, .. } = head(response);
+        let size = input.bytes + response.len();
+        let ttl = config.responses_ttl;
         if size > config.entry_bytes {
             return Err(format!("the conversation has {size} bytes, and `storage.entry_bytes` is {}", config.entry_bytes));
         }
-        let (earlier, added) = (&input.earlier, input.added.as_str());
+        let earlier = &input.earlier;
+        let added = input.added.as_str();
         let record = match &earlier[earlier.len().saturating_sub(LISTED_TURNS)..] {
             [] => r#"{"input":["#.to_owned(),
             listed => format!(r#"{{"earlier":{},"added":["#, json!(listed)),
@@ -383,7 +392,8 @@ impl Pending {
                 continue;
             };
             let start = response.as_ptr().addr() - event.as_ptr().addr();
-            let (before, after) = (&event[..start], &event[start + response.len()..]);
+            let before = &event[..start];
+            let after = &event[start + response.len()..];
             let (response, is_stored) = self.finish(shared, id, response).await;
             if !is_stored {
                 Api::Responses.write_note(Framing::Events, CHANGED.as_str(), "store", out);

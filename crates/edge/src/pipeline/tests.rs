@@ -35,7 +35,8 @@ struct Fixture {
 
 impl Fixture {
     async fn start(limit: Dimension) -> Self {
-        let (provider, folder) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), tempfile::tempdir().unwrap());
+        let provider = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let folder = tempfile::tempdir().unwrap();
         let mut mesh = testing::mesh(1, MODEL);
         mesh.providers[0].info.base_url = format!("http://{}/v1", provider.local_addr().unwrap());
         mesh.endpoints[0].context_length = 1_000;
@@ -66,7 +67,8 @@ impl Fixture {
 
     /// A chat request that has been read.
     async fn read(&self, body: &Value) -> ModelRequest<'_> {
-        let (worker, bearer) = (self.edge.worker().unwrap(), format!("Bearer {KEY}"));
+        let worker = self.edge.worker().unwrap();
+        let bearer = format!("Bearer {KEY}");
         let head = Head::of(Method::POST, "/v1/chat/completions", "", [("authorization", bearer.as_bytes())]);
         let connection = ConnectionInfo { peer: SocketAddr::from(([127, 0, 0, 1], 1)), is_tls: false };
         let arrived = arrive(&worker.shared, Api::Chat);

@@ -29,7 +29,9 @@ pub(crate) async fn own_account(
     if name.is_some_and(|name| name.len() > MAX_NAME) {
         return Err(RequestError::invalid("user", format!("`user` is longer than {MAX_NAME} bytes")).into());
     }
-    let (users, key, now) = (&shared.quotas.users, caller.counted_as(), shared.clock.unix_seconds());
+    let users = &shared.quotas.users;
+    let key = caller.counted_as();
+    let now = shared.clock.unix_seconds();
     let user = match users.get(key, name.unwrap_or_default(), account, now) {
         Some(known) => known,
         None => {
@@ -49,7 +51,9 @@ pub(crate) async fn own_account(
 /// Raises the account's budgets to what the ledger says. What cannot be read now is left to the task that restores all budgets.
 async fn restore_spend(shared: &Shared, state: &RoutingState, caller: &Caller, account: &Account) {
     let mut due = Budgets::default();
-    let (own, retention, now) = (shared.ledger.shared_totals(), shared.config.ledger.retention(), shared.clock.unix_micros());
+    let own = shared.ledger.shared_totals();
+    let retention = shared.config.ledger.retention();
+    let now = shared.clock.unix_micros();
     let spent =
         Spent { own: &own, region: shared.totals.region(), retention, state, probing: None, users: Vec::new(), bound: Bound::Upper };
     due.add(caller.counted_as(), account, &spent, now, &mut |_, period| Some(period.start));

@@ -31,7 +31,8 @@ pub(super) async fn models(
             slots = inquiry.json(replica, &at_root(replica, "props"), None).await.ok().and_then(|props| number(&props["total_slots"]))
         }
         Some("ollama") => {
-            let (path, deadline) = (at_root(replica, "api/show"), Instant::now() + DESCRIBE_ALL);
+            let path = at_root(replica, "api/show");
+            let deadline = Instant::now() + DESCRIBE_ALL;
             for model in &mut models {
                 let show = inquiry.json(replica, &path, Some(json!({ "model": model.name }).to_string().into()));
                 match (timeout_at(deadline, show).await, known.iter().find(|known| known.name == model.name)) {

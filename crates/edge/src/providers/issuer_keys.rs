@@ -18,7 +18,8 @@ use crate::shared::Shared;
 
 /// One fetch. After a failure the known keys stay.
 pub(super) async fn refresh(shared: Arc<Shared>, config: IssuerConfig, keys: Arc<SigningKeys>) {
-    let (began, file) = (shared.clock.unix_seconds(), file_of(&shared, &config));
+    let began = shared.clock.unix_seconds();
+    let file = file_of(&shared, &config);
     if let Some(copy) = file.as_ref().filter(|_| keys.is_empty()).and_then(|file| std::fs::read(file).ok()) {
         // A damaged copy is replaced below.
         let _ = keys.replace(&copy);

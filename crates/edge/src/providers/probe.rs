@@ -16,7 +16,8 @@ use crate::net::upstream::Pool;
 /// # Errors
 /// What is wrong: the name, the proxy, the connection, TLS, the identity or the credential.
 pub async fn probe(config: &ProviderConfig, credential: &CredentialConfig, now: u64) -> Result<Option<Vec<String>>, String> {
-    let (provider, pool) = (Provider::of(config, None)?, Pool::new(Tasks::new()));
+    let provider = Provider::of(config, None)?;
+    let pool = Pool::new(Tasks::new());
     let vendor = config.info.inherits.as_deref().unwrap_or(&config.info.slug);
     // The clouds list other things than deployments and inference profiles, and listing needs rights that calling does not.
     let is_cloud = ["amazon-bedrock", "azure", "google-vertex"].iter().any(|cloud| vendor.starts_with(cloud));

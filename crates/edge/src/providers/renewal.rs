@@ -20,7 +20,8 @@ pub(crate) async fn run(shared: Arc<Shared>, tasks: Tasks) {
 }
 
 fn start_due(shared: &Arc<Shared>, tasks: &Tasks) {
-    let (state, now) = (shared.state.load(), shared.clock.unix_seconds());
+    let state = shared.state.load();
+    let now = shared.clock.unix_seconds();
     for identity in state.identities.values().filter(|identity| identity.is_due(now)) {
         let identity = Arc::clone(identity);
         until_shutdown(tasks, "token", async move { identity.renew(now).await });

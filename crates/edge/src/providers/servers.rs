@@ -25,14 +25,16 @@ const MAX_REPLICAS: usize = 256;
 
 /// Runs until `tasks` shut down. `first` is dropped when the servers of the first configuration have all been asked once.
 pub(crate) async fn run(shared: Arc<Shared>, tasks: Tasks, first: oneshot::Sender<()>) {
-    let (pool, mut first) = (Pool::new(tasks.clone()), Some(Arc::new(first)));
+    let pool = Pool::new(tasks.clone());
+    let mut first = Some(Arc::new(first));
     // Each server has a task of its own, so that a slow one delays no other. The task holds a clone of the value while it runs.
     let mut watched: HashMap<String, Arc<()>> = HashMap::new();
     loop {
         watched.retain(|_, running| Arc::strong_count(running) > 1);
         for slug in shared.state.load().servers.keys().filter(|slug| !watched.contains_key(*slug)).cloned().collect::<Vec<_>>() {
             let running = Arc::clone(watched.entry(slug.clone()).or_default());
-            let (work, stop) = (watch(Arc::clone(&shared), Arc::clone(&pool), slug, first.clone()), tasks.shutdown().clone());
+            let work = watch(Arc::clone(&shared), Arc::clone(&pool), slug, first.clone());
+            let stop = tasks.shutdown().clone();
             // Dropping the work is safe: what it has found is stored in single steps.
             tasks.spawn("server", async move {
                 tokio::select! {
@@ -52,7 +54,9 @@ pub(crate) async fn run(shared: Arc<Shared>, tasks: Tasks, first: oneshot::Sende
 
 /// Ends when the configuration no longer has this server.
 async fn watch(shared: Arc<Shared>, pool: Arc<Pool>, slug: String, mut first: Option<Arc<oneshot::Sender<()>>>) {
-    let (mut discovered_at, mut problem, mut has_metrics) = (Instant::now(), None, true);
+    let mut discovered_at = Instant::now();
+    let mut problem = None;
+    let mut has_metrics = true;
     loop {
         let state = shared.state.load_full();
         let Some((provider, server)) = state.servers.get(&slug).and_then(|provider| Some((provider, provider.server.as_deref()?))) else {
@@ -78,7 +82,9 @@ async fn watch(shared: Arc<Shared>, pool: Arc<Pool>, slug: String, mut first: Op
             if let Some(problem) = latest.as_ref().filter(|_| problem.is_none()) {
                 tracing::warn!(provider = slug, problem, "discovery failed; the known models stay");
             }
-            (discovered_at, problem, has_metrics) = (Instant::now(), latest, true);
+            discovered_at = Instant::now();
+            problem = latest;
+            has_metrics = true;
         }
         compile(&shared);
         drop(first.take());
@@ -86,7 +92,8 @@ async fn watch(shared: Arc<Shared>, pool: Arc<Pool>, slug: String, mut first: Op
             let all = replicas.all.load_full();
             // A reading that takes longer is out of date.
             let read = |replica: &Arc<Replica>| {
-                let (inquiry, origin) = (&inquiry, Arc::clone(&replica.origin));
+                let inquiry = &inquiry;
+                let origin = Arc::clone(&replica.origin);
                 async move { tokio::time::timeout(TICK, engines::waiting(inquiry, &origin)).await }
             };
             let readings = join_all(all.iter().map(read)).await;
@@ -102,7 +109,8 @@ async fn watch(shared: Arc<Shared>, pool: Arc<Pool>, slug: String, mut first: Op
 
 /// Takes what it can find, and returns the first failure.
 async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> {
-    let (provider, found) = (inquiry.provider, &server.found);
+    let provider = inquiry.provider;
+    let found = &server.found;
     let known = found.replicas.all.load_full();
     let replica = |(host, port): (String, u16)| {
         let same = known.iter().find(|replica| replica.origin.host == host && replica.origin.port == port);
@@ -113,7 +121,8 @@ async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> 
         Err(problem) => (Arc::clone(&known), Some(problem)),
     };
     let mut has_listed = false;
-    let (mut models, before) = (Vec::new(), found.models.load_full());
+    let mut models = Vec::new();
+    let before = found.models.load_full();
     for (replica, response) in all.iter().zip(join_all(all.iter().map(|replica| engines::models(inquiry, &replica.origin, &before))).await)
     {
         if response.is_ok() || Shortage::now().is_none() {

@@ -38,7 +38,8 @@ pub(crate) fn start(shared: Arc<Shared>, tasks: &Tasks) {
     let Some(mut alerts) = shared.quotas.alerts.take_receiver() else { return };
     let sender = Arc::new(Sender { shared, pool: Pool::new(tasks.clone()), claimant: format!("{:032x}", fastrand::u128(..)) });
     super::outage_alerts::start(Arc::clone(&sender), tasks);
-    let (places, each) = (Arc::new(Semaphore::new(AT_ONCE)), tasks.clone());
+    let places = Arc::new(Semaphore::new(AT_ONCE));
+    let each = tasks.clone();
     until_shutdown(tasks, "alerts", async move {
         while let (Ok(place), Some(alert)) = (Arc::clone(&places).acquire_owned().await, alerts.recv().await) {
             let sender = Arc::clone(&sender);
@@ -77,7 +78,8 @@ impl Sender {
                 if !is_ours {
                     return Ok("sent_elsewhere");
                 }
-                let (state, now) = (self.shared.state.load_full(), self.shared.clock.unix_seconds());
+                let state = self.shared.state.load_full();
+                let now = self.shared.clock.unix_seconds();
                 post(&self.pool, &state, now, (webhook, id, body)).await.map(|()| "sent")
             };
             match attempt.await {
@@ -187,7 +189,8 @@ fn of_spend(UnusualSpend { id, key_name, workspace, growth }: &UnusualSpend) -> 
 fn of_budget(alert: &BudgetEvent, region: Option<&str>) -> (String, Value) {
     let limit = &alert.bucket.limit;
     let usd = |micro: i128| Money::from_picodollars(micro.max(0) * 1_000_000);
-    let (amount, remaining) = (usd(limit.amount.into()), usd(alert.remaining.into()));
+    let amount = usd(limit.amount.into());
+    let remaining = usd(alert.remaining.into());
     let parts =
         [("user", alert.user.as_deref()), ("models", limit.model.as_deref()), ("providers", limit.provider.as_deref()), ("region", region)];
     let details: String = parts.iter().filter_map(|(name, value)| Some(format!(", {name} `{}`", (*value)?))).collect();

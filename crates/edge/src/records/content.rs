@@ -94,7 +94,8 @@ impl ContentSink {
         made.map_err(|error| named("content directory", &directory, &error))?;
         let (queue, stored) = sync_channel(waiting);
         let writer = std::thread::Builder::new().name("content".to_owned()).spawn({
-            let (directory, dropped) = (directory.clone(), dropped.clone());
+            let directory = directory.clone();
+            let dropped = dropped.clone();
             move || write_all(&directory, &stored, &dropped)
         })?;
         Ok(Self { queue: Mutex::new(Some(queue)), on: true, writer: Mutex::new(Some(writer)), dropped })

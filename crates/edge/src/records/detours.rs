@@ -66,7 +66,8 @@ impl Detours {
     fn note_throttled(&self, endpoint: &Arc<str>, now_ms: u64) {
         let mut all = self.throttled.lock();
         let (requests, last_ms) = all.entry(Arc::clone(endpoint)).or_default();
-        (*requests, *last_ms) = (if now_ms < *last_ms + THROTTLED_FOR_MS { requests.saturating_add(1) } else { 1 }, now_ms);
+        *requests = if now_ms < *last_ms + THROTTLED_FOR_MS { requests.saturating_add(1) } else { 1 };
+        *last_ms = now_ms;
     }
 
     /// The names of the endpoints that are throttled now.

@@ -30,7 +30,8 @@ pub(crate) struct Messages {
 
 impl Errors {
     pub(crate) fn keep(&self, error: KeptError) {
-        let (error, mut kept) = (Arc::new(error), self.0.lock());
+        let error = Arc::new(error);
+        let mut kept = self.0.lock();
         let _oldest = if kept.len() >= KEPT { kept.pop_front() } else { None };
         kept.push_back(error);
     }

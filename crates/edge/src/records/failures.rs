@@ -147,7 +147,8 @@ impl Failures {
 
     /// Notes the counters at the start of a minute, and drops what is older than an hour.
     pub(crate) fn mark(&self, counts: RequestCounts, now_ms: u64) {
-        let (start_ms, mut marks) = (start_of(now_ms), self.marks.lock());
+        let start_ms = start_of(now_ms);
+        let mut marks = self.marks.lock();
         let is_kept = |at: u64| at <= start_ms && start_ms - at < KEPT_MS;
         self.minutes.lock().retain(|at, _| is_kept(*at));
         marks.retain(|(at, _)| is_kept(*at));
@@ -159,7 +160,8 @@ impl Failures {
 
     /// `counts` are the counters now.
     pub(crate) fn list(&self, query: &FailureQuery, counts: &RequestCounts, now_ms: u64) -> FailureList {
-        let (marks, minutes) = (self.marks.lock(), self.minutes.lock().clone());
+        let marks = self.marks.lock();
+        let minutes = self.minutes.lock().clone();
         let mut series = BTreeMap::new();
         let ends = marks.iter().skip(1).map(|(_, counts)| counts).chain([counts]);
         for ((start_ms, at_start), at_end) in marks.iter().zip(ends) {

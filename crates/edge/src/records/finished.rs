@@ -70,7 +70,9 @@ impl<'a> Finished<'a> {
 
     /// The record for the journal and for `GET /generation`.
     pub(crate) fn record(&self) -> Record<'a> {
-        let (context, facts, bill) = (self.context, self.facts, self.bill);
+        let context = self.context;
+        let facts = self.facts;
+        let bill = self.bill;
         let served = serving_attempt(self.attempts);
         let target = served.map(|note| context.state.target(note.plan.endpoint));
         let since_received = |at: Option<Timestamp>| at.map(|at| micros(at - self.times.received));

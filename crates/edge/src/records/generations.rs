@@ -63,7 +63,8 @@ impl Generations {
 
     /// The ids of the finished generations among the latest `most`, in no order.
     pub(crate) fn ids(&self, most: u64, now: Timestamp) -> Vec<String> {
-        let (next, slots) = (self.next.load(Ordering::Relaxed), self.slots.len() as u64);
+        let next = self.next.load(Ordering::Relaxed);
+        let slots = self.slots.len() as u64;
         let id = |number: u64| {
             let slot = self.slots[(number % slots) as usize].lock();
             let id = slot.as_ref().filter(|packed| now - packed.ended < self.ttl)?.id;

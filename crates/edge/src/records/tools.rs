@@ -11,7 +11,8 @@ pub(crate) struct Tools(Mutex<BTreeMap<ToolName, ToolUse>>);
 impl Tools {
     /// `tool` is a name that the server has chosen.
     pub(crate) fn note(&self, server: &str, tool: &str, used: ToolUse) {
-        let (name, mut all) = (ToolName { server: server.to_owned(), tool: format!("{tool:.128}") }, self.0.lock());
+        let name = ToolName { server: server.to_owned(), tool: format!("{tool:.128}") };
+        let mut all = self.0.lock();
         if all.len() < MOST || all.contains_key(&name) {
             let known = all.entry(name).or_default();
             *known = ToolUse { calls: known.calls + used.calls, changed_at: known.changed_at.max(used.changed_at) };

@@ -62,7 +62,8 @@ impl Shared {
     #[cold]
     pub(crate) fn count_failure(&self, request: &Failed<'_>, error: &EdgeError, fault: &Fault) {
         let cause = self.cause_of(error, fault).filter(|cause| *cause != FailureCause::Timeout || !request.is_impatient);
-        let (messages, now_ms) = (Messages::of(fault.message(), error.provider_message(), request.retention), self.clock.unix_millis());
+        let messages = Messages::of(fault.message(), error.provider_message(), request.retention);
+        let now_ms = self.clock.unix_millis();
         self.errors.keep(KeptError { id: Arc::clone(request.id), failed_ms: now_ms, cause, messages });
         let Some(cause) = cause else { return };
         let kind = FailureKind {

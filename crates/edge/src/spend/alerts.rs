@@ -66,7 +66,9 @@ impl Alerts {
     /// Queues an alert for the webhooks of the limit's owner and of the levels above it.
     #[cold]
     pub(crate) fn raise(&self, level: Level, (bucket, remaining): (&Arc<Bucket>, i64), limits: &LimitSet, caller: &Caller, now_us: u64) {
-        let (limit, account, subject) = (&bucket.limit, caller.account(), limits.subject());
+        let limit = &bucket.limit;
+        let account = caller.account();
+        let subject = limits.subject();
         let (Some(rules), Some(window)) = (&account.rules, limit.dimension.window().filter(|_| limit.dimension.is_spend())) else { return };
         let period = limit.period(now_us, window);
         for (_, webhook) in rules.alerts.iter().filter(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope)) {

@@ -166,7 +166,8 @@ impl Ledger {
 
     /// Notes what an attempt of an open request has reserved in limits that apply to it alone. `provider_name` is the name that records use.
     pub(crate) fn hold(&self, ticket: Ticket, id: &str, provider_name: &str, reservation: &Reservation) {
-        let (id, provider_name) = (id.to_owned(), provider_name.to_owned());
+        let id = id.to_owned();
+        let provider_name = provider_name.to_owned();
         let reservation = reservation_bytes(reservation).into();
         self.count_lost(self.batches.hold(ticket, v1::Holding { id, provider_name, reservation }));
     }
@@ -179,7 +180,8 @@ impl Ledger {
 
     /// Counts requests that the gateway could not serve, and that have no record. It may wait for a lock, so no request calls it.
     pub(crate) fn add_unavailable(&self, facets: Facets, unavailable: u64) {
-        let (totals, now_ms) = (UsageTotals { unavailable, ..UsageTotals::default() }, self.clock.unix_millis());
+        let totals = UsageTotals { unavailable, ..UsageTotals::default() };
+        let now_ms = self.clock.unix_millis();
         self.unsent.iter().for_each(|unsent| unsent.add_counts(facets.clone(), now_ms, totals));
         self.rollups().put_all(facets, now_ms, totals);
     }
@@ -230,7 +232,8 @@ impl Ledger {
 
     /// After the stop: the destinations that lack records of this edge. Where control nodes store usage, Redis has only a copy and does not count.
     pub(crate) fn unsaved(&self, exports_to_region: bool) -> Vec<Destination> {
-        let (failing, unsent) = (self.failing(), self.unsent.as_ref().filter(|unsent| unsent.is_wanted() || unsent.has_begun()));
+        let failing = self.failing();
+        let unsent = self.unsent.as_ref().filter(|unsent| unsent.is_wanted() || unsent.has_begun());
         let lacks = |destination: &Destination| match destination {
             Destination::Journal => self.metrics.lost_at_shutdown() > 0,
             Destination::Region => exports_to_region && unsent.is_none() && !self.progress.is_in_region(),

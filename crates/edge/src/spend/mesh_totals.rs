@@ -104,7 +104,8 @@ impl MeshTotals {
     }
 
     async fn lookup(&self, lookup: UsageLookup) -> Result<UsageFound, Status> {
-        let ((mut client, cluster_id), count) = (self.client()?, lookup.questions.len());
+        let (mut client, cluster_id) = self.client()?;
+        let count = lookup.questions.len();
         let found = client.lookup(UsageLookup { cluster_id, ..lookup }).await.inspect_err(|_| self.failed.notify_one())?.into_inner();
         if found.results.len() == count { Ok(found) } else { Err(Status::internal("a question has no result")) }
     }

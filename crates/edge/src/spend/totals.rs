@@ -59,7 +59,8 @@ impl TotalsSource {
         }
         let mut rows = Vec::new();
         for question in questions {
-            let (filter, is_total) = (question.filter(), question.period() == RollupPeriod::Total);
+            let filter = question.filter();
+            let is_total = question.period() == RollupPeriod::Total;
             let total = |totals| vec![Row { period: Period::Total, facets: Facets::default(), totals }];
             rows.push(match self {
                 Self::Local(ledger) if is_total => total(ledger.rollups().total(&filter)),

@@ -51,7 +51,8 @@ pub(crate) struct Growth {
 impl Spenders {
     pub(crate) fn add(&self, caller: &Arc<Caller>, account: &Account, charged: Money, created_ms: u64) {
         let person = account.person.as_ref().and_then(|person| person.spenders.first());
-        let (id, hour) = (person.map_or(caller.counted_as(), |(_, id)| id), Period::hour_of(created_ms).number());
+        let id = person.map_or(caller.counted_as(), |(_, id)| id);
+        let hour = Period::hour_of(created_ms).number();
         let mut all = self.0.lock();
         if all.len() < MOST_SPENDERS || all.contains_key(id) {
             let spent = all.get(id).filter(|known| known.hour == hour).map_or(charged, |known| known.spent + charged);
@@ -99,7 +100,8 @@ impl Growth {
     /// `rows` are the hourly totals by model, of `hour` and of the same hour on the days before. `None` if the spend is usual.
     pub(crate) fn find(rule: SpendAlert, hour: u32, rows: &[Row]) -> Option<Self> {
         // The index is the age in days.
-        let (mut all, mut models) = ([UsageTotals::default(); DAYS + 1], BTreeMap::<&Arc<str>, [UsageTotals; DAYS + 1]>::new());
+        let mut all = [UsageTotals::default(); DAYS + 1];
+        let mut models = BTreeMap::<&Arc<str>, [UsageTotals; DAYS + 1]>::new();
         for row in rows {
             let age = hour.checked_sub(row.period.number()).filter(|hours| hours % 24 == 0).map(|hours| hours as usize / 24);
             if let Some(age) = age.filter(|age| *age <= DAYS) {
@@ -107,7 +109,8 @@ impl Growth {
                 models.entry(&row.facets.model).or_default()[age] += row.totals;
             }
         }
-        let (spent, usual) = (all[0].charged, median(&all));
+        let spent = all[0].charged;
+        let usual = median(&all);
         if spent < rule.minimum || spent.picodollars() <= usual.picodollars().saturating_mul(rule.factor.into()) {
             return None;
         }
@@ -178,7 +181,8 @@ mod tests {
         let caller = Arc::new(Caller::of_token("a", None, policy, Arc::new(Membership { organisation: None, workspace: None })));
         let spenders = Spenders::default();
         for number in 0..3 * MOST_IN_A_ROUND {
-            let (id, spent): (Arc<str>, _) = (number.to_string().into(), Money::from_picodollars(number as i128));
+            let id: Arc<str> = number.to_string().into();
+            let spent = Money::from_picodollars(number as i128);
             spenders
                 .0
                 .lock()

@@ -34,7 +34,8 @@ impl Users {
     pub(crate) fn get(&self, key: &str, user: &str, base: &Arc<Account>, now: u64) -> Option<Arc<User>> {
         let mut all = self.0.lock();
         let (known, seen, requests) = all.get_mut(key)?.users.get_mut(user)?;
-        (*seen, *requests) = (now, *requests + 1);
+        *seen = now;
+        *requests = *requests + 1;
         Arc::ptr_eq(&known.base, base).then(|| Arc::clone(known))
     }
 

@@ -15,7 +15,8 @@ impl Cipher {
     }
 
     pub(crate) fn seal(&self, name: &Name, value: &[u8]) -> Result<Vec<u8>, String> {
-        let (nonce, compressed) = (random::<24>()?, zstd::encode_all(value, 1).map_err(|error| error.to_string())?);
+        let nonce = random::<24>()?;
+        let compressed = zstd::encode_all(value, 1).map_err(|error| error.to_string())?;
         let sealed = self.0.encrypt(&XNonce::from(nonce), Payload { msg: &compressed, aad: name }).map_err(|error| error.to_string())?;
         Ok([&[FORMAT][..], &nonce, &sealed].concat())
     }

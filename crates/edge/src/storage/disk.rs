@@ -129,7 +129,8 @@ impl Store {
 
     /// Serves reads at once, and writes in one transaction. A job whose request has ended is skipped.
     fn serve(&mut self, jobs: impl Iterator<Item = Job>) {
-        let (mut writes, mut replies) = (Vec::new(), Vec::new());
+        let mut writes = Vec::new();
+        let mut replies = Vec::new();
         for Job { name, operation, reply } in jobs.filter(|job| !job.reply.is_closed()) {
             match operation {
                 Operation::Get => drop(reply.send(self.get(&name))),

@@ -35,7 +35,8 @@ struct Share {
 
 impl Memory {
     pub(super) fn new(capacity: u64) -> Self {
-        let (entries, shares) = (HashMap::new(), HashMap::new());
+        let entries = HashMap::new();
+        let shares = HashMap::new();
         Self { capacity, used: 0, entries, shares, by_size: BTreeSet::new(), by_expiry: BTreeSet::new(), uses: 0 }
     }
 
@@ -43,7 +44,8 @@ impl Memory {
     pub(super) fn get(&mut self, name: &Name, now: Instant, expires: Option<Instant>) -> Option<Bytes> {
         // Without a new expiry, only the order of eviction changes.
         if let Some(entry) = self.entries.get_mut(name).filter(|entry| expires.is_none() && entry.expires > now) {
-            let (values, kind) = (&mut self.shares.get_mut(&entry.owner.name)?.values, entry.owner.kind);
+            let values = &mut self.shares.get_mut(&entry.owner.name)?.values;
+            let kind = entry.owner.kind;
             self.uses += 1;
             values.remove(&(kind, std::mem::replace(&mut entry.used, self.uses)));
             values.insert((kind, self.uses), *name);
@@ -83,7 +85,8 @@ impl Memory {
 
     fn insert(&mut self, name: Name, owner: Owner, value: Bytes, expires: Instant) {
         self.uses += 1;
-        let (bytes, used) = (weight(&value), self.uses);
+        let bytes = weight(&value);
+        let used = self.uses;
         self.used += bytes;
         self.change_share(owner, |share| {
             share.bytes += bytes;
@@ -134,7 +137,8 @@ mod tests {
 
     #[test]
     fn an_owner_that_fills_the_store_evicts_only_its_own_values_and_its_cache_first() {
-        let (mut memory, now) = (Memory::new(20_000), Instant::now());
+        let mut memory = Memory::new(20_000);
+        let now = Instant::now();
         let mut put =
             |name: u8, owner: Owner, bytes| memory.put([name; 32], owner, vec![0; bytes].into(), now, now + Duration::from_secs(1));
         let of = |name: u8, kind| Owner { name: [name; 32], kind };
@@ -151,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_value_expires_unless_it_is_renewed() {
-        let (mut memory, now) = (Memory::new(20_000), Instant::now());
+        let mut memory = Memory::new(20_000);
+        let now = Instant::now();
         let at = |seconds| now + Duration::from_secs(seconds);
         for name in [1, 2] {
             memory.put([name; 32], Owner::MCP_TOOLS, Bytes::new(), now, at(10));

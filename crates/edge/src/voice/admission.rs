@@ -196,8 +196,10 @@ impl Turn<'_> {
 
     /// The cost and the tokens of a turn in which everything is audio, and the response is as long as it can be.
     fn most_at(&self, endpoint: EndpointIndex) -> (Invoice, (u64, u64)) {
-        let (state, prompt) = (&self.client.state, self.demand.context_tokens.saturating_add(NEW_INPUT));
-        let (target, output) = (state.target(endpoint), u64::from(state.endpoint(endpoint).max_output.unwrap_or(OUTPUT).min(OUTPUT)));
+        let state = &self.client.state;
+        let prompt = self.demand.context_tokens.saturating_add(NEW_INPUT);
+        let target = state.target(endpoint);
+        let output = u64::from(state.endpoint(endpoint).max_output.unwrap_or(OUTPUT).min(OUTPUT));
         let (output, metered) = if self.is_transcription() {
             let is_by_time = target.prices.has_unit(Metered::INPUT_SECONDS);
             (TRANSCRIPT, Metered { unit: Metered::INPUT_SECONDS.into(), quantity: if is_by_time { NEW_SECONDS } else { 0 } })
@@ -207,7 +209,8 @@ impl Turn<'_> {
         let audio_tokens = if self.is_transcription() && target.prices.audio.is_none() { 0 } else { prompt };
         let usage = Usage { prompt_tokens: prompt, audio_tokens, completion_tokens: output, ..Usage::default() };
         let metered = [metered];
-        let (utc_hhmm, mut invoice) = (PriceTime::at(self.client.worker.shared.clock.unix_seconds()).utc_hhmm, Invoice::default());
+        let utc_hhmm = PriceTime::at(self.client.worker.shared.clock.unix_seconds()).utc_hhmm;
+        let mut invoice = Invoice::default();
         invoice
             .add(&target.prices, &Billable { usage: &usage, metered: &metered, options: requested(None, target), utc_hhmm, source: None });
         (invoice, (prompt, output))
@@ -219,7 +222,8 @@ impl Admissible for Turn<'_> {
     type Error = EdgeError;
 
     fn apply_policy(&mut self) -> Result<(), EdgeError> {
-        let (state, model) = (&self.client.state, self.demand.model);
+        let state = &self.client.state;
+        let model = self.demand.model;
         let slug = &state.model(model).slug;
         if !self.account.restrictions.allows(&state.snapshot, model) {
             return Err(EdgeError::ModelNotAllowed { model: slug.to_string() });
@@ -245,7 +249,8 @@ impl Admissible for Turn<'_> {
     }
 
     fn subject(&self) -> Subject<'_> {
-        let (Client { worker, state, .. }, Self { caller, account, id, .. }) = (self.client, self);
+        let Client { worker, state, .. } = self.client;
+        let Self { caller, account, id, .. } = self;
         Subject { worker, state, caller, account, id, model: Some(&state.model(self.demand.model).slug), user: None, is_handshake: false }
     }
 
@@ -281,7 +286,8 @@ impl Admissible for Turn<'_> {
     }
 
     fn route(&mut self) -> Result<Box<Plan>, EdgeError> {
-        let (state, now) = (&self.client.state, Timestamp(self.client.worker.shared.clock.micros()));
+        let state = &self.client.state;
+        let now = Timestamp(self.client.worker.shared.clock.micros());
         let intent = Intent {
             preferences: Arc::clone(&self.account.restrictions.preferences),
             needs: Needs { buffered: true, ..Needs::default() },

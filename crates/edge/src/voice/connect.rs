@@ -53,7 +53,8 @@ pub(super) async fn connect(client: &Arc<Client>, arrived: Arrived, mut asked: A
     let state = &client.state;
     let shared = &client.worker.shared;
     let admitted = async {
-        let (model, (caller, account)) = (client.model(&asked.model)?, client.holder()?);
+        let model = client.model(&asked.model)?;
+        let (caller, account) = client.holder()?;
         let resumed = asked.settings.as_mut().map(|settings| Resumption::take(client, &caller, settings)).transpose()?.flatten();
         let gone = || RequestError::invalid("setup.sessionResumption.handle", "the provider of that session is gone. Begin a new one");
         let endpoint = resumed.as_ref().map(|resumed| state.endpoint_by_id(resumed.endpoint).ok_or_else(gone)).transpose()?;

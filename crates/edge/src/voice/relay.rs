@@ -40,7 +40,8 @@ pub(super) async fn relay(mut session: Session, mut opened: Opened) {
 
 impl Opened {
     async fn run(&mut self, session: &mut Session) -> Result<Infallible, Closing> {
-        let (api, mut has_warned) = (self.meter.client.api, false);
+        let api = self.meter.client.api;
+        let mut has_warned = false;
         let first = std::mem::replace(&mut self.first, Message::Close(None));
         self.forward_to_client(first, session).await?;
         loop {

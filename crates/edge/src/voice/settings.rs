@@ -13,13 +13,15 @@ use crate::error::EdgeError;
 use crate::net::offload::offload_if_large;
 
 pub(super) async fn read(client: &Client, frame: Bytes) -> Result<ClientFrame, RequestError> {
-    let (api, limits): (_, ReadLimits) = (client.api, client.worker.shared.config.limits.read_limits());
+    let api = client.api;
+    let limits: ReadLimits = client.worker.shared.config.limits.read_limits();
     offload_if_large(frame.len(), move || api.read_client(frame, &limits)).await
 }
 
 /// Edits the settings for the provider of `attempt`, but for their transcription.
 pub(super) fn prepare(client: &Client, settings: &mut Configuration, attempt: &AttemptPlan) -> Result<(), EdgeError> {
-    let (state, (_, account)) = (&client.state, client.holder()?);
+    let state = &client.state;
+    let (_, account) = client.holder()?;
     let target = state.target(attempt.endpoint);
     if let Some(field) = settings.stores().filter(|_| account.restrictions.preferences.zdr) {
         return Err(RequestError::invalid(

@@ -454,7 +454,8 @@ mod tests {
             let limits = Account::of_config(&key, &owners).expect("a good key").limits.expect("limits");
             limits.buckets(limits.select_all()).map(|bucket| Arc::clone(&bucket.key)).collect::<Vec<_>>()
         };
-        let (one, other) = (names("one"), names("other"));
+        let one = names("one");
+        let other = names("other");
         assert!(Arc::ptr_eq(&one[0], &other[0]), "the workspace's");
         assert_ne!(one[1], other[1], "each key's own");
     }
@@ -465,7 +466,8 @@ mod tests {
         let member = KeyConfig { organisation: Some("acme".to_owned()), ..key() };
         let keys = Keys::of_config(&[member], None, &crate::config::Defaults::default());
         let caller = keys.iter().next().expect("one key");
-        let (before, after) = (Arc::new(Owners::of(&[organisation(1)], &[])), Arc::new(Owners::of(&[organisation(2)], &[])));
+        let before = Arc::new(Owners::of(&[organisation(1)], &[]));
+        let after = Arc::new(Owners::of(&[organisation(2)], &[]));
         let first = caller.resolve(&before);
         assert!(Arc::ptr_eq(&first, &caller.resolve(&before)) && Arc::ptr_eq(&first, &caller.account()));
         assert_eq!(caller.resolve(&after).fee.markup_ppm, 2);

@@ -52,7 +52,8 @@ mod tests {
     #[test]
     fn a_guesser_is_blocked_and_others_are_not() {
         let limiter = FailureLimiter::new(2);
-        let (guesser, other) = ([127, 0, 0, 1].into(), [127, 0, 0, 2].into());
+        let guesser = [127, 0, 0, 1].into();
+        let other = [127, 0, 0, 2].into();
         assert!(!limiter.is_blocked(guesser, 5));
         limiter.failed(guesser, 5);
         limiter.failed(guesser, 6);

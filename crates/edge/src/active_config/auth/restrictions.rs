@@ -87,7 +87,8 @@ impl Restrictions {
     /// Whether the model is allowed, and has an endpoint that the preferences leave in some service tier.
     pub(crate) fn can_reach(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
         let routes = |tier| {
-            let (preferences, eligible_tiers) = (Arc::clone(&self.preferences), TierChoice::resolve(tier, None));
+            let preferences = Arc::clone(&self.preferences);
+            let eligible_tiers = TierChoice::resolve(tier, None);
             Plan::new(snapshot, Intent { preferences, eligible_tiers, ..Intent::new(model, Timestamp(u64::MAX), 0) }).is_ok()
         };
         self.allows(snapshot, model) && [None, Some("flex")].into_iter().any(routes)

@@ -67,7 +67,8 @@ mod tests {
     #[test]
     fn a_stream_notices_once_and_others_do_not() {
         let revoked_keys = RevokedKeys::default();
-        let (mut one, mut other) = (0, 0);
+        let mut one = 0;
+        let mut other = 0;
         assert!(!revoked_keys.includes(|| "k1", &mut one));
         revoked_keys.add(vec!["k1".to_owned()]);
         assert!(revoked_keys.includes(|| "k1", &mut one));

@@ -35,13 +35,15 @@ impl RoutingState {
     /// Compiles a configuration. `previous` lends its health and its connections.
     pub(crate) fn build(config: MeshConfig, previous: Option<&RoutingState>, metrics: &Metrics) -> Result<Self, Vec<StateProblem>> {
         let declared = config.providers.iter().any(|provider| provider.server.is_some()).then(|| Box::new(config.clone()));
-        let (declared_models, mut config) = (config.models.len(), Cow::Owned(config));
+        let declared_models = config.models.len();
+        let mut config = Cow::Owned(config);
         let Compiled { origins, providers, credentials, snapshot, quirks, owners, services } = Compiled::of(&mut config, previous)?;
         let mut config = config.into_owned();
         let models = std::mem::take(&mut config.models);
         let models = ModelFacts::all(models, &config, metrics);
         let endpoints = std::mem::take(&mut config.endpoints);
-        let (mut targets, mut texts) = (Vec::with_capacity(endpoints.len()), Texts::default());
+        let mut targets = Vec::with_capacity(endpoints.len());
+        let mut texts = Texts::default();
         for ((endpoint, compiled), quirks) in endpoints.into_iter().zip(snapshot.endpoints()).zip(quirks) {
             // The snapshot was built, so the provider exists.
             let Some(provider) = providers.get(&endpoint.provider) else { continue };

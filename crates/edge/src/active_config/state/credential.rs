@@ -33,7 +33,8 @@ pub(crate) struct CredentialOut<'a> {
 
 impl Credential {
     pub(in crate::active_config) fn of(config: &CredentialConfig, provider: &ProviderInfo) -> Result<Self, String> {
-        let (name, own_key) = (config.name.as_str().into(), config.own_key);
+        let name = config.name.as_str().into();
+        let own_key = config.own_key;
         let Some(secret) = config.secret.as_ref().map(ExposeSecret::expose_secret) else {
             return Ok(Self { name, header: None, query: None, own_key, secret: None });
         };

@@ -33,7 +33,9 @@ pub(super) async fn respond(
     arrived: Arrived,
     request: Request,
 ) -> Reply {
-    let (mut id, created_ms, api) = (Arc::clone(&arrived.id), arrived.created_ms, adapter.api());
+    let mut id = Arc::clone(&arrived.id);
+    let created_ms = arrived.created_ms;
+    let api = adapter.api();
     let reply = Box::pin(serve((adapter, model), worker, connection, (Arrived { api, ..arrived }, &mut id), request)).await;
     let mut reply = in_format_of(adapter, reply.unwrap_or_else(|error| refusal(&worker.shared, Some(api), &error, &id, created_ms)));
     if adapter.is_of_bedrock() {
@@ -59,7 +61,8 @@ async fn serve(
     (mut arrived, id): (Arrived, &mut Arc<str>),
     request: Request,
 ) -> Result<Reply, EdgeError> {
-    let (shared, started) = (&worker.shared, Instant::now());
+    let shared = &worker.shared;
+    let started = Instant::now();
     let is_signed = request.head.fields.get("authorization").is_some_and(|value| value.starts_with(b"AWS4-"));
     let Received { state, caller, account, head, body, .. } =
         receive(worker, Sender::Client(connection), arrived.api, request).await.map_err(|not_received| {
@@ -71,7 +74,8 @@ async fn serve(
             }
         })?;
     let (model, data_region) = if adapter.is_of_bedrock() { from_bedrock_id(&state, model) } else { (model, None) };
-    let (limits, created_ms) = (shared.config.limits.read_limits(), arrived.created_ms);
+    let limits = shared.config.limits.read_limits();
+    let created_ms = arrived.created_ms;
     let (adapted, head) = offload_if_large(body.len(), move || {
         let is_known = |name: &str| is_known(&state, name);
         (adapter.read(&Envelope { model: &model, headers: &head.fields, is_known: &is_known, created_ms }, body, &limits), head)
@@ -79,7 +83,8 @@ async fn serve(
     .await;
     let Adapted { api, body, path, action, mut extras, responder } =
         adapted.map_err(EdgeError::from).inspect_err(|error| shared.rejected(&arrived, Some(&caller), None, error))?;
-    let (tags, flags) = (allowed_tags(&mut extras, &account), extras.beta_flags.join(","));
+    let tags = allowed_tags(&mut extras, &account);
+    let flags = extras.beta_flags.join(",");
     let added =
         [("x-tidegate-tags", tags.as_bytes()), ("anthropic-beta", flags.as_bytes())].into_iter().filter(|(_, value)| !value.is_empty());
     let inner = Request::on_behalf_of(&head, added, body.clone());

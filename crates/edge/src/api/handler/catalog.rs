@@ -35,7 +35,8 @@ pub(super) fn count(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 /// The models that the calling key can use: allowed to it, and with an endpoint that its policies leave.
 pub(super) fn of_caller(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let caller = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
-    let (account, mut found) = (caller.resolve(&reading.state.owners), admitted(reading)?);
+    let account = caller.resolve(&reading.state.owners);
+    let mut found = admitted(reading)?;
     found.retain(|(index, _)| account.restrictions.can_reach(&reading.state.snapshot, *index));
     Ok(json_response(&list(reading, found)))
 }
@@ -51,7 +52,8 @@ pub(super) fn model_data(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 }
 
 fn one(reading: &Reading<'_>) -> Result<Value, EdgeError> {
-    let (state, slug) = (reading.state, reading.model_name());
+    let state = reading.state;
+    let slug = reading.model_name();
     match state.named(&slug) {
         Some(index) => Ok(describe_as(state, shown_as(state, index, &slug))),
         None => Err(EdgeError::NoSuchModel { similar: similar(state, &slug), model: slug }),
@@ -77,12 +79,14 @@ fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &
 }
 
 fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Value {
-    let (state, query) = (reading.state, &reading.query);
+    let state = reading.state;
+    let query = &reading.query;
     sort(&mut found, query.get("sort").as_deref(), state, reading.now());
     let found = by_listed_name(found);
     let total = found.len();
     let number = |name| query.get(name).and_then(|text| text.parse::<usize>().ok());
-    let (offset, limit) = (number("offset"), number("limit"));
+    let offset = number("offset");
+    let limit = number("limit");
     let paged = offset.is_some() || limit.is_some();
     let limit = limit.unwrap_or(PAGE).min(PAGE_MAX);
     let offset = offset.unwrap_or(0);
@@ -115,7 +119,8 @@ pub(super) fn shown_as<'m>(state: &'m RoutingState, index: ModelIndex, asked: &s
 
 fn describe_as(state: &RoutingState, (index, model, name): Shown<'_>) -> Value {
     let mut described = describe(state, index, model);
-    (described["id"], described["name"]) = (name.into(), display_name(model, name).into());
+    described["id"] = name.into();
+    described["name"] = display_name(model, name).into();
     described
 }
 

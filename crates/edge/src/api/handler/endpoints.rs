@@ -35,7 +35,9 @@ fn described<'a>(reading: &Reading<'_>, endpoints: impl Iterator<Item = &'a Endp
 }
 
 fn describe(reading: &Reading<'_>, index: EndpointIndex, authenticated: bool) -> Value {
-    let (state, shared, now) = (reading.state, reading.shared, reading.now());
+    let state = reading.state;
+    let shared = reading.shared;
+    let now = reading.now();
     let endpoint = state.endpoint(index);
     let agreed = shared.region_health.summaries(endpoint.id());
     let observed = shared.observers.of(endpoint.id(), now);

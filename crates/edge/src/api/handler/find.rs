@@ -89,7 +89,8 @@ pub(super) fn no_route(method: &Method, path: &str) -> EdgeError {
     let shown = |path: &str| path.chars().filter(|c| !c.is_control()).take(PATH_SHOWN).collect();
     let below = below(path).unwrap_or(path);
     let meant = meant(method, path).filter(|meant| meant.len() <= PATH_SHOWN && meant != path);
-    let (method, path) = (method.to_string(), shown(path));
+    let method = method.to_string();
+    let path = shown(path);
     match unsupported::way_out(below).filter(|_| meant.is_none()) {
         Some(way_out) => EdgeError::NotHere { method, path, way_out },
         None => EdgeError::NoSuchRoute { method, path, meant },

@@ -49,7 +49,8 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
             return catalog::model(reading);
         }
     };
-    let (state, slug) = (reading.state, reading.model_name());
+    let state = reading.state;
+    let slug = reading.model_name();
     let Some(index) = state.resolve(&slug).map(|(model, _)| model) else {
         return Err(EdgeError::NoSuchModel { similar: similar(state, &slug), model: slug });
     };
@@ -108,7 +109,8 @@ fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
             place.ok_or(EdgeError::BadParameter { name, reason: "there is no such model" })
         })
     };
-    let (after, before) = (place("after_id").transpose()?, place("before_id").transpose()?);
+    let after = place("after_id").transpose()?;
+    let before = place("before_id").transpose()?;
     let (start, end) = match (after, before) {
         (Some(after), _) => (after + 1, (after + 1).saturating_add(size).min(found.len())),
         (None, Some(before)) => (before.saturating_sub(size), before),

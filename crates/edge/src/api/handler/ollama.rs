@@ -60,11 +60,13 @@ fn show(reading: &Reading<'_>, body: &[u8]) -> Result<Value, EdgeError> {
     let asked =
         tidegate_json::from_slice::<Asked>(body).ok().and_then(|asked| asked.model.filter(|model| !model.is_empty()).or(asked.name));
     let asked = asked.ok_or_else(|| RequestError::invalid("model", "send a JSON object with the name of a `model`"))?;
-    let (state, name) = (reading.state, ModelName::parse(&asked).slug);
+    let state = reading.state;
+    let name = ModelName::parse(&asked).slug;
     let Some(index) = state.named(name).or_else(|| state.named(name.strip_suffix(":latest")?)) else {
         return Err(EdgeError::NoSuchModel { similar: similar(state, name), model: name.to_owned() });
     };
-    let (model, endpoints) = (state.model(index), || state.snapshot.endpoints_of(index).iter().map(|endpoint| state.endpoint(*endpoint)));
+    let model = state.model(index);
+    let endpoints = || state.snapshot.endpoints_of(index).iter().map(|endpoint| state.endpoint(*endpoint));
     let takes = |name| ParameterSet::from_name(name).is_some_and(|wanted| endpoints().any(|endpoint| endpoint.parameters.contains(wanted)));
     let converses = model.task == Task::Converse;
     let capabilities = [

@@ -36,8 +36,10 @@ pub(super) async fn respond(asked: Stored, shared: &Arc<Shared>, reading: &Readi
                        to set `rules.store_responses`.";
         return Err(RequestError::invalid("response_id", message).into());
     }
-    let (conversations, id) = (Conversations::of(reading.shared, &caller, &account), reading.segments.first().copied().unwrap_or_default());
-    let (log, gone) = (conversations.event_log(id), || missing("response_id", "response", id, 404));
+    let conversations = Conversations::of(reading.shared, &caller, &account);
+    let id = reading.segments.first().copied().unwrap_or_default();
+    let log = conversations.event_log(id);
+    let gone = || missing("response_id", "response", id, 404);
     let is_streamed = reading.query.get("stream").is_some_and(|stream| stream.eq_ignore_ascii_case("true"));
     match (asked, log.state(shared).await.map_err(unavailable)?) {
         (Stored::Get, Some(_)) if is_streamed => {
@@ -93,7 +95,8 @@ const CANCEL_POLL: Duration = Duration::from_millis(100);
 
 /// A page of `input`, which is a JSON list. Only the items of the page are copied.
 fn input_items(input: &str, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    let (bad, items) = (|name, reason| EdgeError::BadParameter { name, reason }, || Checked::alone(input).items().enumerate());
+    let bad = |name, reason| EdgeError::BadParameter { name, reason };
+    let items = || Checked::alone(input).items().enumerate();
     let is_ascending = match reading.query.get("order").as_deref() {
         None | Some("desc") => false,
         Some("asc") => true,

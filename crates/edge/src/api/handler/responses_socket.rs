@@ -30,7 +30,8 @@ use crate::pipeline::session::{Closing, Credential, EXPIRED, Incoming, Session};
 use crate::worker::Worker;
 
 pub(super) fn open(worker: &Arc<Worker>, connection: &ConnectionInfo, request: Request) -> Result<Reply, EdgeError> {
-    let (handshake, credential) = (Handshake::of(&request)?, Credential::sent(key_of(&request.head.fields), connection));
+    let handshake = Handshake::of(&request)?;
+    let credential = Credential::sent(key_of(&request.head.fields), connection);
     let caller = credential.admit(worker, &request.head)?;
     let workspace = caller.membership.workspace.as_deref();
     let body_bytes = worker.shared.config.limits.body_bytes;
@@ -126,7 +127,8 @@ async fn send(session: &mut Session, lane: Option<&str>, event: Bytes) -> Result
 }
 
 async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversation>) -> BoxStream<'static, Output> {
-    let (Client { worker, connection, head, .. }, lane) = (&*client, create.lane.clone());
+    let Client { worker, connection, head, .. } = &*client;
+    let lane = create.lane.clone();
     let shared = &worker.shared;
     let only = |event: String| stream::iter([Output { lane: lane.clone(), event: event.into(), end: Some(None) }]).boxed();
     let stores =
@@ -135,7 +137,9 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
         return only(not_found_event());
     }
     let arrived = pipeline::arrive(shared, Api::Responses);
-    let (mut id, created_ms, generates) = (Arc::clone(&arrived.id), arrived.created_ms, create.generates);
+    let mut id = Arc::clone(&arrived.id);
+    let created_ms = arrived.created_ms;
+    let generates = create.generates;
     let size = create.len() + earlier.as_ref().map_or(0, Conversation::len);
     let mut room = create.room.take();
     // A small message can continue a large conversation.

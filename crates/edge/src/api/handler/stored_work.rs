@@ -121,7 +121,8 @@ impl<'a> Asked<'a> {
         if self.head.fields.get("content-encoding").is_some_and(|coding| !coding.eq_ignore_ascii_case(b"identity")) {
             return Err(RequestError::invalid("content-encoding", "send files and batches without `Content-Encoding`").into());
         }
-        let (limits, most) = (&self.shared.config.limits, usize::try_from(self.shared.config.files.file_bytes).unwrap_or(usize::MAX));
+        let limits = &self.shared.config.limits;
+        let most = usize::try_from(self.shared.config.files.file_bytes).unwrap_or(usize::MAX);
         let pieces = Pieces::new(body, most.saturating_add(overhead), limits)?;
         let room = self.shared.room(self.account.workspace.as_deref(), Urgency::Foreground).resized_in_time(4 * PART_BYTES).await;
         Ok((pieces, room.ok_or(EdgeError::Saturated { retry_after: std::time::Duration::from_secs(1) })?))

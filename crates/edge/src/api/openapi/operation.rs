@@ -99,7 +99,8 @@ impl Operation {
     }
 
     fn content(&self) -> Value {
-        let (response, text) = (schema(self.response), json!({ "schema": { "type": "string" } }));
+        let response = schema(self.response);
+        let text = json!({ "schema": { "type": "string" } });
         let mut content = match self.media {
             Media::Json | Media::Mcp => json!({ "application/json": response }),
             Media::JsonOrText => json!({ "application/json": response, "text/plain": text, "text/vtt": text }),

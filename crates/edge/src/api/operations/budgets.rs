@@ -36,13 +36,15 @@ pub(super) async fn of_keys(shared: &Shared, keys: Vec<String>) -> Result<Budget
         let Some(limits) = of_key.or_else(|| shared.quotas.users.of_person(&key)?.limits.clone()) else { continue };
         let snapshot = snapshot(shared, &limits).await?;
         for counted in snapshot.limits.iter().filter(|one| !one.bucket.limit.shadow) {
-            let (limit, owner) = (&counted.bucket.limit, owner_of(&limits, counted));
+            let limit = &counted.bucket.limit;
+            let owner = owner_of(&limits, counted);
             if limit.dimension.is_spend() {
                 let user = (limit.per_user || limit.of_person).then(|| user_of(&limits));
                 list.budgets.push(Budget { user, for_key: Some(key.clone()), ..budget(shared, owner, counted, snapshot.at) });
             } else {
                 let only = [&limit.model, &limit.provider].into_iter().flatten().map(ToString::to_string).collect();
-                let (dimension, per_user) = (limit.dimension.as_str().to_owned(), limit.per_user || limit.of_person);
+                let dimension = limit.dimension.as_str().to_owned();
+                let per_user = limit.per_user || limit.of_person;
                 list.rates.push(RateLimit { owner, dimension, amount: limit.amount, only, per_user });
             }
         }
@@ -64,7 +66,8 @@ async fn top_users(shared: &Shared, owners: &HashSet<&Owner>) -> Result<Vec<Budg
     let of_users = shared.quotas.users.busiest().into_iter().filter_map(|account| account.limits.clone()).filter(applies).take(MOST_USERS);
     let of_keys = keys.iter().filter_map(|row| Some(limits_of(shared, &Owner::Key(row.facets.key.to_string()))?.1)).filter(applies);
     let candidates: Vec<Arc<LimitSet>> = of_users.chain(of_keys.take(MOST_USERS)).collect();
-    let (mut found, mut seen) = (Vec::new(), HashSet::new());
+    let mut found = Vec::new();
+    let mut seen = HashSet::new();
     for limits in candidates {
         let snapshot = snapshot(shared, &limits).await?;
         for counted in

@@ -59,7 +59,8 @@ async fn call_service(
     kind: ServiceKind,
     now: u64,
 ) -> Result<(TestResult, String), String> {
-    let (provider, pool) = (Provider::of(config, None)?, Pool::new(Tasks::new()));
+    let provider = Provider::of(config, None)?;
+    let pool = Pool::new(Tasks::new());
     let mut inquiry = Inquiry::new(&pool, &provider, credential, now)?;
     inquiry.headers.push((ACCEPT, HeaderValue::from_static("application/json, text/event-stream")));
     let client = json!({ "name": "tidegate", "version": env!("CARGO_PKG_VERSION") });

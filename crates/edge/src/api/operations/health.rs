@@ -9,7 +9,8 @@ use crate::active_config::state::RoutingState;
 use crate::shared::Shared;
 
 pub(super) fn health(shared: &Shared) -> Health {
-    let (state, now) = (shared.state.load_full(), Timestamp(shared.clock.micros()));
+    let state = shared.state.load_full();
+    let now = Timestamp(shared.clock.micros());
     let endpoints = (0..).map(EndpointIndex::new).take(state.targets().len());
     let mut rows: Vec<HealthRow> = endpoints.map(|index| row(shared, &state, index, now)).collect();
     rows.sort_by(|a, b| (&a.provider, &a.endpoint).cmp(&(&b.provider, &b.endpoint)));
@@ -42,7 +43,8 @@ pub(super) fn health(shared: &Shared) -> Health {
 
 /// The findings that this edge acts on, and its own samples. An edge of a mesh leaves the history of findings to its control nodes.
 pub(in crate::api) fn quality_table(shared: &Shared, state: &RoutingState) -> QualityTable {
-    let (steering, own) = (shared.quality.steering(), shared.quality.own());
+    let steering = shared.quality.steering();
+    let own = shared.quality.own();
     let ended = own.findings().filter(|finding| finding.ended_ms.is_some() && shared.config.control.is_none());
     let names = |id| {
         let target = state.target(state.endpoint_by_id(id)?);
@@ -52,7 +54,8 @@ pub(in crate::api) fn quality_table(shared: &Shared, state: &RoutingState) -> Qu
 }
 
 fn row(shared: &Shared, state: &RoutingState, index: EndpointIndex, now: Timestamp) -> HealthRow {
-    let (target, view) = (state.target(index), state.health.endpoint_view(index, now));
+    let target = state.target(index);
+    let view = state.health.endpoint_view(index, now);
     let observed = shared.observers.of(state.endpoint(index).id(), now);
     let [uptime_5m, uptime_30m, uptime_1d, uptime_30d] = observed.uptime;
     let [success_5m, success_30m, success_1d, success_30d] = view.succeeded.map(|percent| percent.map(|percent| percent / 100.0));

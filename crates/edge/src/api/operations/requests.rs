@@ -36,7 +36,8 @@ impl Marks {
 
 /// Takes up to some tens of milliseconds.
 pub(super) fn list(shared: &Shared, query: &RequestQuery) -> RequestList {
-    let (now, marks) = (Timestamp(shared.clock.micros()), Marks::of(shared));
+    let now = Timestamp(shared.clock.micros());
+    let marks = Marks::of(shared);
     let rejected = shared.rejections.all().into_iter().map(|rejection| (rejection.request.id.clone(), Some(rejection)));
     let mut ids: Vec<(String, Option<Arc<Rejection>>)> =
         shared.generations.ids(MOST_LISTED, now).into_iter().map(|id| (id, None)).chain(rejected).collect();
@@ -73,7 +74,9 @@ pub(super) fn explain(shared: &Shared, id: &str) -> Result<Explanation> {
 
 /// Newest first. They have nothing that a client has said about itself or its users, except for the application.
 pub(super) fn failed(shared: &Shared, FailedQuery { within_ms, limit }: FailedQuery) -> Vec<Explanation> {
-    let (errors, rejections, now_ms) = (shared.errors.all(), shared.rejections.all(), shared.clock.unix_millis());
+    let errors = shared.errors.all();
+    let rejections = shared.rejections.all();
+    let now_ms = shared.clock.unix_millis();
     let mut recent: Vec<_> = errors.iter().rev().take_while(|error| error.failed_ms.saturating_add(within_ms) >= now_ms).collect();
     // One client's 400s must not displace an outage.
     recent.sort_by_key(|error| error.cause.is_none());
@@ -97,7 +100,9 @@ pub(super) fn failed(shared: &Shared, FailedQuery { within_ms, limit }: FailedQu
 
 fn of_generation(shared: &Shared, id: &str) -> Option<Explanation> {
     let found = shared.generations.get(id, Timestamp(shared.clock.micros()))?;
-    let (snapshot, decision, record) = (&found.state().snapshot, found.decision(), found.record());
+    let snapshot = &found.state().snapshot;
+    let decision = found.decision();
+    let record = found.record();
     Some(Explanation {
         request: record.as_ref().map(RequestSummary::from).unwrap_or_default(),
         generation: json!(record),

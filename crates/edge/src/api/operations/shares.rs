@@ -66,7 +66,8 @@ pub(super) async fn shares(State(edge): State<EdgeSource>, query: Result<Query<S
 }
 
 fn shown(shared: &Shared, key: &str) -> Option<KeyShares> {
-    let (keys, state) = (shared.keys.load_full(), shared.state.load_full());
+    let keys = shared.keys.load_full();
+    let state = shared.state.load_full();
     let caller = match keys.by_id(key) {
         Some(caller) => caller,
         None => keys.iter().find(|caller| *caller.name == *key)?,
@@ -74,7 +75,8 @@ fn shown(shared: &Shared, key: &str) -> Option<KeyShares> {
     let account = caller.resolve(&state.owners);
     let shares = state.owners.shares();
     let regions = u32::try_from(state.owners.regions().len()).unwrap_or(u32::MAX);
-    let (gate, shared_store) = (shared.quotas.gate(), shared.config.quota.is_shared());
+    let gate = shared.quotas.gate();
+    let shared_store = shared.config.quota.is_shared();
     let edges = gate.live_edges();
     let topology = Topology { known_edges: edges, most_edges: edges, regions, sharing: regions, shared_store };
     let limits = account.limits.as_ref().map_or_else(Vec::new, |limits| {

@@ -117,7 +117,10 @@ struct ControlPlaneStatus {
 
 pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>) -> Json<EdgeStatus> {
     let only_in_redis = only_in_redis(&shared).await;
-    let (gate, state, file, problems) = (shared.quotas.gate(), shared.state.load(), shared.file.load(), &shared.problems);
+    let gate = shared.quotas.gate();
+    let state = shared.state.load();
+    let file = shared.file.load();
+    let problems = &shared.problems;
     let credentials_out = state.credentials_out(Timestamp(shared.clock.micros())).map(|out| BlockedCredential {
         provider: out.provider.to_owned(),
         credential: out.credential.to_owned(),
@@ -168,7 +171,8 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
 }
 
 async fn only_in_redis(shared: &Shared) -> Option<&'static str> {
-    let (region, totals) = (shared.totals.region()?, shared.mesh_totals.as_ref()?);
+    let region = shared.totals.region()?;
+    let totals = shared.mesh_totals.as_ref()?;
     let unsent = totals.unsent();
     Some(match unsent.import() {
         _ if !unsent.is_wanted() || !unsent.has_begun() => "everything",

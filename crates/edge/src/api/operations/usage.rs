@@ -40,7 +40,8 @@ pub(super) async fn rows(shared: &Shared, query: &UsageQuery) -> Result<(UsageSc
         let rows = if is_hourly { shared.ledger.rollups().hours(filter) } else { shared.ledger.rollups().days(filter) };
         return Ok((UsageScope::Edge, wanted(rows)));
     };
-    let (now, retention) = (shared.clock.unix_millis(), shared.config.ledger.retention());
+    let now = shared.clock.unix_millis();
+    let retention = shared.config.ledger.retention();
     let (this, kept) = match query.period {
         UsagePeriod::Hour => (Period::hour_of(now).number(), retention.hours),
         UsagePeriod::Day | UsagePeriod::All => (Period::day_of(now).number(), retention.days),

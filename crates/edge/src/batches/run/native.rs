@@ -98,7 +98,8 @@ impl Run<'_> {
         if self.batch.progress.jobs.is_none() && self.batch.progress.done.is_empty() && is_on && self.stop().is_none() {
             self.update(Update::Jobs(self.make_jobs().await?)).await;
         }
-        let (count, mut jobs) = (self.progress.borrow().jobs.unwrap_or(0), Vec::new());
+        let count = self.progress.borrow().jobs.unwrap_or(0);
+        let mut jobs = Vec::new();
         for number in 0..count {
             jobs.push(self.files.get_json::<Job>(&self.name_of(number, "state")).await?.ok_or(StoreError::Missing)?);
         }
@@ -223,7 +224,8 @@ impl Run<'_> {
 
     /// The inner error is the budget that has no room for it, and the amount.
     async fn reserve(&self, job: &mut Job) -> Result<std::result::Result<(), (Arc<Bucket>, u64)>> {
-        let (shared, state) = (&self.worker.shared, self.worker.shared.state.load_full());
+        let shared = &self.worker.shared;
+        let state = self.worker.shared.state.load_full();
         if let Some(earlier) = job.reservation.take() {
             shared.quotas.gate().cancel(earlier);
             // A budget may have no room for both.
@@ -263,7 +265,8 @@ impl Run<'_> {
 
     /// Waits until the vendors are to be asked again.
     pub(super) async fn pause(&self) {
-        let (was_stopped, every) = (self.stop().is_some(), 2 * self.worker.shared.config.files.takeover_after);
+        let was_stopped = self.stop().is_some();
+        let every = 2 * self.worker.shared.config.files.takeover_after;
         let stops = async { if was_stopped { std::future::pending().await } else { self.stopped().await } };
         let pause = tokio::time::timeout(every.max(LEAST_PAUSE), stops);
         self.worker.draining.or(pin!(pause)).await;
@@ -453,7 +456,9 @@ impl Run<'_> {
     /// The lines of a job that have no result, by their numbers.
     async fn originals(&self, job: &Job) -> Result<HashMap<u64, Pending>> {
         let stored = self.files.get(&self.name_of(job.number, "originals")).await?.ok_or(StoreError::Missing)?;
-        let (mut parts, mut all, progress) = (stored.split(|byte| *byte == b'\n'), HashMap::new(), self.progress.borrow());
+        let mut parts = stored.split(|byte| *byte == b'\n');
+        let mut all = HashMap::new();
+        let progress = self.progress.borrow();
         while let Some((head, body)) = parts.next().zip(parts.next()) {
             let (lines, custom_id): ((u64, u64), String) = parse(head)?;
             all.extend(
@@ -465,7 +470,8 @@ impl Run<'_> {
 
     async fn finish(&self, job: &mut Job, result: &str) -> Result<()> {
         self.worker.shared.metrics.policy("native_batch", "", result);
-        (job.is_done, job.held) = (true, None);
+        job.is_done = true;
+        job.held = None;
         self.save(job).await
     }
 

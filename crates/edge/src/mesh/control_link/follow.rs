@@ -386,7 +386,8 @@ impl Link {
         }
         self.tell_at = Instant::now() + TELL_EVERY;
         let now = self.shared().metrics.outcomes();
-        let (requests, failures) = (now.0.saturating_sub(self.reported.0), now.1.saturating_sub(self.reported.1));
+        let requests = now.0.saturating_sub(self.reported.0);
+        let failures = now.1.saturating_sub(self.reported.1);
         // What does not fit is reported the next time.
         if requests > 0 && self.say(edge_message::Body::RequestCounts(RequestCounts { requests, failures })) {
             self.reported = now;

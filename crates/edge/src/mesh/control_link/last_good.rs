@@ -52,7 +52,8 @@ impl Store {
 
     /// Keeps a state; the one before stays as the second generation.
     pub(super) fn keep(&self, state: &LastGood) -> Result<(), StoreError> {
-        let (newest, before) = (self.directory.join(NEWEST), self.directory.join(BEFORE));
+        let newest = self.directory.join(NEWEST);
+        let before = self.directory.join(BEFORE);
         let written = self.write_beside(NEWEST, state)?;
         match fs::rename(&newest, &before) {
             Ok(()) => {}

@@ -259,7 +259,8 @@ impl Replica {
                 self.agree(index, digest, &position)?;
                 taken.mesh = self.mesh.digest() != mesh.digest();
                 taken.keys = true;
-                (self.mesh, self.keys) = (mesh, *keys);
+                self.mesh = mesh;
+                self.keys = *keys;
                 self.hold(index, digest, leader_time_ms);
                 taken.current = true;
             }

@@ -170,7 +170,8 @@ fn said(panic: &(dyn std::any::Any + Send)) -> String {
 }
 
 fn within_limits<'a>(resources: impl Iterator<Item = &'a Resource>) -> Result<(), Refusal> {
-    let (mut total, mut counts) = (0, [0; MOST.len()]);
+    let mut total = 0;
+    let mut counts = [0; MOST.len()];
     for resource in resources {
         if let Some(position) = MOST.iter().position(|(kind, _)| resource.id.as_ref().is_some_and(|id| id.kind == kind.as_str())) {
             counts[position] += 1;
@@ -233,7 +234,8 @@ fn still_a_mesh(serving: impl FnOnce() -> Vec<(String, bool)>, after: &MeshConfi
         return Err(Refusal::new(Stage::Limits, reason));
     }
     let priced = || before.iter().filter(|(_, is_free)| !is_free);
-    let (now_free, priced) = (priced().filter(|(name, _)| free.contains(name.as_str())).count(), priced().count());
+    let now_free = priced().filter(|(name, _)| free.contains(name.as_str())).count();
+    let priced = priced().count();
     if now_free >= FREE_AT_ONCE && now_free * 2 > priced {
         let reason = format!("{now_free} of {priced} endpoints that had a price would cost nothing");
         return Err(Refusal::new(Stage::Limits, reason));
@@ -252,7 +254,8 @@ fn dry_run(snapshot: &Snapshot, models: usize, defaults: &Defaults) -> Result<()
         return Ok(());
     }
     let health = Health::new(snapshot, None);
-    let (mut routed, mut routable) = (0_u32, 0_u32);
+    let mut routed = 0_u32;
+    let mut routable = 0_u32;
     let mut refused = None;
     for number in 0..SYNTHETIC {
         let model = ModelIndex::new(number % models);

@@ -107,7 +107,9 @@ impl Paid {
         if has_no_probe || state.may_use_callers_account(endpoint) {
             return false;
         }
-        let (worker, state, payer) = (Arc::clone(worker), Arc::clone(state), Arc::clone(payer));
+        let worker = Arc::clone(worker);
+        let state = Arc::clone(state);
+        let payer = Arc::clone(payer);
         let asking = async move {
             let target = Arc::clone(state.target(endpoint));
             let id = state.endpoint(endpoint).id();
@@ -149,7 +151,8 @@ async fn request(
     let received = Timestamp(shared.clock.micros());
     let admitted = InFlight::take(&shared.in_flight, shared.config.limits.requests_in_flight, &shared.memory)?;
     let model = state.endpoint(endpoint).model();
-    let (slug, task) = (&*state.model(model).slug, state.model(model).task);
+    let slug = &*state.model(model).slug;
+    let task = state.model(model).task;
     let (api, body) = match task {
         Task::Converse => {
             let question = json!([{ "role": "user", "content": "Answer with the word OK." }]);
@@ -164,7 +167,8 @@ async fn request(
     let body = bytes::Bytes::from(body.to_string());
     let bytes = body.len();
     let call = api.read(body, &ReadLimits::default())?;
-    let (needs, deadline) = (pipeline::needs_of(&call), received + LONGEST);
+    let needs = pipeline::needs_of(&call);
+    let deadline = received + LONGEST;
     let account = payer.charged(&state.owners).map_err(EdgeError::Auth)?;
     let demand = Demand {
         round: 0,
@@ -218,7 +222,8 @@ async fn request(
         captured: None,
     };
     let generation = Generation::begin(Arc::clone(worker), context, Some(plan), Times::of(received, received), admission);
-    let (permit, policy) = (Permit::WITHOUT_CLIENT_DATA, EffectivePolicy::default());
+    let permit = Permit::WITHOUT_CLIENT_DATA;
+    let policy = EffectivePolicy::default();
     let ask = Arc::new(AttemptInput { permit, call, policy, user: None, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
     let generation = match Box::pin(pipeline::attempts(generation, ask)).await {
         Ok(committed) => {

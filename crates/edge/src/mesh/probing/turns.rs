@@ -73,18 +73,22 @@ mod tests {
         };
         let snapshot = Snapshot::build(spec).expect("a good snapshot");
         for mended in [400, 407, 419, 431] {
-            let (health, mut turns, index) = (Health::new(&snapshot, None), Turns::default(), EndpointIndex::new(0));
+            let health = Health::new(&snapshot, None);
+            let mut turns = Turns::default();
+            let index = EndpointIndex::new(0);
             let id = snapshot.endpoint(index).id();
             // Callers come once a second, until it is down, and never again.
             (0..5).for_each(|at| assert!(ask(&snapshot, &health, None, false, second(100 + at))));
-            let (mut last, mut longest) = (second(104), Duration::ZERO);
+            let mut last = second(104);
+            let mut longest = Duration::ZERO;
             let mut now = last;
             let back = loop {
                 now = now + LOOK_EVERY;
                 if turns.is_due(id, health.awaits_probe(index, now), now) {
                     let works = now >= second(mended);
                     assert!(ask(&snapshot, &health, Some(index), works, now), "{now:?}");
-                    (longest, last) = (longest.max(now.since(last)), now);
+                    longest = longest.max(now.since(last));
+                    last = now;
                     if works {
                         turns.at_once(id, now);
                     }
@@ -101,7 +105,8 @@ mod tests {
 
     #[test]
     fn a_request_of_a_caller_goes_first() {
-        let (mut turns, endpoint) = (Turns::default(), EndpointId(1));
+        let mut turns = Turns::default();
+        let endpoint = EndpointId(1);
         assert!(!turns.is_due(endpoint, true, second(10)));
         assert!(!turns.is_due(endpoint, true, second(14)));
         // A caller tries it, in vain: the wait begins anew.

@@ -108,7 +108,8 @@ impl Reports {
     /// What happened at an endpoint, and whether its breaker is open. The breaker is reported when it opens, once a second while it is open, and
     /// when it closes.
     fn cell_of(&mut self, state: &RoutingState, index: EndpointIndex, now: Timestamp) -> Option<ReportCell> {
-        let (id, opening) = (state.endpoint(index).id(), state.health.opening(index, now));
+        let id = state.endpoint(index).id();
+        let opening = state.health.opening(index, now);
         let reported = self.reported_open.get(&id);
         let is_due = match opening {
             Some(_) => reported.is_none_or(|reported| now.since(*reported) >= REPEAT_OPEN),

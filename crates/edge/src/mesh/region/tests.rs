@@ -90,7 +90,9 @@ fn without_acknowledgement_counts_add_up_in_place() {
 
 #[test]
 fn an_open_breaker_is_told_once_a_second_and_when_it_closes() {
-    let (state, region, mut rng) = (state(2), RegionHealth::default(), fastrand::Rng::with_seed(1));
+    let state = state(2);
+    let region = RegionHealth::default();
+    let mut rng = fastrand::Rng::with_seed(1);
     let mut reports = Reports::new(7, at(0));
     request(&state, 0, AttemptEnd::Success, at(0));
     assert_eq!(reports.next(&state, 100, false, at(1)).unwrap().cells[0].open, None);
@@ -132,7 +134,9 @@ fn a_breaker_that_opens_does_not_wait_for_the_next_report() {
 
 #[test]
 fn a_view_takes_an_endpoint_out_gives_a_token_and_takes_it_back() {
-    let (state, region, mut rng) = (state(2), RegionHealth::default(), fastrand::Rng::with_seed(1));
+    let state = state(2);
+    let region = RegionHealth::default();
+    let mut rng = fastrand::Rng::with_seed(1);
     let open = |now| {
         let model = state.snapshot.model(MODEL).unwrap();
         let picks = (0..40).map(|seed| {
@@ -160,7 +164,9 @@ fn a_view_takes_an_endpoint_out_gives_a_token_and_takes_it_back() {
 
 #[test]
 fn silence_of_the_control_plane_ends_its_verdicts() {
-    let (state, region, mut rng) = (state(2), RegionHealth::default(), fastrand::Rng::with_seed(1));
+    let state = state(2);
+    let region = RegionHealth::default();
+    let mut rng = fastrand::Rng::with_seed(1);
     region.apply_view(view(1, vec![cell("endpoint-0", Verdict::Ejected, 0)]), &state, &mut rng, at(0));
     assert_eq!(region.state(id("endpoint-0"), at(4_000)), Some(ObservedState::Down));
     assert_eq!(region.state(id("endpoint-0"), at(5_001)), None);
@@ -169,10 +175,13 @@ fn silence_of_the_control_plane_ends_its_verdicts() {
 
 #[test]
 fn an_edge_alone_in_its_failures_says_so() {
-    let (state, region, mut rng) = (state(4), RegionHealth::default(), fastrand::Rng::with_seed(1));
+    let state = state(4);
+    let region = RegionHealth::default();
+    let mut rng = fastrand::Rng::with_seed(1);
     let fine = (0..4).map(|at| cell(&format!("endpoint-{at}"), Verdict::Healthy, 0)).collect();
     region.apply_view(view(1, fine), &state, &mut rng, at(0));
-    let (mut reports, mut check) = (Reports::new(1, at(0)), SelfCheck::default());
+    let mut reports = Reports::new(1, at(0));
+    let mut check = SelfCheck::default();
     for endpoint in 0..3 {
         for _ in 0..4 {
             request(&state, endpoint, AttemptEnd::Connect, at(100));

@@ -15,7 +15,8 @@ pub(super) struct Unshared {
 impl Unshared {
     /// `edges` is the number of edges in the region. Each warning is logged once.
     pub(super) fn warn(&mut self, shared: &Shared, edges: u32) {
-        let (state, storage) = (shared.state.load(), &shared.config.storage);
+        let state = shared.state.load();
+        let storage = &shared.config.storage;
         if edges <= 1 || self.checked.replace(state.config.revision) == Some(state.config.revision) {
             return;
         }

@@ -40,7 +40,8 @@ struct Importer<'a> {
 
 impl Importer<'_> {
     async fn run(&self) {
-        let (unsent, mut failures) = (self.totals.unsent(), 0_u32);
+        let unsent = self.totals.unsent();
+        let mut failures = 0_u32;
         loop {
             if !unsent.has_begun() || !unsent.is_wanted() || self.totals.client().is_err() {
                 sleep(LOOK_EVERY).await;
@@ -65,7 +66,8 @@ impl Importer<'_> {
 
     /// Returns the pause before the next round.
     async fn round(&self) -> Outcome<Duration> {
-        let (unsent, began) = (self.totals.unsent(), Instant::now());
+        let unsent = self.totals.unsent();
+        let began = Instant::now();
         let originals = self.region.originals().await?;
         let least_pause = (began.elapsed() * PAUSE_PER_CHECK).min(LONGEST_PAUSE);
         let source = Bytes::copy_from_slice(&blake3::derive_key("tidegate usage import", self.shared.region.as_bytes())[..16]);
@@ -100,15 +102,20 @@ impl Importer<'_> {
 
     /// Memory is bounded by one batch and one period of one owner.
     async fn import(&self, originals: &Originals, region: Option<Arc<str>>) -> Outcome {
-        let (now_ms, kept) = (self.shared.clock.unix_millis(), self.shared.config.ledger.retention());
+        let now_ms = self.shared.clock.unix_millis();
+        let kept = self.shared.config.ledger.retention();
         // The clock of another edge may be in the next period already.
         let last = |now: Period, count: u32| (now.number().saturating_sub(count)..=now.number() + 1).rev();
-        let (hours, days) = (last(Period::hour_of(now_ms), kept.hours), last(Period::day_of(now_ms), kept.days));
+        let hours = last(Period::hour_of(now_ms), kept.hours);
+        let days = last(Period::day_of(now_ms), kept.days);
         // Credits and budgets are restored from the first ones.
         let periods: Vec<Period> = [Period::Total].into_iter().chain(days.map(Period::Day)).chain(hours.map(Period::Hour)).collect();
-        let (source, mut sequence, mut rows) = (new_source(), 1, Vec::new());
+        let source = new_source();
+        let mut sequence = 1;
+        let mut rows = Vec::new();
         for owner in &originals.owners {
-            let (mut rest, mut failures) = (self.region.original_rows(owner, &periods), 0);
+            let mut rest = self.region.original_rows(owner, &periods);
+            let mut failures = 0;
             while !rest.is_done() {
                 match rest.next().await {
                     Ok(some) => {

@@ -84,7 +84,8 @@ pub(super) fn write_head(reply: &Reply, frame: Frame, options: &ConnectionOption
     }
     DATE.with_borrow_mut(|(second, text)| {
         if *second != now || text.is_empty() {
-            (*second, *text) = (now, httpdate::fmt_http_date(SystemTime::UNIX_EPOCH + Duration::from_secs(now)));
+            *second = now;
+            *text = httpdate::fmt_http_date(SystemTime::UNIX_EPOCH + Duration::from_secs(now));
         }
         write_field("date", text.as_bytes(), out);
     });

@@ -81,7 +81,8 @@ impl Upload {
     /// Takes the next piece of a body of any length, once that has `piece` bytes or is the last. After the last one, it is empty.
     pub(crate) fn next_piece(&self, piece: usize) -> Progress {
         let mut state = self.0.lock();
-        (state.most, state.piece) = (Some(usize::MAX), piece);
+        state.most = Some(usize::MAX);
+        state.piece = piece;
         match state.end {
             None if state.received.len() < piece => Progress::Coming(state.received.len()),
             end => Progress::Ended(end.unwrap_or(Ok(())).map(|()| std::mem::take(&mut state.received))),

@@ -92,7 +92,8 @@ impl Caller {
 #[tokio::test]
 async fn a_ticket_comes_with_the_first_response() {
     let server = Listener::new().await;
-    let (config, socket) = (server.client(&TLS13), server.connect().await);
+    let config = server.client(&TLS13);
+    let socket = server.connect().await;
     let caller = tokio::task::spawn_blocking(move || {
         let mut caller = Caller::handshake(config, socket);
         caller.say(b"ask");
@@ -113,7 +114,8 @@ async fn a_ticket_comes_with_the_first_response() {
 #[tokio::test]
 async fn a_caller_that_asks_nothing_gets_all_that_is_left_at_once() {
     let server = Listener::new().await;
-    let (config, socket) = (server.client(&TLS13), server.connect().await);
+    let config = server.client(&TLS13);
+    let socket = server.connect().await;
     let caller = tokio::task::spawn_blocking(move || {
         let mut caller = Caller::handshake(config, socket);
         caller.session.send_close_notify();
@@ -167,7 +169,8 @@ async fn much_that_is_taken_slowly_arrives_whole() {
 #[tokio::test]
 async fn a_provider_hears_the_request_with_the_end_of_the_handshake() {
     let server = Listener::new().await;
-    let (client, socket) = (server.client(&TLS13), server.connect().await);
+    let client = server.client(&TLS13);
+    let socket = server.connect().await;
     let (provider, _) = server.listener.accept().await.unwrap();
     let config = Arc::clone(&server.config);
     let provider = tokio::task::spawn_blocking(move || {
@@ -232,7 +235,8 @@ async fn a_provider_gets_a_long_request_whole_and_the_next_session_resumes() {
 
 #[tokio::test]
 async fn a_provider_that_nobody_vouches_for_is_not_talked_to() {
-    let (server, other) = (Listener::new().await, Listener::new().await);
+    let server = Listener::new().await;
+    let other = Listener::new().await;
     let connecting = async { TlsStream::connect(other.client(&TLS13), localhost(), server.connect().await).await };
     let (accepted, connected) = tokio::join!(server.accept(), connecting);
     assert_eq!(connected.unwrap_err().kind(), io::ErrorKind::InvalidData);
@@ -242,7 +246,8 @@ async fn a_provider_that_nobody_vouches_for_is_not_talked_to() {
 #[tokio::test]
 async fn a_record_that_comes_in_parts_is_taken_in_parts() {
     let server = Listener::new().await;
-    let (config, socket) = (server.client(&TLS13), server.connect().await);
+    let config = server.client(&TLS13);
+    let socket = server.connect().await;
     let said: Vec<u8> = (0..40_000_u32).map(|position| (position % 251) as u8).collect();
     let caller = tokio::task::spawn_blocking({
         let said = said.clone();
@@ -291,7 +296,8 @@ async fn a_connection_that_breaks_off_is_not_one_that_ends() {
     let server = Listener::new().await;
     drop(server.connect().await);
     assert_eq!(server.accept().await.err().unwrap().kind(), io::ErrorKind::UnexpectedEof);
-    let (config, socket) = (server.client(&TLS13), server.connect().await);
+    let config = server.client(&TLS13);
+    let socket = server.connect().await;
     let caller = tokio::task::spawn_blocking(move || {
         let caller = Caller::handshake(config, socket);
         caller.socket.shutdown(Shutdown::Write).unwrap();

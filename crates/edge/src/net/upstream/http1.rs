@@ -228,7 +228,8 @@ impl Body {
             if self.framing.is_done() {
                 return Poll::Ready(None);
             }
-            let (socket, framing) = (&mut self.connection.socket, &mut self.framing);
+            let socket = &mut self.connection.socket;
+            let framing = &mut self.framing;
             let chunk = scratch::with(|scratch| match socket.poll_read(context, scratch) {
                 Poll::Pending => Poll::Pending,
                 Poll::Ready(Ok(0)) => Poll::Ready(if framing.end() { Ok(None) } else { Err(Broken::Closed) }),

@@ -86,7 +86,8 @@ impl Replicas {
         {
             return Some(lease);
         }
-        let ((flow, cost), woken) = (waiter(), Arc::new(Notify::new()));
+        let (flow, cost) = waiter();
+        let woken = Arc::new(Notify::new());
         let queued = {
             let mut queue = self.queue.lock();
             if queue.len() >= config.queue_length as usize {

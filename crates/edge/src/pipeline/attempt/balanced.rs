@@ -24,7 +24,8 @@ pub(super) async fn send(
     prepared: &Prepared,
     server: &Server,
 ) -> Result<(ResponseHead, ResponseBody), Box<AttemptFailure>> {
-    let (target, replicas) = (prepared.target(), &server.found.replicas);
+    let target = prepared.target();
+    let replicas = &server.found.replicas;
     let on_sent = || prepared.on_sent();
     let mut left = replicas.all.load().len();
     if left == 0 {
@@ -34,11 +35,13 @@ pub(super) async fn send(
     loop {
         // A full server is not a failing one.
         let full = || failed(AttemptEnd::OverLimit, seen(FailureKind::RateLimited, "every replica is full"));
-        let (context, clock) = (&prepared.context, &worker.shared.clock);
+        let context = &prepared.context;
+        let clock = &worker.shared.clock;
         context.live.place(prepared.attempt.number, Placement::Queued);
         let waiter = || (context.flow(), (context.request_bytes + RESPONSE_BYTES) as f64);
         let lease = replicas.lease(&server.config, &target.upstream_model, prepared.conversation, waiter, clock).await.ok_or_else(full)?;
-        let (health, at) = (Arc::clone(&lease.replica.health), Timestamp(clock.micros()));
+        let health = Arc::clone(&lease.replica.health);
+        let at = Timestamp(clock.micros());
         health.chosen(context.state.snapshot.settings(), at);
         context.live.place(prepared.attempt.number, Placement::Replica { health, at });
         left -= 1;

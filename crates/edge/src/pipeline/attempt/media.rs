@@ -29,7 +29,8 @@ pub(super) async fn open_stream(
     prepared: &Prepared,
     rate: Option<RateHint>,
 ) -> Result<Found, Box<AttemptFailure>> {
-    let (content_type, limit) = (fields.text("content-type").unwrap_or_default(), shared.config.limits.response_bytes);
+    let content_type = fields.text("content-type").unwrap_or_default();
+    let limit = shared.config.limits.response_bytes;
     let mut reader = StreamReader::of_media(call, prepared.form.dialect, content_type, limit, prepared.stamp.clone());
     let failed = |failure: Failure| {
         let end = end_of(&failure);

@@ -41,7 +41,8 @@ pub(super) async fn after(
     (attempt, mut failed): Failed,
 ) -> Result<UpstreamResponse, Failed> {
     let context = Arc::clone(&generation.context);
-    let (target, endpoint) = (context.state.target(attempt.endpoint), context.state.endpoint(attempt.endpoint));
+    let target = context.state.target(attempt.endpoint);
+    let endpoint = context.state.endpoint(attempt.endpoint);
     let mut adaptation = Adaptation::default();
     for _ in 0..MAX_RESENDS {
         let failure = &failed.failure;
@@ -111,7 +112,9 @@ async fn prepare_batches(
 ) -> Result<Vec<(Arc<AttemptInput>, Prepared)>, Box<AttemptFailure>> {
     let mut batches = Vec::with_capacity(calls.len());
     for call in calls {
-        let (permit, policy, user) = (ask.permit, ask.policy.clone(), ask.user.clone());
+        let permit = ask.permit;
+        let policy = ask.policy.clone();
+        let user = ask.user.clone();
         let ask = Arc::new(AttemptInput { permit, call, policy, user, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
         let prepared = prepare(generation, &ask, attempt, adaptation).await?;
         batches.push((ask, prepared));

@@ -30,7 +30,8 @@ pub(super) async fn send(worker: &Worker, prepared: &Prepared, identity: &Identi
 }
 
 async fn send_with(worker: &Worker, prepared: &Prepared, token: &Token, now: u64) -> Sent {
-    let (target, Outgoing { method, uri, body, headers }) = (prepared.target(), &prepared.outgoing);
+    let target = prepared.target();
+    let Outgoing { method, uri, body, headers } = &prepared.outgoing;
     let origin = &target.provider.origin;
     let unsigned = Unsigned { method, host: origin.uri_authority.as_str(), path: uri.path(), headers, body: &body.segments() };
     let headers = [headers.clone(), token.authenticate(&unsigned, now).ok_or_else(without_token)?].concat();

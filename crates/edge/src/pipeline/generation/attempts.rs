@@ -91,7 +91,8 @@ impl Generation {
         let target = self.context.state.target(current.plan.endpoint);
         let model = self.context.state.model(self.context.state.endpoint(current.plan.endpoint).model());
         let place = (model.as_limited(), target.provider.info.slug.as_str());
-        let (quotas, number) = (&self.worker.shared.quotas, current.plan.number);
+        let quotas = &self.worker.shared.quotas;
+        let number = current.plan.number;
         let reserved = quotas.reserve_attempt(limits, &self.context.caller, place, number, &mut self.held_by_last).await;
         current.held = match reserved {
             Ok(held) => held,
@@ -240,7 +241,8 @@ fn log_opening(state: &RoutingState, attempt: &AttemptPlan, end: AttemptEnd, now
 /// Logs that a credential works again which its provider refused before.
 fn tell_recovery(state: &RoutingState, attempt: &AttemptPlan, known: Option<BlockReason>) {
     if let Some(reason) = known.filter(|_| state.health.block_reason(attempt.credential).is_none()) {
-        let (provider, credential) = (&state.target(attempt.endpoint).provider.info.slug, state.credential_name(attempt.credential));
+        let provider = &state.target(attempt.endpoint).provider.info.slug;
+        let credential = state.credential_name(attempt.credential);
         tracing::info!(%provider, %credential, reason = reason.as_str(), "a credential works again");
     }
 }

@@ -171,7 +171,8 @@ impl Generation {
         span: Option<FinishedSpan>,
         now: Timestamp,
     ) {
-        let (Observed { recording, sampling, part, traced_for, has_stalled, .. }, shared) = (observed, &self.worker.shared);
+        let Observed { recording, sampling, part, traced_for, has_stalled, .. } = observed;
+        let shared = &self.worker.shared;
         let recording = recording.map(Arc::new);
         let enrollment = part.as_deref().and_then(Part::enrollment).cloned();
         let is_complete = end.ending == Ending::Completed;
@@ -230,7 +231,8 @@ impl Generation {
     }
 
     fn sampled(&self, sampling: Sampling, bill: &Bill, ended: Timestamp) -> Option<Sampled> {
-        let (last, plan) = (self.attempts.last()?, self.plan.as_ref()?);
+        let last = self.attempts.last()?;
+        let plan = self.plan.as_ref()?;
         Some(Sampled {
             sampling,
             attempt: last.plan,

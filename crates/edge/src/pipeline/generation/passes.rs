@@ -40,7 +40,9 @@ impl Generation {
 
     /// Its estimated use of a limit.
     pub(crate) fn claim(&mut self, limit: &Limit, max_output: Option<u32>) -> Claim {
-        let (context, input, claims) = (&self.context, self.admission.prompt_tokens, &mut self.passes.get_or_insert_default().claims);
+        let context = &self.context;
+        let input = self.admission.prompt_tokens;
+        let claims = &mut self.passes.get_or_insert_default().claims;
         claims.iter().find(|(gate, _)| Arc::ptr_eq(gate, &limit.gate)).map(|(_, claim)| *claim).unwrap_or_else(|| {
             let claim = limit.gate.with(|limiter, now| limiter.offer(context.flow(), input, max_output, now));
             claims.push((Arc::clone(&limit.gate), claim));
@@ -79,7 +81,8 @@ impl Generation {
             self.worker.shared.quality.copy_pace.throttled(&self.context.state.target(attempt.endpoint).provider.info.slug, self.now());
         }
         if failed.end == AttemptEnd::RateLimited && !self.is_copy() {
-            let (state, asked) = (&self.context.state, failed.details.retry_after);
+            let state = &self.context.state;
+            let asked = failed.details.retry_after;
             let block = asked.unwrap_or(state.snapshot.settings().rate_limit_block).min(state.snapshot.settings().retry_after_cap);
             state.target(attempt.endpoint).limits.get_or_init(Box::default).rejected(attempt.credential, block);
         }
@@ -87,8 +90,8 @@ impl Generation {
 
     #[cold]
     pub(super) fn settle_passes(&self, passes: Passes, bill: &Bill) {
-        let (usage, served) =
-            (&bill.usage, self.attempts.last().filter(|note| note.end == AttemptEnd::Success).map(|note| note.plan.number));
+        let usage = &bill.usage;
+        let served = self.attempts.last().filter(|note| note.end == AttemptEnd::Success).map(|note| note.plan.number);
         let used = Tokens { input: usage.prompt_tokens, cached: usage.cached_tokens, output: usage.completion_tokens };
         for (number, pass) in passes.held {
             pass.settle(Some(used).filter(|used| Some(number) == served && used.input > 0));

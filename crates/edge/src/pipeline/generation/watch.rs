@@ -16,7 +16,8 @@ impl Generation {
 
     /// Asks routing what to do with an attempt that is still running.
     pub(crate) fn check(&mut self, attempt: &AttemptPlan, progress: Progress) -> Check {
-        let (now, replica) = (self.now(), self.replica(attempt));
+        let now = self.now();
+        let replica = self.replica(attempt);
         let (Some(plan), state) = (&mut self.plan, &self.context.state) else { return Check::Abandon(Abandoned::Timeout) };
         if progress == Progress::Waiting
             && let Some(at) = self.context.live.kept_alive(attempt.number)

@@ -26,7 +26,8 @@ pub(super) async fn ask(
     texts: &mut Texts,
     direction: Direction,
 ) -> Result<(), String> {
-    let (worker, state) = (Arc::clone(&guard.worker), Arc::clone(&guard.state));
+    let worker = Arc::clone(&guard.worker);
+    let state = Arc::clone(&guard.state);
     let passages = Passages::of(texts).ok_or("the texts are too long")?;
     if passages.iter().len() == 0 {
         return Ok(());
@@ -66,7 +67,8 @@ async fn generic(
         texts: Option<&'a RawValue>,
     }
 
-    let (account, origin) = (guard.caller.account(), &inquiry.provider.origin);
+    let account = guard.caller.account();
+    let origin = &inquiry.provider.origin;
     let body = json!({
         "input_type": direction.as_str(),
         "model": &*guard.model,
@@ -131,8 +133,9 @@ async fn analyze_all<'a>(
         };
         Ok::<_, String>((text, spans))
     };
-    let (mut waiting, mut running, mut found) =
-        (passages.iter().collect::<HashSet<_>>().into_iter(), FuturesUnordered::new(), HashMap::new());
+    let mut waiting = passages.iter().collect::<HashSet<_>>().into_iter();
+    let mut running = FuturesUnordered::new();
+    let mut found = HashMap::new();
     loop {
         while running.len() < AT_ONCE
             && let Some(text) = waiting.next()
@@ -152,7 +155,8 @@ async fn analyze(inquiry: &Inquiry<'_>, check: &ExternalCheck, text: &str) -> Re
         entity_type: String,
     }
 
-    let (mut body, origin) = (check.parameters.clone(), &inquiry.provider.origin);
+    let mut body = check.parameters.clone();
+    let origin = &inquiry.provider.origin;
     body.entry("language").or_insert("en".into());
     body.insert("text".to_owned(), text.into());
     let found = inquiry.body(origin, &format!("{}/analyze", origin.base_path), Some(Value::Object(body).to_string().into())).await?;

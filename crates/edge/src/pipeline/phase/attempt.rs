@@ -16,7 +16,8 @@ use crate::pipeline::sampling::Sampling;
 /// Opens the request's generation and returns its attempts, which run when they are polled.
 #[inline]
 pub(crate) fn start(request: ModelRequest<'_>, granted: Granted, plan: Box<Plan>) -> Begun {
-    let (streamed, body_bytes) = (request.call.stream(), request.call.as_sent().len());
+    let streamed = request.call.stream();
+    let body_bytes = request.call.as_sent().len();
     let (generation, input, headers) = request.open(granted, Some(plan));
     // Boxed once: this future is several times larger than the rest, and every connection would carry it from its first request on.
     Begun::Attempting(Attempting { attempts: Box::pin(attempts(generation, input)), streamed, body_bytes, headers })
@@ -45,8 +46,10 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptIn
                 return Ok(Committed { generation, response });
             }
             Err(failed) => {
-                let (tried, failure) = (&failed.0, &failed.1.failure);
-                let (shared, context) = (&generation.worker.shared, &generation.context);
+                let tried = &failed.0;
+                let failure = &failed.1.failure;
+                let shared = &generation.worker.shared;
+                let context = &generation.context;
                 let target = context.state.target(tried.endpoint);
                 shared.learned_quirks.learn_from(target, &ask.call, context.caller.salt, failure, shared.clock.unix_seconds());
                 let number = tried.number;

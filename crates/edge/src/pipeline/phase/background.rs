@@ -24,7 +24,8 @@ use crate::worker::Worker;
 
 /// Responds at once: with the queued response, or with the stream of its stored events.
 pub(crate) async fn start(mut request: ModelRequest<'_>, granted: Granted, plan: Box<Plan>) -> Reply {
-    let (worker, id) = (Arc::clone(request.worker), Arc::clone(&request.arrived.id));
+    let worker = Arc::clone(request.worker);
+    let id = Arc::clone(&request.arrived.id);
     let is_streamed = matches!(request.filter().store.as_ref().and_then(|pending| pending.background), Some(Background::Streamed));
     let log = Conversations::of(&worker.shared, &request.caller, &request.account).event_log(&id);
     let mut queued = json!({
@@ -48,12 +49,14 @@ pub(crate) async fn start(mut request: ModelRequest<'_>, granted: Granted, plan:
     let mut filter = headers.filter.take();
     let mut reply = headers.add_to(Reply::json(queued.to_string()));
     if is_streamed {
-        (reply.content, reply.body) = (Content::Events, EdgeBody::of_chunks(log.follow(Arc::clone(&worker.shared), 0)));
+        reply.content = Content::Events;
+        reply.body = EdgeBody::of_chunks(log.follow(Arc::clone(&worker.shared), 0));
     }
     if let Some(filter) = &mut filter {
         reply = filter.add_headers(reply);
     }
-    let (runner, writer) = (Arc::clone(&worker), Writer { log, state, ttl, pending: BytesMut::new(), sequence: 0, error: None });
+    let runner = Arc::clone(&worker);
+    let writer = Writer { log, state, ttl, pending: BytesMut::new(), sequence: 0, error: None };
     worker.spawn_detached(&Handle::current(), "background-response", async move {
         let response = async {
             let reply = settle::stream(attempts, &runner, Api::Responses, Framing::Events).await;
@@ -69,7 +72,8 @@ pub(crate) async fn start(mut request: ModelRequest<'_>, granted: Granted, plan:
 
 /// Dropping the response ends the provider's stream, and charges what was delivered.
 async fn run(worker: &Worker, response: impl Future<Output = Reply>, mut writer: Writer) {
-    let ((sender, chunks), status) = (mpsc::channel(CHUNKS_WAITING), &OnceLock::new());
+    let (sender, chunks) = mpsc::channel(CHUNKS_WAITING);
+    let status = &OnceLock::new();
     let relay = async move {
         let mut reply = response.await;
         status.get_or_init(|| reply.status);
@@ -79,7 +83,8 @@ async fn run(worker: &Worker, response: impl Future<Output = Reply>, mut writer:
         }
     };
     let written = {
-        let (mut relay, mut writing) = (Box::pin(relay), pin!(writer.write_all(&worker.shared, chunks, status)));
+        let mut relay = Box::pin(relay);
+        let mut writing = pin!(writer.write_all(&worker.shared, chunks, status));
         // The writer loses nothing, because it is polled by reference.
         tokio::select! {
             () = &mut relay => writing.await,
@@ -104,9 +109,11 @@ struct Writer {
 
 impl Writer {
     async fn write_all(&mut self, shared: &Shared, mut chunks: mpsc::Receiver<Bytes>, status: &OnceLock<StatusCode>) -> Result<(), String> {
-        let (mut stored_at, mut is_open) = (Instant::now(), true);
+        let mut stored_at = Instant::now();
+        let mut is_open = true;
         while self.state.alive_at.is_some() {
-            let (flush_at, before) = (Instant::now() + FLUSH_EVERY, self.sequence);
+            let flush_at = Instant::now() + FLUSH_EVERY;
+            let before = self.sequence;
             while is_open && let Ok(chunk) = tokio::time::timeout_at(flush_at, chunks.recv()).await {
                 is_open = chunk.inspect(|chunk| self.add(chunk)).is_some();
             }
@@ -120,7 +127,8 @@ impl Writer {
                 write_failure(&self.state.response, self.sequence, &mut self.pending);
                 self.state.alive_at = None;
             } else if self.state.alive_at.is_some() && self.log.is_cancelled(shared).await {
-                (self.state.response, self.state.alive_at) = (with_fields(&self.state.response, &json!({ "status": "cancelled" })), None);
+                self.state.response = with_fields(&self.state.response, &json!({ "status": "cancelled" }));
+                self.state.alive_at = None;
             }
             let has_news = self.state.alive_at.is_none() || (before == 0 && self.sequence > 0);
             let is_due = has_news || stored_at.elapsed() >= STATE_EVERY;
@@ -152,7 +160,8 @@ impl Writer {
             let data = serde_json::to_string(&fields).unwrap_or_default().replace(['\n', '\r'], " ");
             self.pending.extend_from_slice(format!("event: {}\ndata: {data}\n\n", kind.replace(char::is_control, "")).as_bytes());
             if let ("response.completed" | "response.incomplete" | "response.failed", Some(response)) = (&*kind, fields.get("response")) {
-                (self.state.response, self.state.alive_at) = ((*response).to_owned(), None);
+                self.state.response = (*response).to_owned();
+                self.state.alive_at = None;
             } else if self.sequence == 0 {
                 self.state.response = with_fields(&self.state.response, &json!({ "status": "in_progress" }));
             }

@@ -71,7 +71,8 @@ pub(super) fn may_apply(request: &ModelRequest<'_>) -> bool {
 /// Rejects a request with an invalid cache header.
 pub(super) async fn look_up(request: &ModelRequest<'_>) -> Result<Lookup, EdgeError> {
     let CacheHints { wanted, ttl, clear } = request.hints.cache.as_deref().cloned().unwrap_or_default();
-    let (wanted, clear) = (flag("X-OpenRouter-Cache", wanted)?, flag("X-OpenRouter-Cache-Clear", clear)? == Some(true));
+    let wanted = flag("X-OpenRouter-Cache", wanted)?;
+    let clear = flag("X-OpenRouter-Cache-Clear", clear)? == Some(true);
     let mode = request.account.rules.as_ref().map(|rules| rules.cache).unwrap_or_default();
     if !wanted.unwrap_or(mode == CacheMode::Always) {
         return Ok(Lookup::NotWanted);
@@ -82,8 +83,10 @@ pub(super) async fn look_up(request: &ModelRequest<'_>) -> Result<Lookup, EdgeEr
     }
 
     let naming = key::of(request);
-    let (worker, name) = (request.worker, naming.await);
-    let (storage, deadline) = (&worker.shared.storage, Instant::now() + request.timeout.div_f64(2.0).min(LONGEST_WAIT));
+    let worker = request.worker;
+    let name = naming.await;
+    let storage = &worker.shared.storage;
+    let deadline = Instant::now() + request.timeout.div_f64(2.0).min(LONGEST_WAIT);
     // Saves a hit the rest. With Redis or a disk, it would cost every miss a second read.
     if !clear
         && storage.is_in_memory()
@@ -136,7 +139,8 @@ pub(super) fn apply(request: &mut ModelRequest<'_>, lookup: Lookup) {
 
 fn hit(request: &mut ModelRequest<'_>, entry: &Entry, body: &[u8]) -> Hit {
     let shared = &request.worker.shared;
-    let (age, saved) = (shared.clock.unix_seconds().saturating_sub(entry.created), Money::from_picodollars(entry.picodollars));
+    let age = shared.clock.unix_seconds().saturating_sub(entry.created);
+    let saved = Money::from_picodollars(entry.picodollars);
     report(request, "HIT", &format!("the response of {}, which saves ${saved}", entry.source));
     if let Some(served) = request.state.snapshot.model(&entry.model) {
         request.models[0] = served;
@@ -153,7 +157,8 @@ fn hit(request: &mut ModelRequest<'_>, entry: &Entry, body: &[u8]) -> Hit {
 /// The IDs of responses, items and tool calls are made of the generation's ULID.
 fn with_new_ids(body: &[u8], source: &str, id: &str) -> Vec<u8> {
     let [old, new] = [source, id].map(|id| id.strip_prefix("gen-").unwrap_or(id).as_bytes());
-    let (mut out, mut copied) = (Vec::with_capacity(body.len()), 0);
+    let mut out = Vec::with_capacity(body.len());
+    let mut copied = 0;
     // A substring searcher takes longer to build than a short response to search.
     for at in old.last().into_iter().flat_map(|last| memchr::memchr_iter(*last, body)) {
         if let Some(before) = body[copied..=at].strip_suffix(old) {
@@ -201,8 +206,11 @@ impl Fill {
     /// Stores the response of the generation `id`.
     pub(super) async fn store(mut self, id: &str, Completed { cost, model }: &Completed, is_stream: bool, changed: Option<String>) {
         let Some(body) = self.body.take().and_then(|body| without_usage(&body.into(), is_stream).ok()) else { return };
-        let (shared, ttl) = (&self.worker.shared, self.ttl);
-        let (source, model, created) = (id.to_owned(), model.to_string(), shared.clock.unix_seconds());
+        let shared = &self.worker.shared;
+        let ttl = self.ttl;
+        let source = id.to_owned();
+        let model = model.to_string();
+        let created = shared.clock.unix_seconds();
         let head = serde_json::to_vec(&Entry { source, model, created, ttl, picodollars: cost.picodollars(), changed }).unwrap_or_default();
         if let Err(problem) =
             shared.store(&self.name, self.owner, [&head[..], b"\n", &body].concat().into(), Duration::from_secs(ttl)).await

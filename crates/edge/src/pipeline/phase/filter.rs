@@ -42,7 +42,10 @@ pub(crate) struct ResponseFilter {
 
 impl ResponseFilter {
     pub(super) fn new(worker: &Arc<Worker>, arrived: &Arrived) -> Self {
-        let (worker, id, api, framing) = (Arc::clone(worker), Arc::clone(&arrived.id), arrived.api, arrived.path.framing);
+        let worker = Arc::clone(worker);
+        let id = Arc::clone(&arrived.id);
+        let api = arrived.api;
+        let framing = arrived.path.framing;
         Self {
             worker,
             id,
@@ -80,7 +83,8 @@ impl ResponseFilter {
 
     /// The guardrails have passed all of the response. It is cached only if they took nothing out.
     async fn accept(&mut self, is_stream: bool) {
-        let (completed, fill) = (self.reviewer.as_ref().and_then(Reviewer::accept), self.cache.take());
+        let completed = self.reviewer.as_ref().and_then(Reviewer::accept);
+        let fill = self.cache.take();
         if let (Some(completed), Some(fill)) = (completed, fill)
             && !self.guard.as_ref().is_some_and(|guard| guard.has_filtered_response())
         {
@@ -130,7 +134,8 @@ impl ResponseFilter {
     async fn whole(&mut self, mut body: Bytes) -> Result<(Bytes, bool), EdgeError> {
         self.cache.iter_mut().for_each(|fill| fill.collect(&body));
         if let Some(guard) = &mut self.guard {
-            let (api, size) = (self.api, body.len());
+            let api = self.api;
+            let size = body.len();
             let texts = offload_if_large(size, move || api.response_texts(body).map(|texts| texts.with_other_strings()));
             let mut texts = texts.await.map_err(|_| Guard::unreadable())?;
             guard.check_response(&mut texts).await?;

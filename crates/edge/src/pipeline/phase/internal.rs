@@ -36,8 +36,11 @@ pub(crate) struct Internal<'a> {
 
 /// Sends it, and reads the response to its end. An error means that nothing was sent.
 pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<(), EdgeError> {
-    let (Internal { state, payer, original, conversation, call, model, provider, part }, shared) = (internal, &worker.shared);
-    let (api, received, mut policy) = (call.api(), Timestamp(shared.clock.micros()), original.policy.clone());
+    let Internal { state, payer, original, conversation, call, model, provider, part } = internal;
+    let shared = &worker.shared;
+    let api = call.api();
+    let received = Timestamp(shared.clock.micros());
+    let mut policy = original.policy.clone();
     // The vendor would bill a client's own credential to the client. Clients also keep half of an endpoint's concurrency.
     let is_busy = |endpoint| state.endpoint(endpoint).max_concurrency.is_some_and(|most| state.health.in_flight(endpoint) >= most / 2);
     let is_paused = |endpoint| !shared.quality.copy_pace.admits(&state.target(endpoint).provider.info.slug, received);

@@ -38,7 +38,8 @@ pub(crate) struct Encoded {
 /// `None` if no vendor's batch can serve the line.
 pub(crate) async fn encode(worker: &Arc<Worker>, line: &BatchLine, http: (Arrived, Request)) -> Result<Option<Encoded>, EdgeError> {
     let mut request = read::run(worker, Sender::Batch(line), http, Purpose::Generate).await?;
-    let (state, call) = (Arc::clone(&request.state), &request.call);
+    let state = Arc::clone(&request.state);
+    let call = &request.call;
     let model = call.model().and_then(|name| state.resolve(ModelName::parse(name).slug)).map(|(model, _)| model);
     let has_batches = |endpoint: &EndpointIndex| state.target(*endpoint).provider.batch_price.is_some();
     // The discount does not cover tools and tiers.
@@ -55,7 +56,8 @@ pub(crate) async fn encode(worker: &Arc<Worker>, line: &BatchLine, http: (Arrive
     let ask =
         AttemptInput { permit, call: request.call, policy: request.policy, user, anthropic_beta: None, without_reasoning: false.into() };
     let (path, body) = native::encode(&worker.shared, &state, &ask, &attempt)?;
-    let (endpoint, credential) = (state.target(attempt.endpoint).id, state.credential_name(attempt.credential).to_string());
+    let endpoint = state.target(attempt.endpoint).id;
+    let credential = state.credential_name(attempt.credential).to_string();
     let terms = worker.shared.may_store(FeatureLevel::V5).then(|| Terms::of(&state, attempt.endpoint, attempt.credential, defaults));
     Ok(Some(Encoded { destination: Destination { endpoint, credential, path, terms }, body, highest_cost }))
 }
@@ -85,7 +87,8 @@ pub(crate) async fn collect(
 ) -> Result<Reply, EdgeError> {
     let mut request = read::run(worker, Sender::Batch(line), http, Purpose::Generate).await?;
     let model = request.state.endpoint(endpoint).model();
-    (request.models, request.hints.is_native_batch) = (smallvec![model], true);
+    request.models = smallvec![model];
+    request.hints.is_native_batch = true;
     let mut served = Served { request, endpoint };
     let (held, rejection) = match admit(&mut served).await {
         Ok(Admitted { held, guard, .. }) => (held, guard.and_then(|guard| served.request.guard_response(guard).err())),

@@ -34,7 +34,8 @@ pub(crate) async fn run<'a>(
     (arrived, http): (Arrived, Request),
     purpose: Purpose,
 ) -> Result<ModelRequest<'a>, EdgeError> {
-    let (shared, limits) = (&worker.shared, &worker.shared.config.limits);
+    let shared = &worker.shared;
+    let limits = &worker.shared.config.limits;
     let Received { state, caller, account, head, mut hints, body, request_bytes, received, complete, mut timeout, place } =
         receive(worker, sender, arrived.api, http).await.map_err(|not_received| {
             let (error, caller) = *not_received;
@@ -58,13 +59,15 @@ pub(crate) async fn run<'a>(
             Box::pin(offload_if_large(bytes.len(), move || api.read_prompt(bytes, &limits))).await
         }
         Api::Media(kind) => {
-            let (content_type, limits) = (head.fields.text("content-type").unwrap_or_default().to_owned(), limits.read_limits());
+            let content_type = head.fields.text("content-type").unwrap_or_default().to_owned();
+            let limits = limits.read_limits();
             let size = bytes.len();
             let read = move || MediaCall::read(kind, &content_type, bytes, &limits).map(|call| Call::Media(Box::new(call)));
             Box::pin(offload_if_large(size, read)).await
         }
         api if bytes.len() >= LARGE_DOCUMENT => {
-            let (path, limits) = (arrived.path.clone(), limits.read_limits());
+            let path = arrived.path.clone();
+            let limits = limits.read_limits();
             Box::pin(offload(bytes.len(), move |_| api.read_at(&path, bytes, &limits))).await
         }
         api => api.read_at(&arrived.path, bytes, &limits.read_limits()),
@@ -79,7 +82,8 @@ pub(crate) async fn run<'a>(
     }
     let mut call = call.map_err(|error| rejected(error.into()))?;
     if !arrived.path.model.is_empty() && arrived.api != Api::Gemini {
-        let (model, size) = (arrived.path.model.clone(), call.as_sent().len());
+        let model = arrived.path.model.clone();
+        let size = call.as_sent().len();
         call = Box::pin(offload_if_large(size, move || call.with_model(&model))).await.map_err(|error| rejected(error.into()))?;
     }
     if call.has_compaction_trigger() && !compacts_by_itself(&call, &state) {

@@ -38,7 +38,8 @@ pub(super) fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a>
 /// A limit of some models removes these from the request's choice, and adds its fallback. A budget removes the paid fallbacks of a free model.
 /// Any other limit rejects the request.
 async fn with_other_models(request: &mut ModelRequest<'_>, mut refused: Box<Refused>) -> Result<ReservationGuard, Box<Refused>> {
-    let (state, mut full) = (Arc::clone(&request.state), Vec::new());
+    let state = Arc::clone(&request.state);
+    let mut full = Vec::new();
     let asked = &state.model(request.models[0]).slug;
     let is_free = |model: &ModelIndex| state.model(*model).ceiling.free;
     if refused.refusal.kind == RefusalKind::Funds && is_free(&request.models[0]) && !request.models.iter().all(is_free) {

@@ -115,11 +115,14 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
 #[cold]
 fn poor_quality(request: &ModelRequest<'_>) -> Vec<PoorQuality> {
     let ModelRequest { worker, state, call, models, account, .. } = request;
-    let (settings, steering, mut all) = (state.snapshot.settings(), worker.shared.quality.steering(), Vec::new());
+    let settings = state.snapshot.settings();
+    let steering = worker.shared.quality.steering();
+    let mut all = Vec::new();
     let most = (100.0 - 100.0 * settings.quality_trickle).round() as u8;
     let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
     for endpoint in endpoints.filter(|_| settings.quality_checks && most > 0 && call.api().task() == Task::Converse) {
-        let (target, mut poor) = (state.target(endpoint), PoorQuality { endpoint, gives_up: 0, misses_cache: false });
+        let target = state.target(endpoint);
+        let mut poor = PoorQuality { endpoint, gives_up: 0, misses_cache: false };
         let mut cause = None;
         for finding in steering.findings(target.id, account.tenant, Check::of(call), TurnKind::of(call)) {
             match finding.action() {

@@ -131,7 +131,8 @@ impl Reader {
 
     /// False if there is nothing new yet.
     async fn read(&mut self, out: &mut BytesMut) -> Result<bool, &'static str> {
-        let (shared, name) = (Arc::clone(&self.shared), self.log.chunk(&self.shared, self.chunk));
+        let shared = Arc::clone(&self.shared);
+        let name = self.log.chunk(&self.shared, self.chunk);
         let mut chunk = shared.storage.get(&name).await.map_err(|_| UNAVAILABLE)?;
         if chunk.is_none() {
             let state = self.log.stored_state(&shared).await.map_err(|_| UNAVAILABLE)?.ok_or(GONE)?;

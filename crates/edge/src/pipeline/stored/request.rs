@@ -50,7 +50,9 @@ impl Listed {
             kind: Option<String>,
         }
 
-        let (mut listed, mut count, mut problem) = (Self::default(), 0, None);
+        let mut listed = Self::default();
+        let mut count = 0;
+        let mut problem = None;
         if input.get().starts_with('"') {
             listed.rest.push(&format!(r#"{{"content":{input},"role":"user"}}"#));
             return Ok(listed);

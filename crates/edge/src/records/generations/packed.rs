@@ -25,7 +25,8 @@ pub(crate) struct Packed {
 impl Packed {
     /// Packs a generation into new memory. `entry` is its `JournalEntry`.
     pub(super) fn new(finished: &Finished<'_>, entry: &[u8]) -> Self {
-        let (decision, state) = (finished.decision.cloned(), Arc::clone(&finished.context.state));
+        let decision = finished.decision.cloned();
+        let state = Arc::clone(&finished.context.state);
         Self { ended: finished.ended(), id: id_of(finished), entry: entry.to_vec(), decision, state }
     }
 

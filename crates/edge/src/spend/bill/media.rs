@@ -48,7 +48,8 @@ impl MediaUsage {
     fn tokens(task: Task, work: &MediaWork, text: u32, rates: &TokenRates, seconds: u64) -> Self {
         let area = work.dimensions().map_or(1, |(width, height)| (width * height).div_ceil(STANDARD_PIXELS).clamp(1, MAX_IMAGE_FACTOR));
         let effort = if matches!(work.quality.as_deref(), Some("xhigh" | "max")) { 4 } else { 1 };
-        let (images_in, audio_in) = (work.input_images * rates.input_image, seconds * rates.second);
+        let images_in = work.input_images * rates.input_image;
+        let audio_in = seconds * rates.second;
         let (unit, output) = match task {
             Task::Draw => (Some(Metered::IMAGE_OUTPUT), work.images * area * effort * rates.image),
             Task::Speak => (Some(Metered::AUDIO_OUTPUT), work.characters * rates.character),

@@ -425,7 +425,8 @@ impl Writer {
 /// What is to be known of a request after a crash.
 fn beginning<T>(opening: &Opening, tell: impl FnOnce(&Beginning<'_>) -> T) -> T {
     let reservation = opening.reservation.as_deref().map(reservation_bytes).unwrap_or_default();
-    let (context, account) = (&opening.context, opening.context.caller.account());
+    let context = &opening.context;
+    let account = opening.context.caller.account();
     tell(&Beginning {
         id: &context.arrived.id,
         created_ms: context.arrived.created_ms,
@@ -464,7 +465,8 @@ fn begun(opening: &Opening) -> BegunEntry {
 
 /// The bill so far, as if the response was cut off now.
 fn delivered(open: &Open) -> Option<DeliveredEntry> {
-    let (opening, seen) = (&open.begun.opening, open.seen.as_ref()?);
+    let opening = &open.begun.opening;
+    let seen = open.seen.as_ref()?;
     let target = opening.context.state.target(seen.endpoint);
     let so_far = Delivered {
         task: opening.context.arrived.api.task(),

@@ -26,7 +26,8 @@ pub(crate) struct ByAttempt {
 impl ByAttempt {
     pub(super) fn boxed(limits: &Arc<LimitSet>, asked: ForModel<'_>, estimate: Estimate, demand: &Demand<'_>) -> Box<Self> {
         let lifetime = demand.timeout + RESERVATION_GRACE;
-        let (limits, id) = (Arc::clone(limits), demand.reservation_id());
+        let limits = Arc::clone(limits);
+        let id = demand.reservation_id();
         Box::new(Self { limits, asked: asked.slug.into(), is_free: asked.is_free, estimate, id, lifetime })
     }
 }
@@ -74,7 +75,8 @@ impl Quotas {
         selection: Selection,
         number: u8,
     ) -> Result<ReservationGuard, Box<Refused>> {
-        let (limits, lifetime) = (&of.limits, of.lifetime);
+        let limits = &of.limits;
+        let lifetime = of.lifetime;
         let usual = of.estimate.usage(OutputLength::Usual);
         let request = ReserveRequest { id: id_of(of.id, number, false), limits, selection, estimate: usual, lifetime };
         let mut held = self.decide(&request, caller).await?;

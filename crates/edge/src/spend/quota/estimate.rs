@@ -58,7 +58,8 @@ impl Estimate {
         let mut allowed = demand.call.max_output();
         if let Call::Media(_) = demand.call {
             // `extra` has all of the cost. Limits on tokens learn the real counts when the request is settled.
-            (ceiling, allowed) = (Ceiling::default(), Some(MEDIA_TOKENS));
+            ceiling = Ceiling::default();
+            allowed = Some(MEDIA_TOKENS);
         }
         let longest = allowed.unwrap_or(if ceiling.longest > 0 { ceiling.longest } else { LONGEST_UNKNOWN });
         let usual = allowed.unwrap_or(u32::MAX).min(expected.unwrap_or(MOST_USUAL)).min(MOST_USUAL).min(longest);
@@ -97,7 +98,8 @@ impl Estimate {
 /// The most that images or audio may cost at `target`.
 fn media_cost(demand: &Demand<'_>, work: &MediaWork, target: &Target, mut options: PriceOptions<'_>) -> Money {
     let MediaUsage { usage, metered, .. } = MediaUsage::most(demand.call.api().task(), work, demand.prompt_tokens, &target.prices);
-    let (time, mut invoice) = (PriceTime::at(request_id(demand.id).timestamp_ms() / 1000), Invoice::default());
+    let time = PriceTime::at(request_id(demand.id).timestamp_ms() / 1000);
+    let mut invoice = Invoice::default();
     options.set(PriceOption::UtcDay, Some(time.utc_day));
     invoice.add(&target.prices, &Billable { usage: &usage, metered: &metered, options, utc_hhmm: time.utc_hhmm, source: None });
     invoice.charge.total

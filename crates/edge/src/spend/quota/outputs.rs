@@ -61,7 +61,8 @@ mod tests {
 
     #[test]
     fn the_estimate_rests_near_the_95th_percentile() {
-        let (outputs, model) = (Outputs::new(), ModelIndex::new(3));
+        let outputs = Outputs::new();
+        let model = ModelIndex::new(3);
         assert_eq!(outputs.expected(9, model), None);
         let mut random = fastrand::Rng::with_seed(4);
         let mut above = 0;

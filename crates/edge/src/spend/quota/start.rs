@@ -150,7 +150,8 @@ impl Budgets {
         let Some(limits) = &account.limits else { return };
         for bucket in limits.buckets(limits.select_all()) {
             let Meter::Budget(window) = bucket.meter() else { continue };
-            let (limit, mut filter) = (&bucket.limit, filter_of(account, key, bucket.limit.scope));
+            let limit = &bucket.limit;
+            let mut filter = filter_of(account, key, bucket.limit.scope);
             match limits.user() {
                 _ if !limit.per_user => {}
                 // The ledger has end users by UTC day, and without models.

@@ -68,7 +68,8 @@ pub(super) fn change<T>(
     let transaction = begin(database)?;
     let mut tables = Tables::open(&transaction, capacity, now_ms)?;
     let result = work(&mut tables)?;
-    let (is_changed, totals) = (tables.is_changed, [("used", tables.used), ("uses", tables.uses)]);
+    let is_changed = tables.is_changed;
+    let totals = [("used", tables.used), ("uses", tables.uses)];
     drop(tables);
     if !is_changed {
         transaction.abort()?;

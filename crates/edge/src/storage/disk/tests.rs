@@ -32,7 +32,8 @@ fn an_owner_that_fills_the_store_evicts_only_its_own_values_and_its_cache_first(
 fn a_value_expires_unless_it_is_renewed_and_gives_its_room_to_others() {
     let directory = tempfile::tempdir().unwrap();
     let database = open(&directory.path().join(FILE)).unwrap();
-    let (ttl, capacity) = (Duration::from_millis(10), 4_000);
+    let ttl = Duration::from_millis(10);
+    let capacity = 4_000;
     let put =
         |name: u8, now| tables::change(&database, capacity, now, |tables| tables.put(&[name; 32], of(1, Kind::Cache), &[0; 900], ttl));
     let renew = |name: u8, now| tables::change(&database, capacity, now, |tables| tables.renew(&[name; 32], ttl)).unwrap();
@@ -49,12 +50,15 @@ fn a_value_expires_unless_it_is_renewed_and_gives_its_room_to_others() {
 #[test]
 fn the_file_stays_near_its_capacity() {
     let directory = tempfile::tempdir().unwrap();
-    let (path, capacity) = (directory.path().join(FILE), 4 << 20);
-    let (database, mut rng) = (open(&path).unwrap(), fastrand::Rng::with_seed(1));
+    let path = directory.path().join(FILE);
+    let capacity = 4 << 20;
+    let database = open(&path).unwrap();
+    let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..200 {
         let put = |tables: &mut Tables<'_>| {
             (0..8).try_for_each(|_| {
-                let (name, most) = (std::array::from_fn(|_| rng.u8(..)), 1 << rng.u32(8..18));
+                let name = std::array::from_fn(|_| rng.u8(..));
+                let most = 1 << rng.u32(8..18);
                 tables.put(&name, of(rng.u8(1..5), Kind::Response), &vec![0; rng.usize(..most)], HOUR).map(drop)
             })
         };
@@ -66,8 +70,10 @@ fn the_file_stays_near_its_capacity() {
 
 #[tokio::test]
 async fn a_reported_write_is_in_the_file_and_encrypted() {
-    let (directory, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (disk, owner) = (start(directory.path()).unwrap(), of(1, Kind::Response));
+    let directory = tempfile::tempdir().unwrap();
+    let copy = tempfile::tempdir().unwrap();
+    let disk = start(directory.path()).unwrap();
+    let owner = of(1, Kind::Response);
     let write = async |disk: &Disk, name: u8, write| disk.run(&[name; 32], Operation::Write(write)).await.unwrap();
     for name in [1, 2] {
         assert!(write(&disk, name, Write::Put { owner, value: "I like teal.".into(), ttl: HOUR }).await.is_done);
@@ -93,7 +99,8 @@ async fn a_reported_write_is_in_the_file_and_encrypted() {
 #[test]
 fn a_file_that_is_no_store_is_named_and_left_alone() {
     let directory = tempfile::tempdir().unwrap();
-    let (path, content) = (directory.path().join(FILE), "notes ".repeat(1_000));
+    let path = directory.path().join(FILE);
+    let content = "notes ".repeat(1_000);
     std::fs::write(&path, &content).unwrap();
     assert!(start(directory.path()).err().unwrap().to_string().contains(FILE));
     assert_eq!(std::fs::read_to_string(&path).unwrap(), content);

@@ -44,7 +44,8 @@ fn config(workspace: Option<&str>) -> MeshConfig {
 }
 
 fn person(subject: &str, claims: &Value, workspaces: &[&str]) -> Arc<Person> {
-    let (workspaces, keys) = (workspaces.iter().map(|name| (*name).to_owned()).collect(), vec!["k".into(), "revoked".into()]);
+    let workspaces = workspaces.iter().map(|name| (*name).to_owned()).collect();
+    let keys = vec!["k".into(), "revoked".into()];
     let record = v1::Person { claims: claims.to_string().into(), workspaces, keys, has_issuer: true, ..v1::Person::default() };
     Arc::new(Person { id: PersonId::new(ISSUER, subject), record, revision: 1 })
 }
@@ -76,8 +77,8 @@ fn a_personal_key_has_the_counters_of_its_persons_tokens_and_one_of_its_own() {
     let ann = person("ann", &json!({ "groups": ["interns"] }), &["eng"]);
     for (workspace, shared) in [(Some("eng"), 2), (None, 1)] {
         let config = config(workspace);
-        let (owners, policy) =
-            (Arc::new(Owners::of_config(&config)), Policy::new(config.issuers[0].mappings[0].policy.clone(), Bytes::new()));
+        let owners = Arc::new(Owners::of_config(&config));
+        let policy = Policy::new(config.issuers[0].mappings[0].policy.clone(), Bytes::new());
         let membership = Arc::new(Membership { organisation: None, workspace: workspace.map(Into::into) });
         let token = Caller::of_token(&ann.id.usage_key("company"), Some(Arc::clone(&ann)), policy, membership).charged(&owners).unwrap();
         let key = key_of(&ann).charged(&owners).unwrap();
@@ -91,7 +92,8 @@ fn a_personal_key_has_the_counters_of_its_persons_tokens_and_one_of_its_own() {
 
 #[test]
 fn a_personal_key_has_the_restrictions_of_the_mapping() {
-    let (key, owners) = (key_of(&person("ann", &json!({ "groups": "interns" }), &[])), Arc::new(Owners::of_config(&config(Some("eng")))));
+    let key = key_of(&person("ann", &json!({ "groups": "interns" }), &[]));
+    let owners = Arc::new(Owners::of_config(&config(Some("eng"))));
     let account = key.charged(&owners).unwrap();
     assert!(account.restrictions.limits_models() && account.restrictions.deny_paid_tools && key.stores_content());
     assert_eq!(account.rules.as_ref().unwrap().mcp_tools, [["wiki/*"]]);
@@ -122,7 +124,8 @@ fn of_intern(config: &MeshConfig) -> Result<Arc<Account>, AuthFailure> {
 
 #[test]
 fn a_key_does_not_escape_the_workspace_of_its_mapping() {
-    let (plain, per_user) = (WorkspaceConfig::new("box", "acme"), |scope| vec![Limit { per_user: true, ..daily(scope, 1) }]);
+    let plain = WorkspaceConfig::new("box", "acme");
+    let per_user = |scope| vec![Limit { per_user: true, ..daily(scope, 1) }];
     for (workspace, works) in [
         (plain.clone(), true),
         (WorkspaceConfig { allowed_models: vec!["small".into()], ..plain.clone() }, false),

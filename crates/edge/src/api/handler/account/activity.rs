@@ -28,7 +28,8 @@ pub(super) async fn daily(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result
         return Err(EdgeError::BadParameter { name: "api_key_hash", reason: "a key sees its own activity only" });
     }
     // An `until` of 0 would mean no end; nobody asks for the first day of 1970.
-    let (filter, by) = (Filter { from, until: until.max(1), ..of_key(caller) }, [Facet::Model, Facet::Endpoint, Facet::Provider]);
+    let filter = Filter { from, until: until.max(1), ..of_key(caller) };
+    let by = [Facet::Model, Facet::Endpoint, Facet::Provider];
     let used = totals(reading.shared, caller, &[UsageQuestion::new(RollupPeriod::Day, &filter, &by)]).await?;
     let mut rows = Row::grouped(used.rows.into_iter().flatten(), &by);
     rows.retain(|row| row.totals.requests > 0);
@@ -37,7 +38,8 @@ pub(super) async fn daily(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result
 }
 
 fn shown(row: &Row) -> Value {
-    let (facets, totals) = (&row.facets, &row.totals);
+    let facets = &row.facets;
+    let totals = &row.totals;
     json!({
         "date": UnixMillis(row.period.begins_ms()).date().to_string(),
         "model": &*facets.model,

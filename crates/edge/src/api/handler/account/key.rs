@@ -103,7 +103,8 @@ fn allowed_models(restrictions: &Restrictions, state: &RoutingState) -> Vec<Stri
     }
     let models = (0..).map(ModelIndex::new).zip(state.models()).filter(|(index, _)| restrictions.allows(&state.snapshot, *index));
     let classes = state.config.policies.classes.iter().filter_map(|(name, members)| {
-        let (class, mut members) = (format!("auto/{name}"), members.iter().filter_map(|slug| state.snapshot.model(slug)));
+        let class = format!("auto/{name}");
+        let mut members = members.iter().filter_map(|slug| state.snapshot.model(slug));
         members.any(|model| restrictions.allows_in_class(&state.snapshot, model, &class)).then_some(class)
     });
     models.map(|(_, model)| model.slug.to_string()).chain(classes).collect()
@@ -134,7 +135,9 @@ pub(in crate::api::handler) struct Used {
 impl Used {
     pub(in crate::api::handler) async fn read(shared: &Shared, caller: &Caller, now_ms: u64) -> Result<Self, EdgeError> {
         let since = |window| SumPeriod::day_of(Period::containing(now_ms * 1_000, window, 0).start / 1_000).number();
-        let (day, week, month) = (since(Window::Day), since(Window::Week), since(Window::Month));
+        let day = since(Window::Day);
+        let week = since(Window::Week);
+        let month = since(Window::Month);
         let filter = Filter { from: week.min(month), ..of_key(caller) };
         let used = totals(shared, caller, &[RollupPeriod::Day, RollupPeriod::Total].map(|period| UsageQuestion::new(period, &filter, &[])))
             .await?;

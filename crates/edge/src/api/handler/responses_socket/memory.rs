@@ -55,7 +55,8 @@ impl Create {
             }
             Ok(text)
         };
-        let (lane, previous) = (name("stream_id")?, name("previous_response_id")?);
+        let lane = name("stream_id")?;
+        let previous = name("previous_response_id")?;
         let generates = fields.remove("generate").map(|value| parse(value, "generate", "a boolean")).transpose()?.unwrap_or(true);
         let items = match fields.remove("input").map_or("[]", RawValue::get) {
             text if text.starts_with('"') => format!(r#"{{"role":"user","content":{text}}}"#),

@@ -51,7 +51,8 @@ pub(super) async fn create(asked: &Asked<'_>, body: RequestBody) -> Result<Value
     if new.metadata.as_ref().is_some_and(|metadata| metadata.len() > 16 || metadata.iter().any(is_long)) {
         return Err(RequestError::invalid("metadata", "`metadata` can have 16 names of 64 characters, with values of 512").into());
     }
-    let (expiry, longest) = (new.output_expires_after.as_ref(), asked.shared.config.files.retention.as_secs());
+    let expiry = new.output_expires_after.as_ref();
+    let longest = asked.shared.config.files.retention.as_secs();
     let results_for =
         files::lifetime("output_expires_after", expiry.map(|one| one.anchor.as_str()), expiry.map(|one| one.seconds), longest)?;
     may_create(asked).await?;
@@ -144,7 +145,8 @@ pub(super) fn shown(asked: &Asked<'_>, batch: &Batch) -> Value {
     if batch.format == Format::Anthropic {
         return message_batches::shown(asked, batch);
     }
-    let (progress, status) = (&batch.progress, batch.status());
+    let progress = &batch.progress;
+    let status = batch.status();
     let file = |file: &Option<File>| file.as_ref().map(|file| format!("{FILE_PREFIX}{}", file.id));
     let ended_as = |end: &str| progress.ended_at.filter(|_| status == end);
     let errors = match progress.stop.map(|(stop, _)| (stop, stop.error())) {

@@ -29,8 +29,10 @@ pub(super) async fn upload(asked: &Asked<'_>, body: RequestBody) -> Result<Value
     let boundary = asked.head.fields.text("content-type").and_then(|kind| multer::parse_boundary(kind).ok());
     let boundary = boundary.ok_or_else(|| RequestError::invalid("file", "send the file as `multipart/form-data`"))?;
     asked.may_store().await?;
-    let ((pieces, _room), id) = (asked.pieces(body, FORM_BYTES).await?, new_id(shared.clock.unix_micros()));
-    let (names, longest) = ([owner.file(&id), owner.data(&id)], shared.config.files.retention.as_secs());
+    let (pieces, _room) = asked.pieces(body, FORM_BYTES).await?;
+    let id = new_id(shared.clock.unix_micros());
+    let names = [owner.file(&id), owner.data(&id)];
+    let longest = shared.config.files.retention.as_secs();
     files.delete_after(now + longest, &names).await?;
     let stored = async {
         let form = read_form(asked, pieces, boundary, &id).await?;
@@ -55,7 +57,8 @@ pub(super) async fn upload(asked: &Asked<'_>, body: RequestBody) -> Result<Value
 
 async fn read_form(asked: &Asked<'_>, pieces: Pieces<'_>, boundary: String, id: &str) -> Result<Form, EdgeError> {
     // The parser keeps all that it gets until a field begins or goes on, and it asks for more until it has to wait.
-    let (unparsed, problem) = (&AtomicUsize::new(0), &Mutex::new(None::<Unreadable>));
+    let unparsed = &AtomicUsize::new(0);
+    let problem = &Mutex::new(None::<Unreadable>);
     let pieces = stream::try_unfold(pieces, |mut pieces| async move {
         tokio::task::yield_now().await;
         let piece = pieces.next().await.map_err(|error| problem.lock().insert(error).to_string())?;
@@ -68,13 +71,14 @@ async fn read_form(asked: &Asked<'_>, pieces: Pieces<'_>, boundary: String, id: 
         Some(unreadable) => EdgeError::from(unreadable),
         None => RequestError::invalid("file", format!("the form cannot be read: {error}")).into(),
     };
-    let (mut multipart, mut form) = (multer::Multipart::new(pieces, boundary), Form::default());
+    let mut multipart = multer::Multipart::new(pieces, boundary);
+    let mut form = Form::default();
     while let Some(mut field) = multipart.next_field().await.map_err(invalid)? {
         let name = field.name().unwrap_or_default().to_owned();
         let text = match name.as_str() {
             "file" if form.file.is_none() => {
-                let (filename, mut writer) =
-                    (format!("{:.255}", field.file_name().unwrap_or("upload")), Writer::new(asked.files, asked.owner.data(id)));
+                let filename = format!("{:.255}", field.file_name().unwrap_or("upload"));
+                let mut writer = Writer::new(asked.files, asked.owner.data(id));
                 while let Some(chunk) = field.chunk().await.map_err(invalid)? {
                     unparsed.store(0, Relaxed);
                     writer.write_upload(&chunk).await?;
@@ -114,7 +118,8 @@ pub(super) async fn find(asked: &Asked<'_>, id: &str, param: &str) -> Result<Fil
 }
 
 pub(super) async fn list(asked: &Asked<'_>) -> Result<Value, EdgeError> {
-    let (limit, purpose) = (asked.limit(10_000, 10_000, "it must be 1 to 10000")?, &asked.query().get("purpose"));
+    let limit = asked.limit(10_000, 10_000, "it must be 1 to 10000")?;
+    let purpose = &asked.query().get("purpose");
     let is_ascending = match asked.query().get("order").as_deref() {
         None | Some("desc") => false,
         Some("asc") => true,
@@ -128,7 +133,8 @@ pub(super) async fn list(asked: &Asked<'_>) -> Result<Value, EdgeError> {
 }
 
 pub(super) async fn delete(asked: &Asked<'_>, id: &str) -> Result<Value, EdgeError> {
-    let (file, files) = (find(asked, id, "file_id").await?, asked.files);
+    let file = find(asked, id, "file_id").await?;
+    let files = asked.files;
     for open in files.list(&Batch::open_folder(&asked.owner)).await? {
         let Some(open) =
             if_readable(files.get_json::<Batch>(&open.name).await)?.filter(|batch| batch.input_file.as_ref() == Some(&file.id))

@@ -15,7 +15,8 @@ use crate::pipeline::intake::Pieces;
 
 pub(super) async fn create(asked: &Asked<'_>, body: RequestBody) -> Result<Value, EdgeError> {
     batches::may_create(asked).await?;
-    let ((pieces, _room), id) = (asked.pieces(body, 0).await?, new_id(asked.shared.clock.unix_micros()));
+    let (pieces, _room) = asked.pieces(body, 0).await?;
+    let id = new_id(asked.shared.clock.unix_micros());
     let folder = asked.owner.data(&id);
     asked.files.delete_after(asked.now + 2 * batches::WINDOW, std::slice::from_ref(&folder)).await?;
     let stored = store_requests(asked, pieces, folder.clone()).await;
@@ -34,7 +35,8 @@ async fn store_requests(asked: &Asked<'_>, mut pieces: Pieces<'_>, folder: Strin
     let invalid = |message: &str| RequestError::invalid("requests", message);
     // A line also has its end.
     let mut splitter = Splitter::new(asked.shared.config.limits.body_bytes.saturating_sub(1));
-    let (mut checker, mut writer) = (Checker::new(Format::Anthropic, ""), Writer::new(asked.files, folder));
+    let mut checker = Checker::new(Format::Anthropic, "");
+    let mut writer = Writer::new(asked.files, folder);
     while let Some(piece) = pieces.next().await? {
         let mut unread = &piece[..];
         while let Some(request) = splitter.next(&mut unread).map_err(invalid)? {
@@ -70,7 +72,9 @@ async fn ended(asked: &Asked<'_>, id: &str) -> Result<Batch, EdgeError> {
 }
 
 pub(super) fn shown(asked: &Asked<'_>, batch: &Batch) -> Value {
-    let (progress, id, is_cancelled) = (&batch.progress, batch.public_id(), batch.status().starts_with("cancel"));
+    let progress = &batch.progress;
+    let id = batch.public_id();
+    let is_cancelled = batch.status().starts_with("cancel");
     let time = |seconds: u64| UnixMillis(seconds * 1_000).to_string();
     let skipped = |counts: bool| if counts { progress.skipped } else { 0 };
     let stop = progress.stop.map(|(stop, _)| stop);

@@ -46,7 +46,8 @@ impl Link {
         if build == BUILD {
             self.health.seen_to_work();
         }
-        (self.cluster_id, self.cluster_uid) = (cluster_id, cluster_uid);
+        self.cluster_id = cluster_id;
+        self.cluster_uid = cluster_uid;
         let index = position.as_ref().map_or(floor, |position| position.index);
         self.replica.restore(Restored { position, floor, mesh, keys, newest_revocation: revoked });
         let confirmed = i64::try_from(self.shared().clock.micros()).unwrap_or(i64::MAX).saturating_sub(millis_to_micros(age_ms));

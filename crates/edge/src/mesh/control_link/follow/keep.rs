@@ -34,7 +34,8 @@ impl Link {
             return;
         }
         self.kept = Kept { digest: Some(digest), at_micros: now, is_urgent: false };
-        let (store, what) = (store.clone(), self.keepable());
+        let store = store.clone();
+        let what = self.keepable();
         self.keeping = Some(self.offload.run(move || store.keep(&what())));
     }
 
@@ -50,10 +51,14 @@ impl Link {
         let now = self.shared().clock.micros();
         let age = self.shared().contact.age(now).unwrap_or(self.config.max_boot_staleness);
         let confirmed_ms = self.shared().clock.unix_millis().saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
-        let (cluster_id, position) = (self.cluster_id.clone(), self.replica.position().filter(|_| whole));
-        let (floor, revoked) = (self.replica.index(), self.replica.newest_revocation());
-        let (good, keys) = (self.routed.good.clone(), self.replica.keys().clone());
-        let (feature_level, cluster_uid) = (self.keepable_level(), self.cluster_uid);
+        let cluster_id = self.cluster_id.clone();
+        let position = self.replica.position().filter(|_| whole);
+        let floor = self.replica.index();
+        let revoked = self.replica.newest_revocation();
+        let good = self.routed.good.clone();
+        let keys = self.replica.keys().clone();
+        let feature_level = self.keepable_level();
+        let cluster_uid = self.cluster_uid;
         move || LastGood {
             cluster_id,
             cluster_uid,

@@ -146,7 +146,8 @@ impl Link {
     }
 
     pub(super) fn publish_keys(&self) {
-        let (keys, state) = (self.replica.keys(), self.shared().state.load());
+        let keys = self.replica.keys();
+        let state = self.shared().state.load();
         self.shared().revoked_keys.forget(|id| match state.issuers.as_ref().and_then(|issuers| issuers.person_of(id)) {
             Some(person) => !keys.people().is_disabled(&person),
             None => keys.by_id(id).is_some_and(|key| !key.disabled),

@@ -100,8 +100,12 @@ impl Link {
     fn compile(&self, index: u64, mesh: ResourceMap) -> Compiling {
         let mesh = Arc::new(mesh);
         let trial = guard::trial(index, &self.routed.good, &mesh);
-        let (shared, compile) = (Arc::clone(self.shared()), Arc::clone(&self.services.compile));
-        let (store, note, tried, cluster_id) = (self.store.clone(), trial.clone(), Arc::clone(&mesh), self.cluster_id.clone());
+        let shared = Arc::clone(self.shared());
+        let compile = Arc::clone(&self.services.compile);
+        let store = self.store.clone();
+        let note = trial.clone();
+        let tried = Arc::clone(&mesh);
+        let cluster_id = self.cluster_id.clone();
         let job = self.offload.run(move || {
             // The note must be on disk before anything is tried: after a crash of the compiler, the next process must find it.
             if let Some(store) = &store
@@ -121,7 +125,9 @@ impl Link {
         let outcome = outcome.unwrap_or_else(|error| Err(Refusal::new(Stage::Panic, format!("compiling it failed: {error}"))));
         match outcome {
             Ok(state) => {
-                let (before, before_mesh, before_index) = (self.shared().state.load_full(), self.routed.mesh.clone(), self.routed.index);
+                let before = self.shared().state.load_full();
+                let before_mesh = self.routed.mesh.clone();
+                let before_index = self.routed.index;
                 if self.routed.ever {
                     self.shared().missed.begin(&before, &state);
                 }
@@ -236,7 +242,8 @@ impl Link {
     /// Returns to the configuration before, because requests panicked that did not before.
     pub(super) fn go_back(&mut self) {
         let Some(Baking { trial, before, before_mesh, before_index, .. }) = self.baking.take() else { return };
-        let (index, digest) = (self.routed.index, self.routed.mesh.digest());
+        let index = self.routed.index;
+        let digest = self.routed.mesh.digest();
         self.attached.shared.missed.end();
         self.route_by(before, before_mesh, before_index);
         self.end_trial();
@@ -256,7 +263,8 @@ impl Link {
 
 /// Whether the share of failures rose by more than two percentage points, with enough requests on both sides to tell.
 fn is_worse(before: (u64, u64), now: (u64, u64)) -> bool {
-    let (all, failed) = (now.0.saturating_sub(before.0), now.1.saturating_sub(before.1));
+    let all = now.0.saturating_sub(before.0);
+    let failed = now.1.saturating_sub(before.1);
     if all < ENOUGH_REQUESTS || before.0 < ENOUGH_REQUESTS {
         return false;
     }

@@ -92,7 +92,8 @@ fn a_gap_and_a_snapshot_of_the_past_are_refused() {
 
 #[test]
 fn parts_of_a_difference_count_together() {
-    let (m, k) = (model("m", 1), key("k", "", 2));
+    let m = model("m", 1);
+    let k = key("k", "", 2);
     let mut replica = holding(5, std::slice::from_ref(&m));
     let to = position(9, &[m.clone(), model("n", 8), k.clone()]);
     let first = Delta { more: true, ..delta(5, to.clone(), vec![model("n", 8)], vec![]) };

@@ -44,8 +44,10 @@ fn not_public() -> impl Strategy<Value = Ipv4Addr> {
 /// Ways to write an address that some parser of URLs accepts.
 fn spellings(v4: Ipv4Addr) -> Vec<String> {
     let [a, b, c, d] = v4.octets();
-    let (bits, low) = (v4.to_bits(), u32::from(c) << 8 | u32::from(d));
-    let (high, low16) = (bits >> 16, bits & 0xffff);
+    let bits = v4.to_bits();
+    let low = u32::from(c) << 8 | u32::from(d);
+    let high = bits >> 16;
+    let low16 = bits & 0xffff;
     let full_width: String = v4.to_string().chars().map(|c| c.to_digit(10).and_then(|d| char::from_u32(0xff10 + d)).unwrap_or(c)).collect();
     vec![
         format!("{v4}"),
@@ -140,7 +142,8 @@ async fn silent_listener() -> (tokio::net::TcpListener, TcpStream) {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn silent_addresses_do_not_hide_one_that_accepts() {
-    let (first, second) = (silent_listener().await, silent_listener().await);
+    let first = silent_listener().await;
+    let second = silent_listener().await;
     let open = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let addresses = [&first.0, &second.0, &open].map(|listener| listener.local_addr().unwrap());
     // The default connect timeout of a provider.

@@ -66,9 +66,11 @@ impl Provider {
             proxy: crate::config::ProxyChoice::Direct,
             ..ProviderConfig::default()
         };
-        let (tasks, origin) = (Tasks::new(), Origin::of(&config, None).unwrap());
+        let tasks = Tasks::new();
+        let origin = Origin::of(&config, None).unwrap();
         let provider = Self { pool: Pool::new(tasks.clone()), origin, accepted: Arc::default(), retire: Arc::default() };
-        let (accepted, retire) = (Arc::clone(&provider.accepted), Arc::clone(&provider.retire));
+        let accepted = Arc::clone(&provider.accepted);
+        let retire = Arc::clone(&provider.retire);
         tasks.clone().spawn("provider", async move {
             while let Ok((socket, _)) = listener.accept().await {
                 accepted.fetch_add(1, Ordering::Relaxed);
@@ -99,7 +101,8 @@ impl Provider {
 
     /// `chunks` may end in `?STATUS`.
     async fn ask(&self, chunks: impl std::fmt::Display) -> ResponseBody {
-        let (uri, body) = (format!("/{chunks}").parse().unwrap(), SegmentBody::new(Default::default()));
+        let uri = format!("/{chunks}").parse().unwrap();
+        let body = SegmentBody::new(Default::default());
         let outgoing = Outgoing { method: Method::POST, uri, body, headers: Vec::new() };
         timeout(TIMEOUT, self.pool.send(&self.origin, &outgoing)).await.expect("the request waits for no other").unwrap().1
     }

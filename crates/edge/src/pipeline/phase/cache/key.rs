@@ -37,7 +37,9 @@ pub(super) fn of(request: &ModelRequest<'_>) -> impl Future<Output = Name> + use
     context.extend(policy.vendor_names.iter().map(|name| &*name.name));
     context.extend(arrived.path.is_converse.then_some("converse"));
     context.extend(policy.bedrock_guardrail.iter().map(ToString::to_string));
-    let (shared, beta, body) = (Arc::clone(&worker.shared), hints.anthropic_beta.clone(), call.as_sent().clone());
+    let shared = Arc::clone(&worker.shared);
+    let beta = hints.anthropic_beta.clone();
+    let body = call.as_sent().clone();
     offload_if_large(body.len(), move || {
         let beta = beta.as_ref().map(HeaderValue::as_bytes).unwrap_or_default();
         shared.storage.derive(&[b"cache", context.as_bytes(), beta, &without_whitespace(&body)])
@@ -125,7 +127,9 @@ fn encode_preferences(preferences: &Preferences) -> impl Serialize {
 
 /// Skips over strings, which are most of a body, and copies nothing if there is no whitespace between them.
 fn without_whitespace(json: &[u8]) -> Cow<'_, [u8]> {
-    let (mut compact, mut copied, mut at) = (Vec::new(), 0, 0);
+    let mut compact = Vec::new();
+    let mut copied = 0;
+    let mut at = 0;
     while let Some(byte) = json.get(at) {
         at += 1;
         if *byte == b'"' {

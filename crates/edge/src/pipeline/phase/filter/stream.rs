@@ -38,7 +38,8 @@ struct Filtering {
 
 pub(super) fn filtered(filter: Box<ResponseFilter>, source: EdgeBody) -> EdgeBody {
     let held = filter.guard.as_ref().is_some_and(|guard| guard.needs_whole_response()).then(BytesMut::new);
-    let (events, source) = (StreamFilter::new(filter.api, filter.framing), Some(source));
+    let events = StreamFilter::new(filter.api, filter.framing);
+    let source = Some(source);
     EdgeBody::stream(Filtered::Idle(Box::new(Filtering { filter, source, events, held, sent_at: Instant::now(), has_begun: false })))
 }
 
@@ -106,8 +107,10 @@ impl Filtering {
 
     /// Takes the source's next chunk or its end, and returns what the client gets now.
     async fn take(&mut self, chunk: Option<Bytes>) -> BytesMut {
-        let (keep_alive, now) = (self.filter.api.keep_alive(), Instant::now());
-        let (mut out, is_last) = (BytesMut::new(), self.is_last(chunk.as_ref()));
+        let keep_alive = self.filter.api.keep_alive();
+        let now = Instant::now();
+        let mut out = BytesMut::new();
+        let is_last = self.is_last(chunk.as_ref());
         let chunk = chunk.filter(|chunk| *chunk != keep_alive);
         let is_idle = chunk.is_none() || now - self.sent_at >= self.filter.worker.shared.config.limits.keep_alive_comment;
         let passed = self.pass(chunk.unwrap_or_default(), is_last, &mut out).await;
@@ -174,7 +177,8 @@ impl Filtering {
     }
 
     fn write_error(&self, error: &EdgeError, out: &mut BytesMut) {
-        let (ResponseFilter { worker, id, api, framing, .. }, start) = (&*self.filter, out.len());
+        let ResponseFilter { worker, id, api, framing, .. } = &*self.filter;
+        let start = out.len();
         let stamp =
             Stamp { generation_id: Arc::clone(id), model: "".into(), provider: "".into(), created: worker.shared.clock.unix_seconds() };
         error.plain_fault(false).with_body(|body| api.write_stream_error(*framing, &stamp, body, out));

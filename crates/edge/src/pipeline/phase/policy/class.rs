@@ -33,7 +33,9 @@ pub(super) fn choose(request: &mut ModelRequest<'_>) -> Result<bool, EdgeError> 
 
     let (fallbacks, _) = models_of(None, &request.call, &mut request.policy, &state)?;
     models.extend(fallbacks.into_iter().filter(|model| !models.contains(model)).collect::<Models>());
-    (request.models, request.variant_sort, request.is_of_class) = (models, sort, true);
+    request.models = models;
+    request.variant_sort = sort;
+    request.is_of_class = true;
     Ok(true)
 }
 
@@ -59,7 +61,8 @@ fn capable(request: &ModelRequest<'_>, class: &str, members: &[String]) -> Resul
         return Err(RequestError::invalid("model", format!("no model of `{class}` that this API key may use supports {needed}")).into());
     }
     let routable = models.iter().copied().filter(|model| {
-        let (preferences, needs) = (Arc::clone(policy.preferences()), Needs { max_output: None, ..needs_of(call) });
+        let preferences = Arc::clone(policy.preferences());
+        let needs = Needs { max_output: None, ..needs_of(call) };
         Plan::new(&state.snapshot, Intent { preferences, needs, ..Intent::new(*model, request.received + request.timeout, 0) }).is_ok()
     });
     let routable: Models = routable.collect();

@@ -19,8 +19,10 @@ use crate::pipeline::sampling::is_readable;
 use crate::pipeline::shadow;
 
 pub(super) fn enroll(request: &mut ModelRequest<'_>) {
-    let (state, worker) = (Arc::clone(&request.state), request.worker);
-    let (class, quality) = (class_of(request), &worker.shared.quality);
+    let state = Arc::clone(&request.state);
+    let worker = request.worker;
+    let class = class_of(request);
+    let quality = &worker.shared.quality;
     let applies = |one: &ActiveExperiment| {
         class.as_ref().map_or(one.model == Some(request.models[0]), |class| *class == one.config.model)
             && one.config.includes(request.account.workspace.as_deref())
@@ -34,7 +36,8 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
     let is_earlier = !worker.shared.may_store(FeatureLevel::V5) || quality.steering().directives.earlier.contains(&experiment.id);
     let assignment = experiment.config.assign(if is_earlier { earlier_conversation(request) } else { request.conversation_id });
     let workspace = request.account.workspace.clone();
-    let (name, is_chosen) = (&experiment.config.name, assignment.variant == Variant::Candidate);
+    let name = &experiment.config.name;
+    let is_chosen = assignment.variant == Variant::Candidate;
     // Both variants are held to the same conditions, or the baseline would get the harder requests.
     if let Err(reason) = can_take_part(request, experiment, class.as_deref()) {
         enrollment::tally(&worker.shared, experiment, workspace.as_deref(), |tally| tally.skipped += u64::from(is_chosen));

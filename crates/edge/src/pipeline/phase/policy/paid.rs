@@ -24,7 +24,8 @@ pub(super) fn check(asked: &PaidOptions, policy: &EffectivePolicy, state: &Routi
 }
 
 fn check_tool(tool: &ServerTool, policy: &EffectivePolicy, state: &RoutingState) -> Result<(), EdgeError> {
-    let (name, denies_paid) = (&tool.name, policy.restrictions.deny_paid_tools);
+    let name = &tool.name;
+    let denies_paid = policy.restrictions.deny_paid_tools;
     let restricts_models = policy.restrictions.limits_models();
     match tool.cost {
         ToolCost::Unknown if denies_paid || restricts_models => {

@@ -26,9 +26,11 @@ fn a_quiet_writer_wakes_for_the_next_checkpoint() {
 
 #[test]
 fn a_quiet_writer_wakes_for_the_next_sync() {
-    let (folder, fsync_every) = (tempfile::tempdir().unwrap(), IDLE / 2);
+    let folder = tempfile::tempdir().unwrap();
+    let fsync_every = IDLE / 2;
     let mut writer = writer(&LedgerConfig { fsync_every, ..LedgerConfig::default() });
-    let (directory, found) = (Arc::new(Directory::lock(folder.path()).unwrap()), Recovered::default());
+    let directory = Arc::new(Directory::lock(folder.path()).unwrap());
+    let found = Recovered::default();
     writer.open_files(directory, found.end, &found, &mut Vec::new()).unwrap();
     assert_eq!(writer.park_duration(), IDLE, "nothing waits");
     writer.entry(Entry::Begun(BegunEntry::default()));
