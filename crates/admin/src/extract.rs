@@ -50,7 +50,8 @@ impl<T: DeserializeOwned> Query<T> {
         }
         let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(&first).finish();
         serde_path_to_error::deserialize(serde_urlencoded::Deserializer::new(form_urlencoded::parse(query.as_bytes()))).map_err(|error| {
-            let (name, reason) = (error.path().to_string(), error.inner().to_string());
+            let name = error.path().to_string();
+            let reason = error.inner().to_string();
             AdminError::bad_request(match first.get(name.as_str()) {
                 // The standard library's own words are "invalid digit found in string".
                 Some(value) if value.parse::<u64>().is_err_and(|error| error.to_string() == reason) => {

@@ -235,7 +235,8 @@ fn caller_of(extensions: &http::Extensions) -> Result<Caller, AdminError> {
 /// Runs before routing: authenticates, ignores trailing slashes, and gives the router's own 404 and 405 a body.
 async fn front(State(listener): State<Arc<Listener>>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
-    let (method, path) = (parts.method.clone(), parts.uri.path().to_owned());
+    let method = parts.method.clone();
+    let path = parts.uri.path().to_owned();
     let principal = listener.access.authenticate(parts.extensions.get::<Peer>().and_then(|peer| peer.name.as_ref()), &parts);
     let unauthenticated = principal.as_ref().err().cloned();
     parts.extensions.insert(Authentication(principal.map(|principal| Caller { principal, path: path.clone(), reason: Arc::default() })));

@@ -203,7 +203,8 @@ impl Consensus {
             let directory = self.node.config.directory.display().to_string();
             move |source| BackupError::Start(StartError::Storage { what, directory, source })
         };
-        let (node, term) = (Arc::clone(&self.node), last.leader_id.term);
+        let node = Arc::clone(&self.node);
+        let term = last.leader_id.term;
         let own = hello::identity(cluster_id, BOOTSTRAP_NODE);
         self.node.state.set_cluster_id(cluster_id);
         let seeding = async move {

@@ -275,7 +275,8 @@ async fn a_pod_with_an_empty_volume_takes_the_place_of_its_predecessor() {
     let mut hosts = cluster(&["a", "b", "c"], as_they_are).await;
     propose(&hosts, "one").await;
     let lost = (leader(&hosts).unwrap() + 1) % 3;
-    let (old, name) = (hosts[lost].id(), hosts[lost].name.clone());
+    let old = hosts[lost].id();
+    let name = hosts[lost].name.clone();
     hosts[lost].kill().await;
     let reborn = Host::empty(&name, as_they_are).await;
     let peers: Vec<String> = hosts.iter().map(|host| host.address.to_string()).collect();

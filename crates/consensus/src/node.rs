@@ -200,7 +200,8 @@ impl Node {
         status.refusing = refusing;
         if running.is_removed() {
             // A removed node knows the members only as they were when it was one of them.
-            (status.role, status.leader) = (Role::Removed, None);
+            status.role = Role::Removed;
+            status.leader = None;
             status.members.retain(|member| member.id != status.node_id);
         }
         status.fatal = failed.or(status.fatal).map(placed);

@@ -124,7 +124,8 @@ impl Placement {
 
     /// This node does not lead.
     pub(crate) fn follow(&mut self) {
-        (self.moved, self.better) = (None, None);
+        self.moved = None;
+        self.better = None;
     }
 
     /// The voter to which leadership should be handed now, if any.
@@ -143,7 +144,8 @@ impl Placement {
         if !settled || view.lags.get(&voter) != Some(&0) {
             return None;
         }
-        (self.moved, self.better) = (Some(now), None);
+        self.moved = Some(now);
+        self.better = None;
         Some(voter)
     }
 }

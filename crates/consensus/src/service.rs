@@ -57,7 +57,8 @@ impl Running {
     fn check(&self, greeting: Option<&v1::RaftHello>) -> Result<(), Status> {
         let checked = hello::check(&self.own, greeting);
         if let Err(status) = &checked {
-            let (mut strangers, now) = (self.strangers.lock(), Instant::now());
+            let mut strangers = self.strangers.lock();
+            let now = Instant::now();
             strangers.retain(|_, logged| now - *logged < LOG_INTERVAL);
             if strangers.len() < STRANGERS && !strangers.contains_key(status.message()) {
                 tracing::error!(reason = status.message(), "refused a node that called this one by mistake");

@@ -166,7 +166,8 @@ async fn converge(world: &Arc<World>, invariants: &mut Invariants) -> Result<(),
             world.each(|id, host| {
                 let peek = host.log.peek();
                 let index = |id: Option<crate::types::LogId>| id.map_or(0, |id| id.index);
-                let (last, flushed) = (index(peek.entries.last().copied()), index(peek.flushed));
+                let last = index(peek.entries.last().copied());
+                let flushed = index(peek.flushed);
                 text.push_str(&format!("; node {id}: last {last}, flushed {flushed}, applied {}", host.registers.lock().last));
             });
             let matched = leader.replication.unwrap_or_default();

@@ -52,7 +52,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 fn image(found: &Found) -> String {
     const WIDTH: f64 = 720.0;
     const HEIGHT: f64 = 360.0;
-    let (left, right, top, bottom) = (60.0, WIDTH - 20.0, 30.0, HEIGHT - 50.0);
+    let left = 60.0;
+    let right = WIDTH - 20.0;
+    let top = 30.0;
+    let bottom = HEIGHT - 50.0;
     let x = |seconds: f64| left + (seconds.clamp(0.1, 100.0).log10() + 1.0) / 3.0 * (right - left);
     let y = |share: f64| bottom - share * (bottom - top);
     let mut svg = format!(

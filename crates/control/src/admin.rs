@@ -149,7 +149,8 @@ impl Admin {
 
     /// Adds a line to the audit log for something that changes no resource.
     pub async fn audit(&self, actor: &str, action: &str) -> Result<(), AdminError> {
-        let (request_id, body) = (format!("note-{:032x}", fastrand::u128(..)), command::Body::Note(Note { action: action.to_owned() }));
+        let request_id = format!("note-{:032x}", fastrand::u128(..));
+        let body = command::Body::Note(Note { action: action.to_owned() });
         let command = Command { actor: actor.to_owned(), request_id, body: Some(body), ..Command::default() };
         self.parts.proposer.submit(command).await?;
         Ok(())

@@ -43,8 +43,10 @@ impl Discovered {
         if reported.is_empty() {
             return Vec::new();
         }
-        let (servers, aliases) = (servers(state), aliases(state));
-        let (mut resources, mut added) = (Vec::new(), HashSet::new());
+        let servers = servers(state);
+        let aliases = aliases(state);
+        let mut resources = Vec::new();
+        let mut added = HashSet::new();
         for found in &reported {
             let Some(server) = servers.get(found.provider.as_str()).filter(|_| !aliases.contains(&found.model)) else { continue };
             let mut add = |kind: Kind, name: &str, body: Value| {
@@ -67,12 +69,14 @@ impl Discovered {
             extra_seconds: 0,
         };
         let follow = async {
-            let (mut revision, mut has_servers) = (0, false);
+            let mut revision = 0;
+            let mut has_servers = false;
             loop {
                 tokio::time::sleep(ASK_EVERY).await;
                 let state = published.load();
                 if state.revision() != revision {
-                    (revision, has_servers) = (state.revision(), !servers(&state).is_empty());
+                    revision = state.revision();
+                    has_servers = !servers(&state).is_empty();
                 }
                 drop(state);
                 let results = if has_servers { edges.query(request.clone()).await.0 } else { Vec::new() };

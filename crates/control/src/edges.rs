@@ -121,10 +121,12 @@ impl Edges {
         let mut asked = tokio::task::JoinSet::new();
         for member in status.members.into_iter().filter(|member| member.id != status.node_id) {
             let mut client = SyncClient::new(self.peers.channel(&member.address)).max_decoding_message_size(LARGEST_REPLY);
-            let (request, limit) = (request.clone(), QUERY + Duration::from_secs(request.extra_seconds.into()));
+            let request = request.clone();
+            let limit = QUERY + Duration::from_secs(request.extra_seconds.into());
             asked.spawn(async move { (member.name, timeout(limit, client.query_edges(request)).await) });
         }
-        let (mut results, mut unreachable) = (self.followers.query(&request).await, Vec::new());
+        let mut results = self.followers.query(&request).await;
+        let mut unreachable = Vec::new();
         while let Some(Ok((name, reply))) = asked.join_next().await {
             match reply {
                 Ok(Ok(reply)) => results.extend(reply.into_inner().results),

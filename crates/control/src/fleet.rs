@@ -290,7 +290,8 @@ impl Fleet {
             return Taken::Refused("of a process that was replaced");
         }
         if report.incarnation > known.incarnation {
-            (known.incarnation, known.seq) = (report.incarnation, 0);
+            known.incarnation = report.incarnation;
+            known.seq = 0;
         }
         known.seen = now;
         if here {

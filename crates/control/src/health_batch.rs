@@ -243,7 +243,8 @@ mod tests {
 
     #[test]
     fn an_entry_holds_64_kib_and_the_rest_waits() {
-        let (mut batcher, mut agreed) = (HealthBatcher::default(), Health::default());
+        let mut batcher = HealthBatcher::default();
+        let mut agreed = Health::default();
         assert!(batcher.take(digest(1, (0..6_000).map(|at| cell(at, 500)).collect())));
         let count = |endpoint| UptimeCount {
             endpoint: u64::MAX - endpoint,
@@ -273,7 +274,8 @@ mod tests {
 
     #[test]
     fn changed_verdicts_go_first_then_what_moved_furthest() {
-        let (mut batcher, mut agreed) = (HealthBatcher::default(), Health::default());
+        let mut batcher = HealthBatcher::default();
+        let mut agreed = Health::default();
         batcher.take(digest(1, (0..2_100).map(|at| cell(at, 1_000)).collect()));
         while let Some(batch) = batcher.next(&agreed) {
             agreed.apply(batch, 1_000);
@@ -291,7 +293,8 @@ mod tests {
 
     #[test]
     fn an_old_digest_does_not_replace_a_newer_one_and_a_failed_entry_waits_again() {
-        let (mut batcher, agreed) = (HealthBatcher::default(), Health::default());
+        let mut batcher = HealthBatcher::default();
+        let agreed = Health::default();
         assert!(batcher.take(digest(2, vec![cell(1, 900)])));
         assert!(!batcher.take(digest(1, vec![cell(1, 100)])));
         let batch = batcher.next(&agreed).unwrap();
@@ -309,7 +312,8 @@ mod tests {
 
     #[test]
     fn what_changes_choices_goes_at_once_and_the_rest_once_a_second() {
-        let (mut batcher, mut agreed) = (HealthBatcher::default(), Health::default());
+        let mut batcher = HealthBatcher::default();
+        let mut agreed = Health::default();
         let mut seq = 0;
         let mut say = |batcher: &mut HealthBatcher, cell: HealthCell| {
             seq += 1;
@@ -338,7 +342,8 @@ mod tests {
 
     #[test]
     fn a_slow_log_gets_fewer_entries_and_so_does_a_disk_that_fills_up() {
-        let (mut batcher, agreed) = (HealthBatcher::default(), Health::default());
+        let mut batcher = HealthBatcher::default();
+        let agreed = Health::default();
         batcher.take(digest(1, vec![HealthCell { verdict: Verdict::Ejected as i32, ..cell(1, 0) }]));
         let table = [
             (85, Room::Plenty, 0),

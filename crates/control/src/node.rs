@@ -115,8 +115,10 @@ impl Node {
         // The edge of a server exports overrides and health under the same names.
         let unless_embedded = if embedded.is_some() { prometheus::Registry::new() } else { registry.clone() };
         overrides::register(&unless_embedded, published.clone())?;
-        let (raft_config, application) = (config.consensus.clone(), Box::new(Applied(machine)));
-        let (dial, for_consensus) = (Arc::clone(&connections.dial), registry.clone());
+        let raft_config = config.consensus.clone();
+        let application = Box::new(Applied(machine));
+        let dial = Arc::clone(&connections.dial);
+        let for_consensus = registry.clone();
         // Reads the data directory.
         let started = tokio::task::spawn_blocking(move || Consensus::start(raft_config, application, dial, &for_consensus)).await;
         let consensus = started.map_err(|error| StartError::Core(error.to_string()))??;

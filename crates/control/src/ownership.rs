@@ -100,7 +100,8 @@ impl Writer {
             Some(previous) if self.mode == Mode::Update && previous.declarative => previous.clone(),
             Some(_) | None => self.record(),
         };
-        let (mut managers, mut conflicts) = (Vec::from_iter(with_fields(record, own, &after)), Vec::new());
+        let mut managers = Vec::from_iter(with_fields(record, own, &after));
+        let mut conflicts = Vec::new();
         for other in self.others(&stored.managers) {
             let (kept, lost): (BTreeSet<&str>, BTreeSet<&str>) = before.of_manager(other).partition(|path| is_unchanged(path));
             if self.respects(other) {
@@ -203,7 +204,8 @@ impl Merge<'_> {
             return if stays { stored } else { wanted }.clone();
         };
         let stored_at: HashMap<&str, usize> = old.iter().enumerate().map(|(at, child)| (child.path.as_str(), at)).collect();
-        let (mut merged, mut used) = (Vec::new(), BTreeSet::new());
+        let mut merged = Vec::new();
+        let mut used = BTreeSet::new();
         for Child { path, key, value } in &new {
             let at = stored_at.get(path.as_str()).copied();
             used.extend(at);

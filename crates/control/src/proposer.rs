@@ -28,7 +28,8 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The way out when something needs a higher feature level.
-pub(crate) const FINALIZE_HELP: &str = "upgrade every control node and edge, then run `tidegate control finalize` (docs/operate/upgrades.md)";
+pub(crate) const FINALIZE_HELP: &str =
+    "upgrade every control node and edge, then run `tidegate control finalize` (docs/operate/upgrades.md)";
 
 /// Why a command did not take effect, or may not have.
 #[derive(Debug, Error)]

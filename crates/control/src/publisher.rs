@@ -149,7 +149,8 @@ impl Cursor {
             for id in changed.ids.iter().filter(|id| last.get(id) == Some(&index) && is_revoked(id, state)) {
                 let list = if id.kind() == Some(Kind::Person) { &mut revoke.people } else { &mut revoke.public_ids };
                 list.push(id.name().to_owned());
-                (revoke.index, revoke.kill_streams) = (index, changed.kill_streams);
+                revoke.index = index;
+                revoke.kill_streams = changed.kill_streams;
             }
         }
         (count(&revoke) > 0).then_some(revoke)

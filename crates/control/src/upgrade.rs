@@ -93,7 +93,8 @@ impl Upgrades {
         if introduced.is_empty() {
             return Ok(());
         }
-        let (current, edges) = (self.published.load().feature_level(), self.edges.everywhere().await.edges);
+        let current = self.published.load().feature_level();
+        let edges = self.edges.everywhere().await.edges;
         let problems: Vec<Problem> = introduced.into_iter().filter_map(|setting| support::problem_with(setting, current, &edges)).collect();
         if problems.is_empty() { Ok(()) } else { Err(problems) }
     }

@@ -173,7 +173,8 @@ async fn free_addresses<const N: usize>() -> [SocketAddr; N] {
 fn by_itself(directory: &Path, index: usize, raft: &[SocketAddr; 3], bootstrap_delay: Duration) -> ControlConfig {
     let peers: Vec<String> = raft.iter().map(SocketAddr::to_string).collect();
     let mut config = config(directory, ["a", "b", "c"][index], &peers);
-    (config.raft_listen, config.consensus.address) = (raft[index], peers[index].clone());
+    config.raft_listen = raft[index];
+    config.consensus.address = peers[index].clone();
     config.auto_join = Some(AutoJoin { cluster_id: "mesh".into(), may_bootstrap: index == 0, bootstrap_delay });
     config
 }
@@ -221,7 +222,8 @@ async fn writes_go_on_without_one_node_and_it_catches_up() {
     let leader = nodes[0].consensus().status().leader.unwrap();
     let position = nodes.iter().position(|node| node.consensus().status().node_id == leader).unwrap();
     let lost = nodes.remove(position);
-    let (name, raft) = (["a", "b", "c"][position], lost.bound().raft);
+    let name = ["a", "b", "c"][position];
+    let raft = lost.bound().raft;
     lost.shutdown(Duration::from_secs(5)).await;
 
     // The caller waits while another leader is found.
@@ -267,7 +269,8 @@ async fn a_stopping_node_commits_the_writes_of_connections_that_it_has_accepted(
     good(&node, Method::POST, "/cluster/init", json!({ "cluster_id": "mesh" })).await;
     good(&node, Method::POST, "/keys", json!({ "name": "first" })).await;
     let request = "POST /admin/v1/keys HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\nx-reason: test\r\ncontent-length: 12\r\n\r\n{\"name\":\"a\"}";
-    let (address, mut callers) = (node.bound().admin, Vec::new());
+    let address = node.bound().admin;
+    let mut callers = Vec::new();
     for sent in [0, request.len() - 1] {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(&request.as_bytes()[..sent]).await.unwrap();
@@ -402,8 +405,10 @@ impl Follower {
 async fn a_revocation_names_the_edge_that_was_cut_off_and_none_that_stopped() {
     let directory = tempfile::tempdir().unwrap();
     let nodes = three(directory.path()).await;
-    let (stays, cut) = (Follower::start(&nodes[0], "stays").await, Follower::start(&nodes[1], "cut").await);
-    let (moves, stops) = (Follower::start(&nodes[1], "moves").await, Follower::start(&nodes[1], "stops").await);
+    let stays = Follower::start(&nodes[0], "stays").await;
+    let cut = Follower::start(&nodes[1], "cut").await;
+    let moves = Follower::start(&nodes[1], "moves").await;
+    let stops = Follower::start(&nodes[1], "stops").await;
     let count = |what: &'static str, many: usize| move |seen: &Value| seen[what].as_array().is_some_and(|edges| edges.len() == many);
     until("four edges", &nodes[2], "/edges", count("edges", 4)).await;
     // From one node to another and then away for good: the first node only knows that it went.
@@ -497,7 +502,8 @@ async fn what_regions_were_allocated_and_hold_outlives_the_leader_and_reports_co
         provider: None,
         period: dimension.window().map(|window| Period::containing(0, window, 0)),
     };
-    let (budget, rate) = (name("acme", Dimension::Spend(Window::Total)), name("blue", Dimension::RequestsPerMinute));
+    let budget = name("acme", Dimension::Spend(Window::Total));
+    let rate = name("blue", Dimension::RequestsPerMinute);
 
     let asks = ShareReport { id: 1, demand: 100, wanted: 500_000, ..ShareReport::default() };
     let allocated = loop {
@@ -556,7 +562,8 @@ async fn nodes_found_their_cluster_once_and_find_back_to_it() {
     let directory = tempfile::tempdir().unwrap();
     let raft = free_addresses::<3>().await;
     let node = |index| start(by_itself(directory.path(), index, &raft, Duration::ZERO));
-    let (b, a) = (node(1).await, node(0).await);
+    let b = node(1).await;
+    let a = node(0).await;
     // One is missing, and could belong to a cluster.
     assert_eq!(a.consensus().status().node_id, 0);
     let c = node(2).await;
@@ -609,7 +616,8 @@ async fn edges_get_the_whole_bootstrap_delay_after_the_last_peer_is_up() {
     let directory = tempfile::tempdir().unwrap();
     let raft = free_addresses::<3>().await;
     let node = |index| start(by_itself(directory.path(), index, &raft, DELAY));
-    let (a, b) = (node(0).await, node(1).await);
+    let a = node(0).await;
+    let b = node(1).await;
     let mut status = a.consensus().watch_status();
     assert!(tokio::time::timeout(DELAY, status.wait_for(|status| status.node_id != 0)).await.is_err(), "a peer is missing");
     let last_started = tokio::time::Instant::now();
@@ -628,7 +636,9 @@ async fn a_silent_node_is_removed_when_running_nodes_get_a_shorter_peer_list() {
         config.consensus.leave_after = Some(Duration::from_secs(1));
         start(config)
     };
-    let (a, b, c) = (node(0).await, node(1).await, node(2).await);
+    let a = node(0).await;
+    let b = node(1).await;
+    let c = node(2).await;
     until("three voters", &a, "/cluster", |cluster| voters(cluster) == 3).await;
     stop(vec![c]).await;
     for node in [&a, &b] {
@@ -648,12 +658,15 @@ async fn a_region_that_gets_smaller_lets_a_node_go_and_takes_it_back_later() {
         config.consensus.leave_after = Some(Duration::from_secs(1));
         start(config)
     };
-    let (a, b, c) = (node(0, 3).await, node(1, 3).await, node(2, 3).await);
+    let a = node(0, 3).await;
+    let b = node(1, 3).await;
+    let c = node(2, 3).await;
     until("three voters", &a, "/cluster", |cluster| voters(cluster) == 3).await;
     let id = c.consensus().status().node_id;
     stop(vec![c, b, a]).await;
     // As an update leaves it: those that stay have a file without the last one.
-    let (a, b) = (node(0, 2).await, node(1, 2).await);
+    let a = node(0, 2).await;
+    let b = node(1, 2).await;
     until("the two are alone", &a, "/cluster", |cluster| cluster["members"].as_array().is_some_and(|all| all.len() == 2)).await;
     good(&b, Method::POST, "/apply", model(1)).await;
     // With its old volume, and nobody asks for it.

@@ -115,7 +115,8 @@ impl Command {
                 batch.regions.iter_mut().flat_map(|region| &mut region.cells).for_each(|cell| cell.state = 0);
                 for share in &mut batch.shares {
                     share.counts.retain_mut(|count| {
-                        (count.up_seconds, count.down_seconds) = (0, 0);
+                        count.up_seconds = 0;
+                        count.down_seconds = 0;
                         count.ok != 0 || count.failed != 0
                     });
                 }

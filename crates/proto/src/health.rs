@@ -298,7 +298,8 @@ mod tests {
 
     #[test]
     fn an_open_breaker_is_told_by_its_age() {
-        let (sent, heard) = (Timestamp(60_000_000), Timestamp(1_000_000_000));
+        let sent = Timestamp(60_000_000);
+        let heard = Timestamp(1_000_000_000);
         let opening = Opening { began: Timestamp(58_000_000), at: Timestamp(59_500_000), samples: 5.0, failed: 4.5, maybe_own_fault: 1.0 };
         let cell = ReportCell::of(EndpointId(5), &Increment::default(), 0).with_opening(Some(opening), sent);
         let reported = cell.open.unwrap();

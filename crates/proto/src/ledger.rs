@@ -43,7 +43,8 @@ impl From<Money> for v1::Amount {
             // Below nine million dollars, as all amounts of one request are: a division in one instruction.
             return Self { dollars: small / SMALL_PICO, picodollars: small % SMALL_PICO };
         }
-        let (dollars, picodollars) = (amount.picodollars() / PICO, amount.picodollars() % PICO);
+        let dollars = amount.picodollars() / PICO;
+        let picodollars = amount.picodollars() % PICO;
         // Nine quintillion dollars: no sum of charges reaches it.
         let dollars = i64::try_from(dollars).unwrap_or(if dollars < 0 { i64::MIN } else { i64::MAX });
         Self { dollars, picodollars: i64::try_from(picodollars).unwrap_or_default() }

@@ -126,7 +126,8 @@ mod tests {
 
     #[test]
     fn evidence_and_notices_survive_their_messages() {
-        let (at, now) = (Timestamp(7_000_000), Timestamp(9_000_000));
+        let at = Timestamp(7_000_000);
+        let now = Timestamp(9_000_000);
         let failure = Evidence {
             attempt: 1,
             started: Timestamp(5_000),

@@ -106,7 +106,8 @@ mod tests {
     fn a_set_of_sequences_is_a_set_in_every_order_of_arrival() {
         // Every sequence of 5 numbers below 5.
         for order in 0..5_u64.pow(5) {
-            let (mut set, mut plain) = (UsageSequences::default(), BTreeSet::new());
+            let mut set = UsageSequences::default();
+            let mut plain = BTreeSet::new();
             for number in (0..5).map(|digit| order / 5_u64.pow(digit) % 5) {
                 let before = set.clone();
                 assert_eq!(set.insert(number), plain.insert(number));

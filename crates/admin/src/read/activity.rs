@@ -64,7 +64,9 @@ pub struct ToolUse {
 impl Activity {
     /// Adds up the counters of several edges.
     pub fn merge(all: Vec<Activity>) -> Activity {
-        let (mut findings, mut events, mut tools) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::<_, ToolUse>::new());
+        let mut findings = BTreeMap::new();
+        let mut events = BTreeMap::new();
+        let mut tools = BTreeMap::<_, ToolUse>::new();
         let edges = all.iter().map(|one| one.edges).sum();
         for one in all {
             one.findings.into_iter().for_each(|(kind, count)| *findings.entry(kind).or_default() += count);
@@ -74,7 +76,9 @@ impl Activity {
                 *sum = ToolUse { calls: sum.calls + used.calls, changed_at: sum.changed_at.max(used.changed_at) };
             }
         }
-        let (findings, events, tools) = (Vec::from_iter(findings), Vec::from_iter(events), Vec::from_iter(tools));
+        let findings = Vec::from_iter(findings);
+        let events = Vec::from_iter(events);
+        let tools = Vec::from_iter(tools);
         Activity { findings, events, tools, edges, missing: Vec::new() }
     }
 }

@@ -156,7 +156,8 @@ impl FailureList {
             detours: Detour::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.detours)).collect()),
             ..FailureList::default()
         };
-        let (mut failures, mut minutes) = (Vec::new(), BTreeMap::<u64, Minute>::new());
+        let mut failures = Vec::new();
+        let mut minutes = BTreeMap::<u64, Minute>::new();
         for list in lists {
             failures.extend(list.failures);
             list.edges_by_region.into_iter().for_each(|(region, edges)| *all.edges_by_region.entry(region).or_default() += edges);

@@ -75,7 +75,9 @@ impl QualityTable {
         let finding = |finding: &Finding| {
             let (endpoint, provider) = names(finding.endpoint)?;
             let Finding { check, defect, expected, since_ms, ended_ms, .. } = *finding;
-            let (tenant, action, description) = (finding.tenant.clone(), finding.action()?, finding.describe());
+            let tenant = finding.tenant.clone();
+            let action = finding.action()?;
+            let description = finding.describe();
             let examples = finding.examples.clone();
             Some(FindingRow { endpoint, provider, check, defect, tenant, action, description, examples, expected, since_ms, ended_ms })
         };

@@ -388,7 +388,8 @@ mod tests {
         let mut expected: Vec<String> = edges.iter().flatten().map(|id| format!("gen-{id:04}")).collect();
         expected.sort_by(|a, b| b.cmp(a));
         for (per_edge, size) in [(1, 7), (5, 7), (7, 7), (50, 3), (1_000, 1_000)] {
-            let (mut listed, mut cursor) = (Vec::new(), None);
+            let mut listed = Vec::new();
+            let mut cursor = None;
             for _ in 0..expected.len() {
                 let merged = RequestList::merge(edges.iter().map(|ids| page(ids, cursor.as_deref(), per_edge)).collect(), size);
                 assert!(merged.requests.len() <= size);

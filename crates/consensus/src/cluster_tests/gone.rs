@@ -55,7 +55,8 @@ async fn a_node_that_was_removed_says_so_and_can_come_back() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_two_that_are_silent_the_one_leaves_that_its_region_does_not_name() {
     let mut hosts = cluster(&["a", "b", "c", "d", "e"], |config| config.leave_after = Some(Duration::from_secs(1))).await;
-    let (named, gone) = (hosts[3].id(), hosts[4].id());
+    let named = hosts[3].id();
+    let gone = hosts[4].id();
     let peers: Vec<String> = hosts[..4].iter().map(|host| host.address.to_string()).collect();
     for host in &mut hosts[..3] {
         host.kill().await;

@@ -7,7 +7,8 @@ use super::*;
 
 /// Writes one entry after the other, at the present leader, until told to stop. Returns the longest time between two.
 async fn longest_gap(hosts: &Mutex<Vec<Consensus>>, done: &std::sync::atomic::AtomicBool) -> Duration {
-    let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
+    let mut last = Instant::now();
+    let mut longest = Duration::ZERO;
     for number in 0.. {
         if done.load(std::sync::atomic::Ordering::Relaxed) {
             break;
@@ -45,7 +46,8 @@ async fn every_leader_of_a_rolling_restart_hands_over_at_once() {
     let handles = Arc::new(Mutex::new(hosts.iter().map(|host| host.up().clone()).collect::<Vec<_>>()));
     let done = Arc::new(std::sync::atomic::AtomicBool::new(false));
     let writing = tokio::spawn({
-        let (handles, done) = (Arc::clone(&handles), Arc::clone(&done));
+        let handles = Arc::clone(&handles);
+        let done = Arc::clone(&done);
         async move { longest_gap(&handles, &done).await }
     });
     let mut handed_over = 0;

@@ -15,7 +15,8 @@ use crate::survey;
 impl Consensus {
     /// Starts the tasks that go with a node.
     pub(super) fn watch_over(&self, ballast: Ballast) {
-        let (tasks, handle) = (&self.own.tasks, &self.node.handle);
+        let tasks = &self.own.tasks;
+        let handle = &self.node.handle;
         // These tasks hold the node weakly, so that it ends when its last handle is dropped.
         let node = Arc::downgrade(&self.node);
         let shutdown = tasks.shutdown().clone();

@@ -86,7 +86,8 @@ impl Connection {
         request: AppendEntriesRequest<Tokio>,
         option: &RPCOption,
     ) -> Result<StreamAppendResult<Tokio>, RPCError<Tokio>> {
-        let (hello, quorum_age_ms) = (Some(self.links.hello(self.target)), self.links.quorum_age());
+        let hello = Some(self.links.hello(self.target));
+        let quorum_age_ms = self.links.quorum_age();
         let message = v1::RaftAppendRequest { hello, quorum_age_ms, ..requests::append(&request) };
         let mut client = self.links.client(self.target, &self.node, Lane::Urgent);
         let response = self.urgent(RPCTypes::AppendEntries, option, client.heartbeat(message)).await?;

@@ -61,7 +61,8 @@ mod tests {
 
     /// What was told, by second: `-` for going, `+` for coming back.
     fn logged(calls: &[(u64, Lane, bool)]) -> Vec<(u64, char)> {
-        let (mut contact, start) = (Contact::default(), Instant::now());
+        let mut contact = Contact::default();
+        let start = Instant::now();
         let line = |(second, lane, responded): &(u64, Lane, bool)| {
             let now = start + Duration::from_secs(*second);
             match responded {

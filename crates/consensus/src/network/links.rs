@@ -138,8 +138,10 @@ impl Links {
     fn tell(&self, target: u64, node: &Instance, lane: Lane, outcome: Outcome<'_>) {
         let mut contacts = self.shared.contacts.lock();
         let contact = contacts.entry(target).or_default();
-        let (now, timeout) = (Instant::now(), self.shared.timing.election_max);
-        let (name, address) = (&node.name, &node.address);
+        let now = Instant::now();
+        let timeout = self.shared.timing.election_max;
+        let name = &node.name;
+        let address = &node.address;
         let reason = match outcome {
             Outcome::Responded => {
                 if let Some(silent) = contact.record_response(lane, now, timeout) {

@@ -46,7 +46,8 @@ pub(super) async fn inject_faults(world: Arc<World>, until: u64, membership: Mem
                 world.heal();
             }
             7 => {
-                let (delay, loss) = ([2, 20, 80, 400][random.usize(0..4)], random.u32(0..100));
+                let delay = [2, 20, 80, 400][random.usize(0..4)];
+                let loss = random.u32(0..100);
                 world.trace(format!("delay up to {delay} ms, loss {loss} in a thousand"));
                 world.weather(delay, loss);
             }

@@ -153,7 +153,8 @@ fn describe(world: &World) -> String {
     let mut text = String::new();
     world.each(|id, host| {
         let peek = host.log.peek();
-        let (first, last) = (peek.entries.first(), peek.entries.last());
+        let first = peek.entries.first();
+        let last = peek.entries.last();
         let _ = write!(
             text,
             "\n  node {id}: vote {:?}, purged {:?}, log {first:?} to {last:?}, flushed {:?}",
@@ -168,7 +169,8 @@ fn describe(world: &World) -> String {
 
 /// Two logs that have the same entry have the same entries before it.
 fn log_matching(one: &Look, other: &Look) -> Result<(), String> {
-    let (a, b) = (&one.peek.entries, &other.peek.entries);
+    let a = &one.peek.entries;
+    let b = &other.peek.entries;
     let (Some(first_a), Some(first_b)) = (a.first(), b.first()) else {
         return Ok(());
     };

@@ -46,7 +46,8 @@ fn histories_of_clients_are_linearizable_under_any_faults() {
 fn a_seed_gives_the_same_run_every_time() {
     seeds::run("TIDEGATE_SAME_SEEDS", SAME, |seed| {
         let plan = Plan { seconds: 5, ..plan(seed) };
-        let (first, second) = (run(seed, plan)?.trace, run(seed, plan)?.trace);
+        let first = run(seed, plan)?.trace;
+        let second = run(seed, plan)?.trace;
         match first.iter().zip(&second).find(|(a, b)| a != b) {
             _ if first == second && !first.is_empty() => Ok(()),
             Some((a, b)) => Err(format!("`{a}` became `{b}`")),
@@ -57,7 +58,8 @@ fn a_seed_gives_the_same_run_every_time() {
 
 /// Commits at the leader, one after the other, as long as it lasts. Gives the longest time between two.
 async fn longest_gap(world: &Arc<World>, until: u64) -> Duration {
-    let (mut last, mut longest) = (now(), 0);
+    let mut last = now();
+    let mut longest = 0;
     while now() < until {
         for node in world.up() {
             let Some(raft) = world.raft(node).filter(|raft| raft.is_leader()) else {

@@ -133,7 +133,10 @@ impl RaftNetworkV2<Sim> for Link {
                 Sim::sleep(Duration::from_millis(50)).await;
                 return Err(this.unreachable());
             };
-            let (world, from, incarnation, to) = (Arc::clone(&this.world), this.from, this.incarnation, this.to);
+            let world = Arc::clone(&this.world);
+            let from = this.from;
+            let incarnation = this.incarnation;
+            let to = this.to;
             let (guard, input) = guard_requests(input);
             let arriving = stream::unfold((Box::pin(input), world), move |(mut input, world)| async move {
                 let request = input.next().await?;

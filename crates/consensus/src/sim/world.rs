@@ -85,7 +85,8 @@ impl World {
     pub(super) fn new(seed: u64, timing: Timing) -> Arc<Self> {
         let mut config = ConsensusConfig::new("", "", "");
         config.timing = timing;
-        (config.snapshot_every, config.keep_entries) = (60, 20);
+        config.snapshot_every = 60;
+        config.keep_entries = 20;
         let mut config = crate::node::raft_config(CLUSTER, &config).unwrap();
         config.purge_batch_size = 8;
         let state = State {
@@ -239,14 +240,16 @@ impl World {
     /// Messages take up to `delay` milliseconds, and `loss` of a thousand never arrive.
     pub(super) fn weather(&self, delay: u64, loss: u32) {
         let mut state = self.state.lock();
-        (state.delay, state.loss) = ((QUICKEST, delay * 1_000), loss);
+        state.delay = (QUICKEST, delay * 1_000);
+        state.loss = loss;
     }
 
     /// Every message takes exactly so long, and none is lost.
     pub(super) fn distance(&self, one_way: Duration) {
         let micros = one_way.as_micros() as u64;
         let mut state = self.state.lock();
-        (state.delay, state.loss) = ((micros, micros), 0);
+        state.delay = (micros, micros);
+        state.loss = 0;
     }
 
     /// Draws from the one source of chance.

@@ -55,7 +55,8 @@ impl Machine {
 
     fn apply_known(&mut self, entry: Entry) -> Applied {
         let log_id = entry.log_id;
-        let (index, term) = (log_id.index, log_id.leader_id.term);
+        let index = log_id.index;
+        let term = log_id.leader_id.term;
         self.last_applied = Some(log_id);
         match entry.payload {
             EntryPayload::Blank => Applied::Nothing,

@@ -78,7 +78,8 @@ async fn a_restart_begins_at_the_newest_snapshot() {
 
 #[tokio::test]
 async fn a_snapshot_of_another_cluster_is_refused() {
-    let (north, south) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let north = tempfile::tempdir().unwrap();
+    let south = tempfile::tempdir().unwrap();
     let mut sender = store(north.path(), "north").unwrap();
     apply(&mut sender, 1..5).await;
     let sent = snapshot(&mut sender).await;

@@ -198,7 +198,8 @@ impl Admin {
     }
 
     fn sealed_change(&self, review: Review<'_>, managers: &ManagerChanges, secrets: &[&SecretInput], immediate: bool) -> Result<Change> {
-        let (state, staging) = (review.state, Staging::of(immediate));
+        let state = review.state;
+        let staging = Staging::of(immediate);
         let mut change = Change {
             bindings: review.bindings(review.changes.keys(), staging),
             ownership: state.ownership_of(managers.clone()),
@@ -325,7 +326,9 @@ fn new_secrets<'s>(
     secrets: &'s [SecretInput],
     is_lost: impl Fn(&SealedCredential) -> bool,
 ) -> Result<(Vec<&'s SecretInput>, Vec<Problem>)> {
-    let (mut new, mut problems, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut new = Vec::new();
+    let mut problems = Vec::new();
+    let mut seen = BTreeSet::new();
     for input in secrets {
         let name = input.name();
         if !seen.insert(name.clone()) {

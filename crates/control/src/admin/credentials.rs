@@ -77,7 +77,8 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewCredential>
         let review = Review { inspect: &admin.parts.inspect, state: &state, changes: &Changes::new(), secrets: &secrets };
         let destinations = review.destinations_of_new(&body.provider, &body.credential, Staging::Staged);
         let sealed = SealedCredential { destinations, ..seal(&admin.parts, &state, &body.provider, &body.credential, &body.secret)? };
-        let (version, destinations) = (sealed.version, sealed.destinations.iter().map(|one| one.address.clone()).collect());
+        let version = sealed.version;
+        let destinations = sealed.destinations.iter().map(|one| one.address.clone()).collect();
         match admin.write(&context, command::Body::PutCredential(PutCredential { credential: Some(sealed) })).await {
             Ok(applied) => {
                 let configured = Configured { written: (&applied).into(), rejecting_edges: edges.rejecting };

@@ -156,7 +156,8 @@ pub(super) async fn test_connection(
     if admin.parts.published.load().get(Kind::Provider, &slug).is_none() {
         return Err(AdminError::not_found(format!("no provider `{slug}`: apply it first")));
     }
-    let (query, action) = (EdgeQuery::TestConnection(slug.clone()), format!("test the connection to {slug}"));
+    let query = EdgeQuery::TestConnection(slug.clone());
+    let action = format!("test the connection to {slug}");
     let (Results::<ConnectionTest> { values: mut edges, missing, .. }, _) =
         tokio::join!(send(&admin, &query, Reach::OnePerRegion), admin.note(&context, action));
     edges.sort_unstable_by(|a, b| (&a.region, &a.edge).cmp(&(&b.region, &b.edge)));

@@ -70,8 +70,8 @@ impl Admin {
             policy: self.policy(known.policy).await?,
             ..Key::default()
         };
-        let (request_id, body) =
-            (format!("key-{}", key.public_id), command::Body::CreateKey(CreateKey { key: Some(key), expected_revision: None }));
+        let request_id = format!("key-{}", key.public_id);
+        let body = command::Body::CreateKey(CreateKey { key: Some(key), expected_revision: None });
         self.parts.proposer.submit(Command { actor: actor.to_owned(), request_id, body: Some(body), ..Command::default() }).await?;
         Ok(())
     }

@@ -112,7 +112,8 @@ pub(super) struct RevisionDetails {
 pub(super) async fn revision(admin: Admin, Path(path): Path<RevisionPath>, consistency: Consistency) -> Result<Json<RevisionDetails>> {
     let state = admin.read(consistency).await?;
     let Some(revision) = state.history().get(path.revision) else {
-        let (number, floor) = (path.revision, state.history().floor());
+        let number = path.revision;
+        let floor = state.history().floor();
         return Err(AdminError::not_found(format!(
             "revision {number} changed nothing that is declared, or is older than revision {floor}"
         )));
@@ -364,7 +365,9 @@ pub fn audit_entry(line: &Value) -> Option<AuditEntry> {
     let changes = changes.into_iter().map(|AuditLineChange { kind, name, before, after }| {
         Some(AuditChange { id: Some(ResourceId { kind, name }), before: unhex(&before)?, after: unhex(&after)? })
     });
-    let (changes, previous, hash) = (changes.collect::<Option<_>>()?, unhex(&previous)?, unhex(&hash)?);
+    let changes = changes.collect::<Option<_>>()?;
+    let previous = unhex(&previous)?;
+    let hash = unhex(&hash)?;
     Some(AuditEntry { index, time_ms, actor, reason, action, request_id, changes, more, previous, hash })
 }
 

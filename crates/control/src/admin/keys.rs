@@ -193,13 +193,15 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
     let warnings = unmatched::warnings(&key.policy, &state);
     let create = CreateKey { key: Some(key), expected_revision: None };
     let applied = admin.write(&context, command::Body::CreateKey(create)).await?;
-    let (id, is_stored) = (applied.name.clone(), applied.name == text.public_id());
+    let id = applied.name.clone();
+    let is_stored = applied.name == text.public_id();
     Ok(Created(IssuedKey { warnings, ..IssuedKey::new(applied, id, &text, is_stored) }))
 }
 
 /// Creates a key whose text only its holder knows, unless it is there already.
 async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &State) -> Result<IssuedKey> {
-    let (id, warnings) = (key.public_id.clone(), unmatched::warnings(&key.policy, state));
+    let id = key.public_id.clone();
+    let warnings = unmatched::warnings(&key.policy, state);
     let settings = |key: Key| (key.name, key.organisation, key.workspace, key.disabled, key.expires_at, key.role, key.policy, key.person);
     let applied = match present(state, &id).map(|(stored, _)| settings(stored) == settings(key.clone())) {
         Ok(true) => Applied { revision: state.revision(), ..Applied::default() },

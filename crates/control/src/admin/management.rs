@@ -55,7 +55,8 @@ struct Done {
 impl Admin {
     /// Handles a request that a management key sent through the edge `through`.
     pub(crate) async fn manage(&self, through: &str, asked: ManageRequest) -> ManageReply {
-        let (operation, actor) = (asked.operation(), asked.public_id.clone());
+        let operation = asked.operation();
+        let actor = asked.public_id.clone();
         let outcome = self.managed(through, asked).await;
         if !matches!(operation, ManageOperation::List | ManageOperation::Get) {
             let said = outcome.as_ref().map_or_else(|error| error.code, |_| "done");
@@ -86,7 +87,8 @@ impl Admin {
             .map_err(|error| AdminError::unavailable("no_leader", format!("keys cannot be managed at the moment: {error}; ask again")))?;
         let state = self.parts.published.load();
         let key = self.authentic(&state, &asked)?;
-        let (owners, policy) = (state.organisations_of_workspaces(), policy_of(&key));
+        let owners = state.organisations_of_workspaces();
+        let policy = policy_of(&key);
         let reach = Reach { organisation: organisation_of(&owners, &key).to_owned(), workspace: key.workspace, owners };
         let operation = asked.operation();
         let managing = Managing { admin: self, asked, state: &state, reach, policy, through };

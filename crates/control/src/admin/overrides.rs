@@ -88,7 +88,8 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) 
     let edges = admin.connected().await;
     // Only this action removes endpoints, and so can make edges reject their configuration.
     if action == OverrideAction::Disable {
-        let (state, changes) = (admin.read(context.consistency).await?, [(id, Some(value.encode_to_vec().into()))].into());
+        let state = admin.read(context.consistency).await?;
+        let changes = [(id, Some(value.encode_to_vec().into()))].into();
         admin.check(edges.proposal(state.newest(), &changes, &Secrets::new())).await?;
     }
     let applied = admin.write(&context, command::Body::PutOverride(PutOverride { value: Some(value) })).await?;
@@ -98,7 +99,8 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) 
 
 /// When the same override began, if it is in force already and the new one only changes its end or its reason.
 fn began(admin: &Admin, target: &ResourceId, region: &str, action: OverrideAction) -> Option<u64> {
-    let (state, name) = (admin.parts.published.load(), override_name(target, region));
+    let state = admin.parts.published.load();
+    let name = override_name(target, region);
     let known = overrides(&state).find(|(id, _, _)| id.name() == name).map(|(_, _, value)| value);
     known.filter(|known| known.action() == action && known.started_at != 0).map(|known| known.started_at)
 }
@@ -119,7 +121,8 @@ pub(super) async fn lift(
     let Some(name) = query.name else {
         return Err(AdminError::bad_request("say which: `?name=provider/groq` or `?name=provider/groq@eu`"));
     };
-    let (lift, edges) = (LiftOverride { name }, admin.connected().await);
+    let lift = LiftOverride { name };
+    let edges = admin.connected().await;
     let applied = admin.write(&context, command::Body::LiftOverride(lift)).await?;
     Ok(Json(Configured { written: (&applied).into(), rejecting_edges: edges.rejecting }))
 }

@@ -104,7 +104,8 @@ impl PersonView {
 }
 
 pub(super) async fn list(admin: Admin, consistency: Consistency, Query(query): Query<PeopleQuery>) -> Result<Json<PeopleList>> {
-    let (state, limit) = (admin.read(consistency).await?, query.limit.unwrap_or(PAGE).min(LARGEST_PAGE));
+    let state = admin.read(consistency).await?;
+    let limit = query.limit.unwrap_or(PAGE).min(LARGEST_PAGE);
     let search = query.search.unwrap_or_default().to_lowercase();
     let is_found = |(id, person): &(&str, Person)| [id, &*person.name].iter().any(|text| text.to_lowercase().contains(&search));
     let mut found = people_after(&state, query.after.as_deref().unwrap_or_default()).filter(is_found);

@@ -29,7 +29,9 @@ impl Admin {
         if !earlier && self.has_stored(&sign_in) {
             return Ok(());
         }
-        let (admin, actor, (done, result)) = (self.clone(), actor.to_owned(), oneshot::channel());
+        let admin = self.clone();
+        let actor = actor.to_owned();
+        let (done, result) = oneshot::channel();
         self.parts.tasks.spawn("sign-in", async move {
             tokio::select! {
                 stored = admin.store(&actor, sign_in) => drop(done.send(stored)),
@@ -51,10 +53,12 @@ impl Admin {
 
     async fn store(&self, actor: &str, sign_in: RecordSignIn) -> Result<()> {
         let stored_claims = || self.parts.published.load().person(&sign_in.person).map(|person| person.claims);
-        let (before, withheld) = (stored_claims(), withheld(&sign_in));
+        let before = stored_claims();
+        let withheld = withheld(&sign_in);
         let mut next = &sign_in;
         loop {
-            let (request_id, body) = (format!("sign-in-{:032x}", fastrand::u128(..)), command::Body::RecordSignIn(next.clone()));
+            let request_id = format!("sign-in-{:032x}", fastrand::u128(..));
+            let body = command::Body::RecordSignIn(next.clone());
             let command = Command { actor: actor.to_owned(), request_id, body: Some(body), ..Command::default() };
             let Err(error) = self.parts.proposer.submit(command).await else { return Ok(()) };
             let is_too_large = match &error {

@@ -74,7 +74,8 @@ impl Api {
         let published = machine.published().clone();
         let log = Alone::new("here", machine);
         let agreement = Agreement::Alone(log.clone());
-        let (clock, tasks) = (Clock::start(), Tasks::new());
+        let clock = Clock::start();
+        let tasks = Tasks::new();
         let peers = Arc::new(Peers::new(Arc::new(PlainDialer::default())));
         let token = |name: &str, roles: &[Role]| Token {
             name: name[2..].to_owned(),
@@ -290,7 +291,8 @@ async fn a_key_is_shown_when_the_node_itself_has_resent_the_command() {
             let headers = Vec::from_iter(idempotency_keys.map(|keys| ("idempotency-key", keys[step])));
             api.log.lose_next_response(true);
             let (_, issued) = api.call_with(Method::POST, &path, KEYS, Some(body.clone()), &headers).await;
-            let (id, text) = (issued["id"].as_str().unwrap(), issued["key"].as_str().unwrap_or_else(|| panic!("no key in {issued}")));
+            let id = issued["id"].as_str().unwrap();
+            let text = issued["key"].as_str().unwrap_or_else(|| panic!("no key in {issued}"));
             assert_ne!(issued["replayed"], true);
             let stored = api.published.load().get(tidegate_proto::Kind::Key, id).unwrap().body.clone();
             let stored = <tidegate_proto::v1::Key as prost::Message>::decode(stored).unwrap();
@@ -311,7 +313,8 @@ async fn a_key_is_shown_once_and_known_by_its_digest() {
     let headers = [("idempotency-key", "one")];
     let (status, made) = api.call_with(Method::POST, "/admin/v1/keys", KEYS, Some(asked.clone()), &headers).await;
     assert_eq!(status, StatusCode::CREATED, "{made}");
-    let (id, text) = (made["id"].as_str().unwrap(), made["key"].as_str().unwrap());
+    let id = made["id"].as_str().unwrap();
+    let text = made["key"].as_str().unwrap();
     assert!(text.starts_with("tg_live_") && text.contains(id));
     let (_, again) = api.call_with(Method::POST, "/admin/v1/keys", KEYS, Some(asked), &headers).await;
     assert_eq!((again["id"].as_str(), again["replayed"].as_bool(), again.get("key")), (Some(id), Some(true), None));
@@ -342,7 +345,8 @@ async fn a_key_is_shown_once_and_known_by_its_digest() {
 async fn a_person_is_disabled_by_either_form_of_their_id() {
     use tidegate_proto::v1::{Command, RecordSignIn, command};
 
-    let (api, reason) = (Api::start().await, json!({ "reason": "left" }));
+    let api = Api::start().await;
+    let reason = json!({ "reason": "left" });
     let agree = async |body| {
         let command = prost::Message::encode_to_vec(&Command { body: Some(body), ..Command::default() });
         Agreement::Alone(api.log.clone()).propose(command.into()).await.unwrap();
@@ -378,7 +382,8 @@ async fn a_person_is_disabled_by_either_form_of_their_id() {
     assert_eq!(api.get(ann).await["disabled"], false);
 
     // He signed in while the subject was `sub`.
-    let (person, claims) = ("https://idp.test#bob".into(), r#"{"sub":"bob","oid":"o1"}"#.into());
+    let person = "https://idp.test#bob".into();
+    let claims = r#"{"sub":"bob","oid":"o1"}"#.into();
     agree(command::Body::RecordSignIn(RecordSignIn { person, claims, ..RecordSignIn::default() })).await;
     let (_, key) = api.post("/keys", KEYS, json!({ "name": "his", "person": "company#bob", "reason": "r" })).await;
     let (_, disabled) = api.post("/people/company%23o1/disable", KEYS, reason.clone()).await;

@@ -39,7 +39,9 @@ pub(super) async fn report(admin: &Admin, query: UsageQuery) -> Result<UsageRepo
 impl Admin {
     /// The rows of a usage report, grouped as the query says.
     pub async fn usage_rows(&self, query: &UsageQuery) -> Result<Vec<Row>> {
-        let (state, now_ms, series) = (self.parts.published.load(), self.parts.clock.unix_millis(), series_of(query));
+        let state = self.parts.published.load();
+        let now_ms = self.parts.clock.unix_millis();
+        let series = series_of(query);
         let question = Question { series, filter: query.filter.clone(), by: query.by.clone(), by_period: query.period != UsagePeriod::All };
         let rows = store(self)?.report(move |store| {
             let keys: BTreeSet<Option<String>> = match &question.filter.key {
@@ -62,7 +64,10 @@ impl Admin {
 
     /// How far each region has reported, and the oldest period that the query can read.
     pub async fn usage_coverage(&self, query: &UsageQuery) -> Result<(Vec<RegionProgress>, Period)> {
-        let (store, edges, now_ms, series) = (store(self)?, &self.parts.edges, self.parts.clock.unix_millis(), series_of(query));
+        let store = store(self)?;
+        let edges = &self.parts.edges;
+        let now_ms = self.parts.clock.unix_millis();
+        let series = series_of(query);
         // A node that is down must not delay every report. The store knows its edges too, unless they have never reported.
         let connected = timeout(EDGES_WITHIN, edges.everywhere()).await.map_or_else(|_| edges.here(), |all| all.edges);
         let state = self.parts.published.load();
@@ -103,7 +108,9 @@ impl Admin {
 
 /// The wanted regions that have served requests within 30 days, by their uptime history.
 fn serving_regions(state: &State, is_wanted: impl Fn(&str) -> bool, now_ms: u64) -> Vec<String> {
-    let (health, mut wanted, mut serving) = (state.health(), BTreeMap::new(), Vec::<String>::new());
+    let health = state.health();
+    let mut wanted = BTreeMap::new();
+    let mut serving = Vec::<String>::new();
     for (endpoint, region) in health.with_history() {
         let is_open = wanted.entry(region).or_insert_with(|| is_wanted(region));
         if *is_open && health.uptime(endpoint, region, UptimeWindow::Month, now_ms).ok > 0 {

@@ -165,7 +165,8 @@ struct SecretView {
 
 impl From<Key> for KeySpec {
     fn from(key: Key) -> Self {
-        let (time, text) = (|seconds: u64| (seconds != 0).then_some(seconds), |text: String| (!text.is_empty()).then_some(text));
+        let time = |seconds: u64| (seconds != 0).then_some(seconds);
+        let text = |text: String| (!text.is_empty()).then_some(text);
         KeySpec {
             role: match key.role() {
                 KeyRole::Inference => "inference",

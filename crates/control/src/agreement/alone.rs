@@ -74,7 +74,9 @@ impl Alone {
         let index = self.inner.status.borrow().applied + 1;
         let response = machine.apply(index, TERM, payload);
         self.inner.status.send_modify(|status| {
-            (status.last_log, status.committed, status.applied) = (index, index, index);
+            status.last_log = index;
+            status.committed = index;
+            status.applied = index;
         });
         Committed { index, term: TERM, response }
     }

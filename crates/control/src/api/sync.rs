@@ -210,7 +210,8 @@ fn introduced(hello: &Hello, peer: Option<&Peer>, presence: &Presence) -> Result
             hello.schema_max
         )));
     }
-    let (mut edge, mut region) = (hello.edge_id.clone(), hello.region.clone());
+    let mut edge = hello.edge_id.clone();
+    let mut region = hello.region.clone();
     if let Some(name) = peer.and_then(|peer| peer.name.as_ref()) {
         if name.role() != Role::Edge {
             return Err(Status::permission_denied(format!("{name} is not an edge")));
@@ -264,7 +265,8 @@ impl Conversation {
         let mut states = self.parts.published.watch();
         let shutdown = self.parts.tasks.shutdown().clone();
         let outgoing = self.outgoing.clone();
-        let (mut slot, mut room) = (None, false);
+        let mut slot = None;
+        let mut room = false;
         let mut stalled = Instant::now() + STALL;
         let expires = Instant::now() + self.parts.limits.age(fastrand::f64());
         let mut wake = Instant::now();

@@ -105,7 +105,8 @@ impl Known {
     }
 
     pub(super) fn get(&self, state: &State, region: &str) -> Arc<ConfiguredFleet> {
-        let (mut last, version) = (self.last.lock(), (state.revision(), self.discovered.version()));
+        let mut last = self.last.lock();
+        let version = (state.revision(), self.discovered.version());
         match &*last {
             Some((known, configured)) if *known == version => Arc::clone(configured),
             Some(_) | None => {

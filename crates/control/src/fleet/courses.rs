@@ -47,7 +47,8 @@ impl Fleet {
         if self.courses.repeated.is_none_or(|repeated| now.since(repeated) >= REPEAT) {
             self.courses.repeated = Some(now);
             let next = EndpointId(self.courses.next);
-            let (before, after) = (self.endpoints.range(..next), self.endpoints.range(next..));
+            let before = self.endpoints.range(..next);
+            let after = self.endpoints.range(next..);
             let others = after.chain(before).filter(|(id, _)| !chosen.contains(id));
             let room = MOST_COURSES - courses.len();
             courses.extend(others.filter_map(|(id, state)| state.course(*id, now)).take(room));
@@ -79,7 +80,8 @@ impl Fleet {
             return;
         }
         for course in exchange.courses.iter().take(MOST_COURSES) {
-            let (id, said) = (EndpointId(course.endpoint), course.says());
+            let id = EndpointId(course.endpoint);
+            let said = course.says();
             if !self.endpoints.contains_key(&id) && (!said.verdict.is_out() || self.endpoints.len() >= MOST_ENDPOINTS) {
                 // That an endpoint was out before matters only when it is used. By then its course has been sent again.
                 continue;

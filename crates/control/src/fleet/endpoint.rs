@@ -103,7 +103,9 @@ impl EndpointState {
 
     /// The state of the endpoint, seen from the region.
     pub(super) fn observed(&self) -> ObservedState {
-        let (drained, verdict, host_answers) = (self.drained, self.verdict(), self.host_answers);
+        let drained = self.drained;
+        let verdict = self.verdict();
+        let host_answers = self.host_answers;
         let is_out = self.outage.is_some_and(|outage| outage.is_confirmed);
         Observations { drained, verdict, is_out, host_answers, ..self.seen_by }.state()
     }
@@ -228,7 +230,8 @@ impl EndpointState {
             self.closings = self.closings.wrapping_add(1);
         }
         self.taken_back = self.taken_back.max(self.course.returned());
-        let (since, is_recent) = (self.taken_back, now.since(self.taken_back) <= Duration::from_secs(VERDICT_SECONDS));
+        let since = self.taken_back;
+        let is_recent = now.since(self.taken_back) <= Duration::from_secs(VERDICT_SECONDS);
         for reports in self.reporters.values_mut() {
             if is_recent {
                 reports.counts.clear();
@@ -254,7 +257,8 @@ impl EndpointState {
         // Most reporters of most endpoints have nothing in any window.
         let is_recent = |(_, reports): &(&Arc<str>, &Reports)| now.since(reports.seen) <= Duration::from_secs(VERDICT_SECONDS);
         for (name, reports) in self.reporters.iter().filter(is_recent) {
-            let (whole, opening) = (reports.counts.whole(now), reports.opening(now));
+            let whole = reports.counts.whole(now);
+            let opening = reports.opening(now);
             whole.iter().for_each(|whole| all.add(whole));
             let Some(edge) = edges.of(name) else { continue };
             let reporter = match (opening, whole) {
@@ -350,7 +354,8 @@ impl EndpointState {
     }
 
     fn cell(&self, id: EndpointId) -> ViewCell {
-        let (verdict, samples) = (Verdict::from(self.verdict()) as i32, self.finding.samples as u32);
+        let verdict = Verdict::from(self.verdict()) as i32;
+        let samples = self.finding.samples as u32;
         ViewCell {
             endpoint: id.0,
             verdict,
@@ -375,7 +380,8 @@ impl EndpointState {
     /// The cell for the log.
     pub(super) fn digest(&mut self, id: EndpointId, now: Timestamp) -> HealthCell {
         let recent = self.sketches.recent(now);
-        let (verdict, samples) = (Verdict::from(self.verdict()) as i32, self.finding.samples as u32);
+        let verdict = Verdict::from(self.verdict()) as i32;
+        let samples = self.finding.samples as u32;
         let byte = |value| u32::from(Log8::of(value).0);
         HealthCell {
             endpoint: id.0,

@@ -66,7 +66,8 @@ impl Collector for HealthGauges {
         for row in table.rows {
             // An endpoint that is no longer declared must not raise an alarm.
             let Some(provider) = row.provider.as_deref() else { continue };
-            let (endpoint, region) = (row.endpoint.as_str(), row.region.as_str());
+            let endpoint = row.endpoint.as_str();
+            let region = row.region.as_str();
             if let Some(up) = row.state.gauge() {
                 self.up.with_label_values(&[provider, endpoint, region]).set(up);
                 // Reasons are not replicated.

@@ -74,7 +74,8 @@ impl Guests {
             }
             let host = others.swap_remove(stays.unwrap_or(0));
             if stays.is_none() {
-                (region.host, region.heard) = (Some(host.clone()), 0);
+                region.host = Some(host.clone());
+                region.heard = 0;
             }
             let exchange = FleetExchange {
                 region: name.clone(),
@@ -102,7 +103,8 @@ impl Guests {
     pub(super) fn failed(&mut self, region: &str, host: &str, nodes: &[String]) {
         if let Some(region) = self.regions.get_mut(region).filter(|region| region.host.as_deref() == Some(host)) {
             let next = nodes.iter().position(|node| node == host).map_or(0, |at| (at + 1) % nodes.len());
-            (region.host, region.heard) = (nodes.get(next).cloned(), 0);
+            region.host = nodes.get(next).cloned();
+            region.heard = 0;
         }
     }
 }

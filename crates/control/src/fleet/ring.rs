@@ -58,7 +58,8 @@ impl CountRing {
 
     /// The totals of the [`SHORTER`] windows.
     pub(super) fn shorter(&self, now: Timestamp) -> [Counts; SHORTER.len()] {
-        let (quarter, second) = (quarter_of(now), second_of(now));
+        let quarter = quarter_of(now);
+        let second = second_of(now);
         let mut sums = [Counts::default(); SHORTER.len()];
         for (sum, window) in sums.iter_mut().zip(SHORTER) {
             let (ring, number, length) = match window {

@@ -96,16 +96,19 @@ impl FleetService {
 
     /// Starts judging, exchanging, digesting, and (while this node leads) proposing. The tasks end when the set is asked to stop.
     pub fn start(&self, tasks: &Tasks) {
-        let (inner, stop) = (Arc::clone(&self.inner), tasks.shutdown().clone());
+        let inner = Arc::clone(&self.inner);
+        let stop = tasks.shutdown().clone();
         tasks.spawn("fleet-tick", async move { inner.judge_until(stop).await });
-        let (inner, stop) = (Arc::clone(&self.inner), tasks.shutdown().clone());
+        let inner = Arc::clone(&self.inner);
+        let stop = tasks.shutdown().clone();
         tasks.spawn("fleet-exchange", async move {
             let mut clients = Clients::default();
             while wait(&stop, FLEET_TICK, &inner.signals.tell).await {
                 inner.exchange(&mut clients).await;
             }
         });
-        let (inner, stop) = (Arc::clone(&self.inner), tasks.shutdown().clone());
+        let inner = Arc::clone(&self.inner);
+        let stop = tasks.shutdown().clone();
         tasks.spawn("fleet-guests", async move {
             let mut clients = Clients::default();
             while wait(&stop, FLEET_TICK, &inner.signals.guests).await {
@@ -114,21 +117,26 @@ impl FleetService {
                 tokio::time::sleep(GUEST_REST).await;
             }
         });
-        let (inner, stop) = (Arc::clone(&self.inner), tasks.shutdown().clone());
+        let inner = Arc::clone(&self.inner);
+        let stop = tasks.shutdown().clone();
         tasks.spawn("fleet-digest", async move {
-            let (mut clients, mut digested) = (Clients::default(), Instant::now());
+            let mut clients = Clients::default();
+            let mut digested = Instant::now();
             while wait(&stop, DIGEST_EVERY, &inner.signals.judged).await {
                 inner.digest(&mut clients, &mut digested).await;
             }
         });
-        let (inner, stop) = (Arc::clone(&self.inner), tasks.shutdown().clone());
+        let inner = Arc::clone(&self.inner);
+        let stop = tasks.shutdown().clone();
         tasks.spawn("fleet-quality", async move {
-            let (mut clients, never) = (Clients::default(), Notify::new());
+            let mut clients = Clients::default();
+            let never = Notify::new();
             while wait(&stop, FLEET_TICK, &never).await {
                 inner.share_quality(&mut clients).await;
             }
         });
-        let (inner, stop) = (Arc::clone(&self.inner), tasks.shutdown().clone());
+        let inner = Arc::clone(&self.inner);
+        let stop = tasks.shutdown().clone();
         tasks.spawn("health-batch", async move {
             let mut pause = DIGEST_EVERY;
             while wait(&stop, pause, &inner.signals.digested).await {
@@ -147,7 +155,8 @@ impl FleetService {
     /// where there are no certificates.
     pub fn report(&self, region: &str, edge: &str, mut report: HealthReport) -> Taken {
         let quality = std::mem::take(&mut report.quality);
-        let (inner, now) = (&self.inner, self.inner.now());
+        let inner = &self.inner;
+        let now = self.inner.now();
         let (taken, has_unjudged) = if !self.judges(region) {
             let taken = inner.guests.lock().take(region, edge, report, now);
             inner.signals.guests.notify_one();
@@ -213,8 +222,10 @@ impl Inner {
         // Level 1 stores no seconds of uptime. Its release reported the success ratio as uptime, and so does a cluster that stays at that level.
         if agreed.feature_level() < FeatureLevel::V2 {
             for row in &mut table.rows {
-                (row.uptime_5m, row.uptime_30m) = (row.success_5m, row.success_30m);
-                (row.uptime_1d, row.uptime_30d) = (row.success_1d, row.success_30d);
+                row.uptime_5m = row.success_5m;
+                row.uptime_30m = row.success_30m;
+                row.uptime_1d = row.success_1d;
+                row.uptime_30d = row.success_30d;
             }
         }
         table

@@ -47,7 +47,8 @@ fn verdict(fleet: &Fleet) -> Verdict {
 
 #[test]
 fn a_quorum_ejects_and_an_edge_hears_of_it_once() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     let mut cursor = ViewCursor::default();
     all(&mut fleet, 6, 1, &cell(10, 0), at(0));
     fleet.tick(&agreed, at(10));
@@ -74,7 +75,8 @@ fn opened(began_ms: u32, opened_ms: u32) -> ReportCell {
 
 #[test]
 fn open_breakers_speak_over_the_successes_of_the_seconds_before() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     all(&mut fleet, 6, 1, &cell(500, 0), at(0));
     fleet.tick(&agreed, at(10));
     assert!(!fleet.has_unjudged());
@@ -102,7 +104,8 @@ fn open_breakers_speak_over_the_successes_of_the_seconds_before() {
 
 #[test]
 fn an_open_breaker_is_believed_for_three_seconds_and_degrades_where_edges_are_few() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     all(&mut fleet, 1, 1, &cell(300, 0), at(0));
     all(&mut fleet, 1, 2, &opened(80, 0), at(100));
     fleet.tick(&agreed, at(110));
@@ -125,7 +128,8 @@ fn an_open_breaker_is_believed_for_three_seconds_and_degrades_where_edges_are_fe
 
 #[test]
 fn what_opened_a_breaker_before_an_endpoint_was_taken_back_does_not_take_it_out_again() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     let began = to_probing(&mut fleet, &agreed);
     let probed = ReportCell { probe_ok: 3, ..cell(3, 0) };
     let holder = holders(&fleet, at(began)).remove(0);
@@ -145,7 +149,8 @@ fn what_opened_a_breaker_before_an_endpoint_was_taken_back_does_not_take_it_out_
 
 #[test]
 fn a_node_that_just_started_concludes_nothing() {
-    let (mut fleet, agreed) = (Fleet::new("eu", 1, 1), Health::default());
+    let mut fleet = Fleet::new("eu", 1, 1);
+    let agreed = Health::default();
     for millis in (0..=5_000).step_by(250) {
         all(&mut fleet, 4, 1 + millis, &cell(0, 9), at(millis));
         fleet.tick(&agreed, at(millis));
@@ -155,7 +160,8 @@ fn a_node_that_just_started_concludes_nothing() {
 
 #[test]
 fn a_report_counts_once_however_often_it_comes() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     for _ in 0..3 {
         fleet.take_report("edge-0", report(1, vec![cell(4, 1)]), UNIX_MS, at(0));
     }
@@ -173,12 +179,14 @@ fn a_report_counts_once_however_often_it_comes() {
 #[test]
 fn nodes_of_a_region_come_to_the_same_view_by_exchange() {
     let agreed = Health::default();
-    let (mut one, mut two) = (warm(1), warm(2));
+    let mut one = warm(1);
+    let mut two = warm(2);
     for edge in 0..6 {
         let node = if edge % 2 == 0 { &mut one } else { &mut two };
         node.take_report(&format!("edge-{edge}"), report(1, vec![cell(0, 9)]), UNIX_MS, at(0));
     }
-    let (from_one, from_two) = (one.exchange(at(1)), two.exchange(at(1)));
+    let from_one = one.exchange(at(1));
+    let from_two = two.exchange(at(1));
     one.take_exchange(&from_two, at(2));
     two.take_exchange(&from_one, at(2));
     for fleet in [&mut one, &mut two] {
@@ -212,7 +220,8 @@ fn holders(fleet: &Fleet, now: Timestamp) -> Vec<String> {
 
 #[test]
 fn one_edge_at_a_time_holds_the_token_and_success_takes_the_endpoint_back() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     let began = to_probing(&mut fleet, &agreed);
     assert!((8_000..=12_250).contains(&began), "{began}");
     let first = holders(&fleet, at(began));
@@ -240,7 +249,8 @@ fn one_edge_at_a_time_holds_the_token_and_success_takes_the_endpoint_back() {
 #[test]
 fn two_nodes_do_not_hand_out_two_tokens() {
     let agreed = Health::default();
-    let (mut one, mut two) = (warm(1), warm(2));
+    let mut one = warm(1);
+    let mut two = warm(2);
     let began = to_probing(&mut one, &agreed);
     to_probing(&mut two, &agreed);
     assert!(two.held_probes(at(began)).len() == 1, "both did at the same moment");
@@ -253,7 +263,8 @@ fn two_nodes_do_not_hand_out_two_tokens() {
 
 #[test]
 fn a_suspect_edge_has_no_say_and_is_counted_apart() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     all(&mut fleet, 5, 1, &cell(10, 0), at(0));
     let sick = HealthReport { suspect: true, confidence: 0, ..report(1, vec![cell(0, 500)]) };
     fleet.take_report("edge-sick", sick, UNIX_MS, at(0));
@@ -264,7 +275,8 @@ fn a_suspect_edge_has_no_say_and_is_counted_apart() {
 
 #[test]
 fn an_increment_over_a_long_silence_counts_for_uptime_only() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     let late = HealthReport { window_ms: 60_000, ..report(1, vec![cell(0, 500)]) };
     fleet.take_report("edge-0", late, UNIX_MS, at(0));
     fleet.tick(&agreed, at(10));
@@ -275,7 +287,8 @@ fn an_increment_over_a_long_silence_counts_for_uptime_only() {
 
 #[test]
 fn a_digest_says_only_what_is_material() {
-    let (mut fleet, mut agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let mut agreed = Health::default();
     let tell = |agreed: &mut Health, digest: &tidegate_proto::v1::RegionDigest, leader_ms: u64| {
         let region = tidegate_proto::v1::RegionCells { region: digest.region.clone(), cells: digest.cells.clone() };
         let batch = tidegate_proto::v1::HealthBatch { regions: vec![region], shares: digest.shares.clone(), quality: Vec::new() };
@@ -301,7 +314,8 @@ fn a_digest_says_only_what_is_material() {
 
 #[test]
 fn other_regions_lower_the_bar_until_their_word_is_old() {
-    let (mut fleet, mut agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let mut agreed = Health::default();
     let said = |region: &str| tidegate_proto::v1::RegionCells {
         region: region.into(),
         cells: vec![tidegate_proto::v1::HealthCell {
@@ -335,7 +349,9 @@ fn other_regions_lower_the_bar_until_their_word_is_old() {
 fn summaries_of_many_regions_come_in_small_views_and_none_is_starved() {
     use prost::Message;
     use tidegate_proto::v1::{HealthBatch, HealthCell, RegionCells};
-    let (mut fleet, mut agreed, mut cursor) = (fleet(), Health::default(), ViewCursor::default());
+    let mut fleet = fleet();
+    let mut agreed = Health::default();
+    let mut cursor = ViewCursor::default();
     let mut told = BTreeSet::new();
     for second in 0..12 {
         // Every summary changes with each refresh, which comes before a pass is over.
@@ -356,7 +372,8 @@ fn summaries_of_many_regions_come_in_small_views_and_none_is_starved() {
 
 #[test]
 fn uptime_comes_back_from_the_log_as_a_summary() {
-    let (mut fleet, mut agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let mut agreed = Health::default();
     all(&mut fleet, 2, 1, &cell(99, 1), at(0));
     let digest = fleet.digest(&agreed, UNIX_MS + 61_000, at(61_000)).unwrap().digest;
     agreed.apply(tidegate_proto::v1::HealthBatch { regions: Vec::new(), shares: digest.shares, quality: Vec::new() }, UNIX_MS + 61_000);
@@ -382,7 +399,8 @@ fn configured(drained: bool) -> ConfiguredFleet {
 
 #[test]
 fn every_declared_endpoint_has_a_state_and_time_in_it() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     let acme = EndpointId::of("acme-model");
     let seen = |fleet: &mut Fleet, drained, millis| {
         fleet.tick(&agreed, at(millis));
@@ -407,12 +425,14 @@ fn every_declared_endpoint_has_a_state_and_time_in_it() {
 
 #[test]
 fn edges_fill_in_only_the_minutes_that_the_node_has_missed() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     let acme = EndpointId::of("acme-model").0;
     let first = UNIX_MS / 60_000;
     // The node runs for two minutes, and is suspended for the next two.
     for second in (0..=120).chain([240]) {
-        let (unix_ms, now) = (UNIX_MS + second * 1_000, at(second * 1_000));
+        let unix_ms = UNIX_MS + second * 1_000;
+        let now = at(second * 1_000);
         all(&mut fleet, 2, second + 1, &ReportCell { endpoint: acme, ..cell(9, 0) }, now);
         fleet.tick(&agreed, now);
         fleet.observe(&configured(false), unix_ms, now);
@@ -450,7 +470,8 @@ fn refused_fields_are_shown_with_how_many_edges_learnt_of_them() {
 #[test]
 fn an_edge_that_follows_another_regions_node_counts_in_its_own_region() {
     let agreed = Health::default();
-    let (mut host, mut other) = (warm(1), warm(2));
+    let mut host = warm(1);
+    let mut other = warm(2);
     let mut guests = guests::Guests::default();
     let nodes_of = |region: &str| if region == "eu" { vec!["host".to_owned(), "other".to_owned()] } else { Vec::new() };
     let mut published: BTreeMap<String, Vec<tidegate_proto::v1::HealthView>> = BTreeMap::new();
@@ -472,7 +493,8 @@ fn an_edge_that_follows_another_regions_node_counts_in_its_own_region() {
         }
     };
     for step in 0..8_u64 {
-        let (now, one) = (at(step * 250), if step < 4 { cell(20, 0) } else { cell(0, 12) });
+        let now = at(step * 250);
+        let one = if step < 4 { cell(20, 0) } else { cell(0, 12) };
         for (number, edge) in ["edge-0", "edge-1", "edge-2", "edge-3"].into_iter().enumerate() {
             let report = report(step + 1, vec![one.clone()]);
             match number {
@@ -481,7 +503,8 @@ fn an_edge_that_follows_another_regions_node_counts_in_its_own_region() {
                 _ => assert_eq!(other.take_report(edge, report, UNIX_MS, now), Taken::New),
             }
         }
-        let (from_host, from_other) = (host.exchange(now), other.exchange(now));
+        let from_host = host.exchange(now);
+        let from_other = other.exchange(now);
         assert_eq!((from_host.reports.len(), from_other.reports.len()), (1, 1), "guests are not told twice");
         other.take_exchange(&from_host, now);
         host.take_exchange(&from_other, now);
@@ -548,7 +571,8 @@ fn a_guest_may_probe_for_its_region_and_the_next_node_is_its_host_when_one_is_aw
 
 #[test]
 fn what_nobody_uses_is_forgotten() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     all(&mut fleet, 2, 1, &cell(5, 0), at(0));
     for second in 0..2_500 {
         fleet.tick(&agreed, at(second * 1_000));

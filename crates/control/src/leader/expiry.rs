@@ -68,7 +68,8 @@ mod tests {
     use super::*;
 
     fn apply(state: &mut State, body: command::Body) {
-        let (index, revision) = (state.applied() + 1, state.revision());
+        let index = state.applied() + 1;
+        let revision = state.revision();
         let command = Command { leader_time_ms: 1_000, actor: "a".into(), reason: "r".into(), body: Some(body), ..Command::default() };
         let reply = state.apply(index, 1, &command);
         assert!(state.revision() > revision, "{reply:?}");
@@ -87,7 +88,8 @@ mod tests {
 
     #[test]
     fn only_keys_that_changed_are_read_again() {
-        let (mut state, mut schedule) = (State::default(), Schedule::default());
+        let mut state = State::default();
+        let mut schedule = Schedule::default();
         for (name, expires_at) in [("a", 0), ("b", 0), ("c", 50)] {
             let key = Key { public_id: name.into(), name: name.into(), secrets: vec![secret(1)], expires_at, ..Key::default() };
             apply(&mut state, command::Body::CreateKey(CreateKey { key: Some(key), expected_revision: None }));

@@ -113,7 +113,8 @@ fn advance(rollout: &Rollout, edges: &[EdgeView], reason: &str) -> Step {
     // A stage that reaches no more edges than have it already would prove nothing new. When the cohort has every edge, the rollout is done.
     let same = to == RolloutStage::Tenth && cohort.len() <= rollout.cohort.len();
     if same || cohort.len() == edges.len() && from != RolloutStage::Waiting || edges.is_empty() {
-        (to, cohort) = (RolloutStage::Done, Vec::new());
+        to = RolloutStage::Done;
+        cohort = Vec::new();
     }
     let note = if edges.is_empty() { "no edge is connected".to_owned() } else { reason.to_owned() };
     let advance = AdvanceRollout { revision: rollout.revision, from: from.into(), to: to.into(), note: note.clone(), cohort };

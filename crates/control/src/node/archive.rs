@@ -30,7 +30,8 @@ pub(super) async fn run(directory: PathBuf, published: Published, shutdown: Shut
     let mut failing = false;
     loop {
         let state = states.borrow_and_update().clone();
-        let (known, file) = (last, path.clone());
+        let known = last;
+        let file = path.clone();
         let written = tokio::task::spawn_blocking(move || {
             let mut last = known.map_or_else(|| newest(&file), Ok)?;
             let outcome = append(&file, &state, &mut last);

@@ -41,7 +41,9 @@ impl Connections {
         registry: &Registry,
         wrap: impl FnOnce(Arc<dyn Dial>) -> Arc<dyn Dial>,
     ) -> Result<Connections, NodeError> {
-        let (clock, tasks, admin_tasks) = (Clock::start(), Tasks::new(), Tasks::new());
+        let clock = Clock::start();
+        let tasks = Tasks::new();
+        let admin_tasks = Tasks::new();
         let metrics = MeshMetrics::register(registry)?;
         let load = |files| Identity::load(files, Identity::DEFAULT_OVERLAP, clock.unix_seconds());
         let identity = config.identity.clone().map(load).transpose()?;

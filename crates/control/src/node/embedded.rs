@@ -65,7 +65,8 @@ impl EmbeddedNode {
         let EmbeddedConfig { directory, region, admin, tokens, keyring, pepper, retention, providers } = config;
         let admin_address = admin.local_addr().map_err(|source| NodeError::Listener { what: "admin", source })?;
         let mut dialer = InMemoryDialer::default();
-        let (raft, sync) = (dialer.listen(RAFT_ADDRESS), dialer.listen(Self::SYNC_ADDRESS));
+        let raft = dialer.listen(RAFT_ADDRESS);
+        let sync = dialer.listen(Self::SYNC_ADDRESS);
         let dial: Arc<dyn Dial> = Arc::new(dialer);
         let connections = Connections {
             identity: None,
@@ -109,7 +110,8 @@ impl EmbeddedNode {
     /// # Errors
     /// If the node cannot write to its disk.
     pub async fn lead(&self, new_id: &str) -> Result<(), InitError> {
-        let (consensus, failed) = (self.node.consensus(), |error: &dyn std::error::Error| InitError::Refused(error.to_string()));
+        let consensus = self.node.consensus();
+        let failed = |error: &dyn std::error::Error| InitError::Refused(error.to_string());
         let own_id = consensus.status().cluster_id;
         // For a cluster that exists, this only completes a bootstrap that a crash has interrupted.
         consensus.init(if own_id.is_empty() { new_id } else { &own_id }).await?;

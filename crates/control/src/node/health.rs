@@ -37,8 +37,10 @@ impl FleetParts {
         };
         let Ok(node_id) = placed else { return };
         let proposing = self.proposer.clone();
-        let (near, leading) = (self.proposer.agreement().clone(), self.proposer.agreement().clone());
-        let (log, guests) = (self.proposer.agreement().clone(), followers.clone());
+        let near = self.proposer.agreement().clone();
+        let leading = self.proposer.agreement().clone();
+        let log = self.proposer.agreement().clone();
+        let guests = followers.clone();
         let peers = FleetPeers {
             published: self.published.clone(),
             discovered: self.discovered,

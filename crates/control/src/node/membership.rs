@@ -42,7 +42,9 @@ enum NextStep {
 /// Decides from what the peers have said. `remembered` is the cluster of an edge that has connected to this node, and `waited` is how long edges have
 /// had time to connect.
 fn next_step(wish: &AutoJoin, responses: &[PeerResponse], remembered: Option<&str>, waited: Duration) -> NextStep {
-    let (mut members, mut silent, mut memory) = (Vec::new(), Vec::new(), remembered.map(str::to_owned));
+    let mut members = Vec::new();
+    let mut silent = Vec::new();
+    let mut memory = remembered.map(str::to_owned);
     for PeerResponse { address, membership } in responses {
         match membership {
             Ok(PeerMembership::Member(cluster)) if *cluster == wish.cluster_id => members.push(address.clone()),

@@ -18,11 +18,15 @@ use crate::publisher::Followers;
 
 pub(super) fn presence(agreement: &Agreement, config: &ControlConfig, build: &str) -> Arc<dyn Fn() -> Option<Presence> + Send + Sync> {
     let agreement = agreement.clone();
-    let (node, region, build) = (config.consensus.name.clone(), config.consensus.region.clone(), build.to_owned());
+    let node = config.consensus.name.clone();
+    let region = config.consensus.region.clone();
+    let build = build.to_owned();
     Arc::new(move || {
         let status = agreement.status();
         let cluster_id = if serves_edges(&status) { status.cluster_id } else { String::new() };
-        let (node, region, build) = (node.clone(), region.clone(), build.clone());
+        let node = node.clone();
+        let region = region.clone();
+        let build = build.clone();
         (!cluster_id.is_empty()).then_some(Presence { cluster_id, node, region, build })
     })
 }
@@ -36,7 +40,8 @@ fn serves_edges(status: &Status) -> bool {
 /// Milliseconds since a quorum was last known to follow the leader that this node hears, or this node when it leads: what it serves may be as old as
 /// that. It is not enough that the node can name a leader: a node that is cut off still names its last one.
 pub(super) fn staleness(agreement: &Agreement, clock: Clock) -> crate::api::sync::Staleness {
-    let (agreement, last) = (agreement.clone(), AtomicU64::new(clock.unix_millis()));
+    let agreement = agreement.clone();
+    let last = AtomicU64::new(clock.unix_millis());
     Arc::new(move || {
         let now = clock.unix_millis();
         if let Some(age) = agreement.status().millis_since_leader {
@@ -51,7 +56,8 @@ pub(super) fn staleness(agreement: &Agreement, clock: Clock) -> crate::api::sync
 /// at its start is ready after half a minute. `waits` is what a node that finds its place by itself waits for.
 pub(super) async fn ready(condition: Condition, consensus: Consensus, waits: watch::Receiver<String>, shutdown: Shutdown) {
     let mut status = consensus.watch_status();
-    let (began, mut caught_up) = (Instant::now(), false);
+    let began = Instant::now();
+    let mut caught_up = false;
     loop {
         status.borrow_and_update();
         // Read again, because the published status is not updated when only time passes.

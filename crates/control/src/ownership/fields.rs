@@ -25,7 +25,8 @@ pub(super) struct Child<'a> {
 
 impl<'a> Fields<'a> {
     pub(super) fn of(spec: &'a Value) -> Self {
-        let (mut fields, mut open) = (BTreeMap::new(), vec![(ROOT.to_owned(), spec)]);
+        let mut fields = BTreeMap::new();
+        let mut open = vec![(ROOT.to_owned(), spec)];
         while let Some((path, value)) = open.pop() {
             let children = children(&path, value);
             // Only the items of such a list have managers, so anyone can add the first and remove the last.

@@ -14,7 +14,8 @@ fn writer(name: &str) -> Writer {
 
 /// Forces each write. The manager `old` stores a spec without managers. Returns the conflicts of the last write.
 fn after(writes: &[(&str, Value)]) -> (Managed, Vec<String>) {
-    let (mut stored, mut conflicts) = (None, Vec::new());
+    let mut stored = None;
+    let mut conflicts = Vec::new();
     for (name, spec) in writes {
         let (managed, found) = writer(name).write(stored.as_ref(), spec);
         stored = Some(if *name == "old" { Managed { managers: Vec::new(), ..managed } } else { managed });
@@ -162,9 +163,12 @@ proptest! {
         more in prop::collection::vec(any_write(), 0..4),
         (name, spec) in any_write(),
     ) {
-        let (stored, writer) = (after(&[vec![first], more].concat()).0, writer(name));
+        let stored = after(&[vec![first], more].concat()).0;
+        let writer = writer(name);
         let (merged, conflicts) = writer.write(Some(&stored), &spec);
-        let (before, after, wanted) = (Fields::of(&stored.spec), Fields::of(&merged.spec), Fields::of(&spec));
+        let before = Fields::of(&stored.spec);
+        let after = Fields::of(&merged.spec);
+        let wanted = Fields::of(&spec);
         let has = |fields: &Fields<'_>, path: &str, value| fields.get(path).is_some_and(|found| is_same_node(path, found, value));
 
         for other in stored.managers.iter().filter(|other| writer.respects(other)) {

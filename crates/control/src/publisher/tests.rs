@@ -126,7 +126,8 @@ fn resuming_from_something_else_begins_anew() {
 #[test]
 fn an_edge_that_is_ahead_of_this_node_gets_signs_of_life_only() {
     let mut commands = vec![put(vec![preset("a", 10)]), put(vec![preset("b", 10)])];
-    let (behind, ahead) = (state(&commands[..1]), state(&commands));
+    let behind = state(&commands[..1]);
+    let ahead = state(&commands);
     let mut cursor = Cursor::resume("e", Some(&at(&ahead)), &behind);
     let sent = drain(&mut cursor, &behind, 0);
     assert!(matches!(&sent[..], [control_message::Body::Bookmark(bookmark)] if bookmark.at == Some(at(&behind))), "{sent:?}");
@@ -218,7 +219,8 @@ async fn whoever_waits_for_a_revocation_is_told_who_has_not_confirmed() {
         address: String::new(),
         instance: 1,
     };
-    let (one, two) = (followers.join(introduction("one"), 0), followers.join(introduction("two"), 0));
+    let one = followers.join(introduction("one"), 0);
+    let two = followers.join(introduction("two"), 0);
     let ack = tidegate_proto::v1::Ack { revoked: 7, ..Default::default() };
     followers.acknowledged(&one, ack, 0);
     assert_eq!(followers.revoked(7, std::time::Duration::from_millis(1)).await, ["two"]);

@@ -42,7 +42,8 @@ impl Transfer {
 
     /// The next part; with the last one, the index that the edge then is at.
     pub(super) fn part(&mut self) -> (control_message::Body, Option<u64>) {
-        let (state, set) = (&self.state, self.state.for_edge(&self.edge));
+        let state = &self.state;
+        let set = self.state.for_edge(&self.edge);
         match &mut self.what {
             What::Snapshot { begun, .. } if !*begun => {
                 *begun = true;
@@ -103,7 +104,8 @@ impl Transfer {
 /// Resources after an id up to the size of a part, and the last one's id unless the set ended.
 fn chunk(set: &ResourceSet, after: Option<&Id>) -> (SnapshotChunk, Option<Id>) {
     let mut chunk = SnapshotChunk::default();
-    let (mut bytes, mut last) = (0, None);
+    let mut bytes = 0;
+    let mut last = None;
     for (id, resource) in set.after(after) {
         let length = resource.encoded_len() + ID_BYTES;
         if bytes > 0 && bytes + length > PART_BYTES {

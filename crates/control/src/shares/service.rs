@@ -92,7 +92,8 @@ impl ShareService {
         let Ok(permit) = Arc::clone(&inner.on_their_way).try_acquire_owned() else {
             return inner.metrics.passed(Passed::Dropped);
         };
-        let (edge, instance) = (introduction.edge.clone(), introduction.instance);
+        let edge = introduction.edge.clone();
+        let instance = introduction.instance;
         let reports = ShareReports { region: introduction.region.clone(), edge: edge.clone(), instance, ..reports };
         let tasks = inner.parts.tasks.clone();
         tasks.spawn("share-reports", async move {
@@ -150,7 +151,8 @@ impl Inner {
         if *term != status.term {
             return None;
         }
-        let (now, unix_us) = (self.parts.clock.micros(), self.parts.clock.unix_micros());
+        let now = self.parts.clock.micros();
+        let unix_us = self.parts.clock.unix_micros();
         let state = self.parts.published.load();
         let assign = table.report(&state, &Reporter::of(reports), &reports.reports, now, unix_us);
         drop(current);

@@ -49,7 +49,8 @@ impl Changes {
             let Some((index, oldest)) = self.records.get_min().cloned() else { break };
             self.records.remove(&index);
             self.ids -= oldest.ids.len();
-            (self.floor, self.floor_digests) = (index, oldest.digests);
+            self.floor = index;
+            self.floor_digests = oldest.digests;
         }
     }
 

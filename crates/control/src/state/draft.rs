@@ -144,7 +144,8 @@ impl<'a> Draft<'a> {
                 })
                 .collect();
             if !declared.is_empty() || !only_managers.is_empty() {
-                let (actor, reason) = (command.actor.clone(), command.reason.clone());
+                let actor = command.actor.clone();
+                let reason = command.reason.clone();
                 let ownership_before = to_wire(managers_before);
                 state.history.push(Revision { index, time_ms: now_ms, actor, reason, changes: declared, ownership_before });
             }

@@ -157,7 +157,8 @@ impl Health {
 
     /// Once an hour, forgets cells that are a day old, and histories that have become empty.
     fn forget(&mut self) {
-        let (now, minute) = (self.leader_time_ms, self.leader_time_ms / MINUTE_MS);
+        let now = self.leader_time_ms;
+        let minute = self.leader_time_ms / MINUTE_MS;
         let old = self.cells.iter().filter(|(_, agreed)| agreed.leader_time_ms + DAY_MS <= now);
         for key in old.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.cells.remove(&key);

@@ -54,7 +54,8 @@ impl State {
             for change in self.history().get(revision).into_iter().flat_map(|revision| &revision.changes) {
                 let Some(id) = change.id.as_ref().map(Id::from).filter(is_owner) else { continue };
                 let body = |resource: &Option<Resource>| resource.as_ref().map(|resource| resource.body.clone());
-                let (before, after) = (body(&change.before), body(&change.after));
+                let before = body(&change.before);
+                let after = body(&change.after);
                 match touched.get_mut(&id) {
                     None => drop(touched.insert(id, (after, before))),
                     Some((_, later)) if *later == after => *later = before,

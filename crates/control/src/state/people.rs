@@ -97,7 +97,8 @@ pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> 
         // A key that was disabled for another reason stays so.
         let changes = if asked.disabled { !key.disabled } else { key.disabled_with_person };
         if changes {
-            (key.disabled, key.disabled_with_person) = (asked.disabled, asked.disabled);
+            key.disabled = asked.disabled;
+            key.disabled_with_person = asked.disabled;
             keys::put(draft, &id, &key)?;
         } else if asked.kill_streams {
             draft.revisit([id]);

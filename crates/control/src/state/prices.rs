@@ -28,7 +28,8 @@ impl Prices {
 
     /// Notes what an endpoint's bodies say, if it is about money.
     pub(super) fn note(&mut self, endpoint: &str, index: u64, time_ms: u64, before: Option<&Bytes>, after: Option<&Bytes>) {
-        let (before, after) = (before.map(prices_of), after.map(prices_of).unwrap_or_default());
+        let before = before.map(prices_of);
+        let after = after.map(prices_of).unwrap_or_default();
         if before.as_ref() == Some(&after) {
             return;
         }

@@ -143,7 +143,8 @@ fn running(draft: &Draft<'_>, revision: u64) -> Result<Arc<Rollout>, Refused> {
 }
 
 fn enter(draft: &mut Draft<'_>, rollout: &Rollout, stage: RolloutStage, note: String, cohort: Vec<String>) {
-    let (stage_ms, stage_index) = (draft.now_ms, draft.index);
+    let stage_ms = draft.now_ms;
+    let stage_index = draft.index;
     draft.state.rollouts.set(Rollout { stage: stage.into(), stage_ms, stage_index, note, cohort, ..rollout.clone() });
 }
 

@@ -168,7 +168,8 @@ mod tests {
             (Kind::Preset, json!({}), json!({ "refuse_unknown": true, "models": [] }), vec![]),
         ];
         for (kind, before, after, expected) in table {
-            let (before, after) = (before.to_string(), after.to_string());
+            let before = before.to_string();
+            let after = after.to_string();
             let change = ResourceChange { kind, name: Some("x"), before: before.as_bytes(), after: after.as_bytes() };
             let introduced: Vec<_> = change.introduced().into_iter().map(|setting| (setting.path, setting.value)).collect();
             assert_eq!(introduced, expected, "{kind} {after}");

@@ -260,7 +260,9 @@ impl MeshUsage {
             }
             let next_commit = Instant::now() + COMMIT_PAUSE;
             let (batches, callers): (Vec<_>, Vec<_>) = std::mem::take(&mut *self.0.waiting.lock()).into_iter().unzip();
-            let (batches, now_ms, max_bytes) = (batches.concat(), self.0.parts.clock.unix_millis(), self.0.parts.config.max_bytes);
+            let batches = batches.concat();
+            let now_ms = self.0.parts.clock.unix_millis();
+            let max_bytes = self.0.parts.config.max_bytes;
             let has_room = self.0.parts.agreement.room() != Room::None;
             let insert = move |store: &Store| (has_room && store.size()? <= max_bytes).then(|| store.insert(batches, now_ms)).transpose();
             let outcome = self.blocking(insert).await.and_then(|position| position.ok_or(UsageError::Full));
@@ -275,7 +277,8 @@ impl MeshUsage {
 
     /// Writes totals, trims the log and deletes what has expired.
     pub(super) async fn maintain_until(self, stop: Shutdown) {
-        let (mut pause, mut failing) = (Duration::ZERO, false);
+        let mut pause = Duration::ZERO;
+        let mut failing = false;
         let mut retention_clock = None;
         loop {
             // Both branches only wait.
@@ -287,7 +290,8 @@ impl MeshUsage {
                 let all = self.0.copied.borrow();
                 self.others().iter().map(|member| all.get(&member.id).copied().unwrap_or_default()).collect()
             };
-            let (UsageConfig { max_bytes, retention, .. }, now_ms) = (self.0.parts.config, self.0.parts.clock.unix_millis());
+            let UsageConfig { max_bytes, retention, .. } = self.0.parts.config;
+            let now_ms = self.0.parts.clock.unix_millis();
             let monotonic_ms = self.0.parts.clock.micros() / 1_000;
             let round = move |store: &Store| {
                 let mut clock = match retention_clock {

@@ -21,7 +21,8 @@ use super::service::LARGEST_MESSAGE;
 
 /// Follows every other member until the stop is requested.
 pub(super) async fn run(usage: MeshUsage, stop: Shutdown) {
-    let (mut tasks, shared) = (JoinSet::new(), Arc::new(Followed::default()));
+    let mut tasks = JoinSet::new();
+    let shared = Arc::new(Followed::default());
     let mut followed: BTreeMap<(u64, String), AbortHandle> = BTreeMap::new();
     loop {
         let others = if usage.require_level().is_ok() { usage.others() } else { Vec::new() };
@@ -30,7 +31,8 @@ pub(super) async fn run(usage: MeshUsage, stop: Shutdown) {
         while tasks.try_join_next().is_some() {}
         for (id, address) in members {
             followed.entry((id, address.clone())).or_insert_with(|| {
-                let (usage, shared) = (usage.clone(), Arc::clone(&shared));
+                let usage = usage.clone();
+                let shared = Arc::clone(&shared);
                 tasks.spawn(Peer { usage, shared, id, address, position: UsageLogPosition::default() }.follow())
             });
         }
@@ -78,7 +80,8 @@ impl Peer {
     async fn step(&mut self) -> Result<(), Status> {
         let parts = &self.usage.0.parts;
         let mut client = UsageStoreClient::new(parts.peers.channel(&self.address)).max_decoding_message_size(LARGEST_MESSAGE);
-        let (status, asked) = (parts.agreement.status(), Instant::now());
+        let status = parts.agreement.status();
+        let asked = Instant::now();
         let request = UsageTailRequest { cluster_id: status.cluster_id, node_id: status.node_id, after: Some(self.position) };
         let tail = in_time(client.tail(request)).await?.into_inner();
         let after = tail.after.unwrap_or_default();
@@ -135,7 +138,8 @@ impl Peer {
             }
         }
         tracing::info!(address = %self.address, "copying the usage store of another control node");
-        let (mut chunks, mut dump) = (timeout(COPY_TIMEOUT, client.copy(UsageEmpty {})).await.map_err(late)??.into_inner(), Vec::new());
+        let mut chunks = timeout(COPY_TIMEOUT, client.copy(UsageEmpty {})).await.map_err(late)??.into_inner();
+        let mut dump = Vec::new();
         while let Some(chunk) = in_time(chunks.message()).await? {
             dump.extend_from_slice(&chunk.data);
         }

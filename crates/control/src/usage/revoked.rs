@@ -19,7 +19,8 @@ pub(super) async fn run(usage: MeshUsage, stop: Shutdown) {
     let mut before = states.borrow_and_update().clone();
     let source = Bytes::copy_from_slice(&fastrand::u128(..).to_be_bytes());
     // Names wait here while the store takes nothing, as before an upgrade is finalized.
-    let (mut names, mut sequence) = (Vec::new(), 0);
+    let mut names = Vec::new();
+    let mut sequence = 0;
     loop {
         // All branches only wait; the newest state is read afterwards.
         tokio::select! {

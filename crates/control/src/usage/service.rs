@@ -52,7 +52,8 @@ impl UsageStore for MeshUsage {
             // A clock that is ahead must not hide the later reports of this edge.
             edge.until_ms = edge.until_ms.min(self.0.parts.clock.unix_millis());
         }
-        let (valid, turn) = (move |_: &_| Ok(batches.iter().all(is_usage).then_some(batches)), self.0.validations.acquire().await);
+        let valid = move |_: &_| Ok(batches.iter().all(is_usage).then_some(batches));
+        let turn = self.0.validations.acquire().await;
         let batches = self.blocking(valid).await?.ok_or_else(|| Status::invalid_argument("a batch is not well-formed usage"))?;
         drop(turn);
         self.0.metrics.batches.with_label_values(&["edge"]).inc_by(batches.len() as u64);
@@ -75,7 +76,8 @@ impl UsageStore for MeshUsage {
         self.require_cluster(&cluster_id)?;
         let _turn = self.0.lookups.acquire().await;
         self.require_current().await?;
-        let (questions, now_ms): (Vec<_>, _) = (questions.iter().map(question).collect(), self.0.parts.clock.unix_millis());
+        let questions: Vec<_> = questions.iter().map(question).collect();
+        let now_ms = self.0.parts.clock.unix_millis();
         let found = self.blocking(move |store| {
             let (rows_by_question, included) = store.query(&questions, &source, now_ms)?;
             let results = rows_by_question.iter().map(|rows| UsageResult { rows: rows.iter().map(RollupRow::from).collect() }).collect();
@@ -95,7 +97,8 @@ impl UsageStore for MeshUsage {
         admit(&request, Role::Control)?;
         let UsageTailRequest { cluster_id, node_id, after } = request.into_inner();
         self.require_cluster(&cluster_id)?;
-        let (after, mut commits) = (after.unwrap_or_default(), self.0.commits.subscribe());
+        let after = after.unwrap_or_default();
+        let mut commits = self.0.commits.subscribe();
         if self.others().iter().any(|member| member.id == node_id) {
             self.copied_by(node_id, after);
         }

@@ -163,7 +163,8 @@ impl Store {
     /// The first of these batches of the log, as many as make one response.
     pub(super) fn fetch(&self, epoch: u64, indices: &[u64]) -> io::Result<Vec<UsageBatch>> {
         let (table, is_same_log) = self.read(|view| Ok((Arc::clone(&view.table), view.epoch == epoch)))?;
-        let (mut batches, mut bytes) = (Vec::new(), 0);
+        let mut batches = Vec::new();
+        let mut bytes = 0;
         for index in indices {
             let batch = table.message::<UsageBatch>(&layout::log_key(*index))?;
             let Some(batch) = batch.filter(|_| is_same_log && bytes < FETCH_BYTES) else { break };

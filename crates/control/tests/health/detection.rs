@@ -43,8 +43,10 @@ const LONGEST_MS: u64 = 260_000;
 /// 40 edges in one region send to the endpoint, another region only listens.
 pub(crate) fn measure(row: Row, seeds: u64) -> Found {
     let mut found = Found::default();
-    let (mut bad_local, mut bad_shared) = (0_u64, 0_u64);
-    let (mut firsts, mut others) = (Vec::new(), Vec::new());
+    let mut bad_local = 0_u64;
+    let mut bad_shared = 0_u64;
+    let mut firsts = Vec::new();
+    let mut others = Vec::new();
     for seed in 0..seeds {
         let (times, bad) = alone(row, seed);
         found.times[0].extend(times);
@@ -101,7 +103,8 @@ fn shared(row: Row, seed: u64) -> (Vec<f64>, Vec<f64>, u64) {
     world.silence(1);
     world.faults.push(Fault::of(0, FAULT_MS, row.failing));
     let edges = world.shape.edges;
-    let (mut near, mut far) = (vec![None; edges], vec![None; edges]);
+    let mut near = vec![None; edges];
+    let mut far = vec![None; edges];
     let mut bad = 0;
     world.run_until(LONGEST_MS, |world| {
         let after = world.now_ms.saturating_sub(FAULT_MS) as f64 / 1_000.0;

@@ -39,10 +39,8 @@ fn callers_hardly_notice_a_provider_fault() {
             world.run_until(60_000, |_| false);
             let ratio = failed(&world, 12, 60);
             assert!(ratio < 0.01, "{end:?}: {ratio} of requests failed after the first two seconds");
-            let (retries, requests) = (
-                world.retries.range(12..60).map(|(_, count)| count).sum::<u32>(),
-                world.callers.range(12..60).map(|(_, of)| of.0).sum::<u32>(),
-            );
+            let retries = world.retries.range(12..60).map(|(_, count)| count).sum::<u32>();
+            let requests = world.callers.range(12..60).map(|(_, of)| of.0).sum::<u32>();
             assert!(f64::from(retries) <= 0.2 * f64::from(requests), "{end:?}: {retries} retries of {requests} requests");
             assert!(world.left_out <= 0.5, "{end:?}: {} of the weight left out", world.left_out);
             // Probes by token, a wait, and a ramp.
@@ -74,7 +72,8 @@ fn a_slow_endpoint_loses_its_callers_without_being_ejected() {
         world.faults.push(Fault { slower: 10, ..Fault::of(0, 40_000, 0.0) });
         let out = world.run_until(80_000, |world| (0..EDGES).any(|edge| world.is_ejected(0, edge, 0)));
         assert!(!out, "slow is not broken");
-        let (before, after) = (share(&world, 20, 40), share(&world, 55, 80));
+        let before = share(&world, 20, 40);
+        let after = share(&world, 55, 80);
         // 6 edges of 4 requests/s for 25 s: one seed's share is a count of some eighty among six hundred.
         let noise = 3.0 * f64::sqrt(after / (EDGES as f64 * 4.0 * 25.0));
         assert!(before > 0.2 && after - noise < before / 2.0, "its share went from {before} to {after}");
@@ -96,7 +95,8 @@ fn bursts_of_429_eject_nobody_and_reach_no_caller() {
 /// What breaks off after the first byte cannot be sent elsewhere, so that every one of them is a caller's error: few there must be.
 #[test]
 fn an_endpoint_that_cuts_responses_off_is_avoided_soon() {
-    let (mut sum, mut count) = (0.0, 0.0);
+    let mut sum = 0.0;
+    let mut count = 0.0;
     each_seed(4, |seed| {
         let mut world = world(3, seed);
         world.faults.push(Fault { end: AttemptEnd::Cut, ..Fault::of(0, 10_000, 1.0) });
@@ -104,7 +104,8 @@ fn an_endpoint_that_cuts_responses_off_is_avoided_soon() {
         let ratio = failed(&world, 12, 70);
         // A dozen of 1,400: one seed has its luck.
         assert!(ratio < 0.02, "{ratio} of requests failed after the first two seconds");
-        (sum, count) = (sum + ratio, count + 1.0);
+        sum = sum + ratio;
+        count = count + 1.0;
     });
     assert!(sum / count < 0.01, "{} of requests failed after the first two seconds", sum / count);
 }

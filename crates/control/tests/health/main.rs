@@ -59,7 +59,8 @@ fn a_fault_in_one_region_changes_choices_in_another_within_two_seconds() {
         took.push(world.now_ms.saturating_sub(seen_ms.unwrap_or(15_000)) as f64 / 1_000.0);
     });
     took.sort_by(f64::total_cmp);
-    let (median, p99) = (detection::at(&took, 0.5), detection::at(&took, 0.99));
+    let median = detection::at(&took, 0.5);
+    let p99 = detection::at(&took, 0.99);
     println!("from the verdict in region A to every edge of region B: median {median:.2} s, p99 {p99:.2} s");
     assert!(median <= 1.0 && p99 <= 2.0, "median {median} s, p99 {p99} s");
 }
@@ -203,7 +204,8 @@ fn the_log_gets_two_entries_a_second_however_many_edges_there_are() {
             assert!(entries.iter().all(|entry| entry.cells <= 50 * regions), "more cells than there are");
         });
     }
-    let (least, most) = (largest.iter().min().copied().unwrap_or(0), largest.iter().max().copied().unwrap_or(0));
+    let least = largest.iter().min().copied().unwrap_or(0);
+    let most = largest.iter().max().copied().unwrap_or(0);
     assert!(most * 10 <= least * 11, "entries grow with the number of edges: {largest:?} bytes");
 }
 

@@ -36,7 +36,8 @@ impl Watch {
     /// Whether it is over.
     fn look(&mut self, world: &World) -> bool {
         let out: Vec<bool> = world.verdicts(0, 0).into_iter().map(RegionVerdict::is_out).collect();
-        let (all, any) = (out.iter().all(|out| *out), out.iter().any(|out| *out));
+        let all = out.iter().all(|out| *out);
+        let any = out.iter().any(|out| *out);
         if all != any {
             let since = *self.since.get_or_insert(world.now_ms);
             self.seen.disagreed_ms = self.seen.disagreed_ms.max(world.now_ms - since);
@@ -68,7 +69,9 @@ impl Watch {
 pub(crate) fn one_starts_around_a_fault(seed: u64, #[cfg(feature = "known-bugs")] bug: Option<tidegate_control::fleet::KnownBug>) -> Seen {
     let mut rng = fastrand::Rng::with_seed(seed);
     let shape = Shape { nodes: 2, edges: rng.usize(4..12), rate: 20.0, ..Shape::default() };
-    let (mut world, late, fault_ms) = (World::new(shape, seed), rng.usize(0..2), 20_000);
+    let mut world = World::new(shape, seed);
+    let late = rng.usize(0..2);
+    let fault_ms = 20_000;
     let starts_ms = fault_ms - 5_500 + rng.u64(0..10_000);
     world.faults.push(Fault { until_ms: fault_ms + 6_000, ..Fault::of(0, fault_ms, 1.0) });
     if rng.bool() {
@@ -87,7 +90,8 @@ pub(crate) fn one_starts_around_a_fault(seed: u64, #[cfg(feature = "known-bugs")
 
 #[test]
 fn a_node_that_starts_around_a_fault_agrees_with_its_neighbour() {
-    let (mut disagreed, mut back) = (Vec::new(), Vec::new());
+    let mut disagreed = Vec::new();
+    let mut back = Vec::new();
     each_seed(24, |seed| {
         let seen = one_starts_around_a_fault(
             seed,

@@ -22,7 +22,9 @@ fn gives_up(world: &World, region: usize, tenant: &str) -> u8 {
 
 /// The endpoint that an edge without any other trouble chooses.
 fn choose(calm: &World, gives_up: u8, seed: u64) -> EndpointIndex {
-    let (snapshot, health, now) = (&calm.snapshot, &calm.regions[0].edges[0].health, at(0));
+    let snapshot = &calm.snapshot;
+    let health = &calm.regions[0].edges[0].health;
+    let now = at(0);
     let model = snapshot.model(MODEL).expect("the model");
     let poor = vec![PoorQuality { endpoint: snapshot.endpoints_of(model)[0], gives_up, misses_cache: false }];
     let mut plan = Plan::new(snapshot, Intent { poor, ..Intent::new(model, now + Duration::from_secs(60), seed) }).expect("a route");
@@ -33,16 +35,23 @@ fn choose(calm: &World, gives_up: u8, seed: u64) -> EndpointIndex {
 
 #[test]
 fn an_unusable_endpoint_loses_its_traffic_within_100_conversations_and_other_regions_know_within_5_seconds() {
-    let (mut shares, mut delays) = (Vec::new(), Vec::new());
+    let mut shares = Vec::new();
+    let mut delays = Vec::new();
     each_seed(12, |seed| {
         let shape = Shape { regions: 3, edges: 2, first_price: 500_000, ..Shape::default() };
-        let (mut world, calm, mut rng) = (World::new(shape.clone(), seed), World::new(shape, seed), fastrand::Rng::with_seed(seed));
+        let mut world = World::new(shape.clone(), seed);
+        let calm = World::new(shape, seed);
+        let mut rng = fastrand::Rng::with_seed(seed);
         // Half of the runs have a log that is as busy as it may be.
         if seed % 2 == 1 {
             world.flap();
         }
-        let (workspaces, mut analysis, mut on_the_way) = ([3, 8, 30][seed as usize % 3], Analysis::default(), VecDeque::new());
-        let (mut sent_ms, mut known_ms, mut late) = (None, None, 0);
+        let workspaces = [3, 8, 30][seed as usize % 3];
+        let mut analysis = Analysis::default();
+        let mut on_the_way = VecDeque::new();
+        let mut sent_ms = None;
+        let mut known_ms = None;
+        let mut late = 0;
         // Region 1 has a conversation every other tick. Region 0 leads, and region 2 has none.
         for tick in 0..1_000 {
             world.run_until(tick * TICK_MS, |_| false);
@@ -56,7 +65,8 @@ fn an_unusable_endpoint_loses_its_traffic_within_100_conversations_and_other_reg
                 let sample = Sample { endpoint, tenant, is_workspace: true, conversation: rng.u32(..), response, ..Sample::default() };
                 on_the_way.push_back((now_ms, sample));
             }
-            let (arrived, unix_ms) = (on_the_way.pop_front_if(|(at_ms, _)| *at_ms + TO_LEADER_MS <= now_ms), UNIX_MS + now_ms);
+            let arrived = on_the_way.pop_front_if(|(at_ms, _)| *at_ms + TO_LEADER_MS <= now_ms);
+            let unix_ms = UNIX_MS + now_ms;
             let at_ms = arrived.as_ref().map(|(at_ms, _)| *at_ms);
             analysis.take(&Report { samples: arrived.into_iter().map(|(_, sample)| sample).collect(), ..Report::default() }, &[], unix_ms);
             analysis.tick(&[], unix_ms);

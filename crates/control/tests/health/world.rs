@@ -291,7 +291,8 @@ impl World {
     }
 
     fn request(&mut self, region: usize, edge: usize) {
-        let (snapshot, now) = (Arc::clone(&self.snapshot), at(self.now_ms));
+        let snapshot = Arc::clone(&self.snapshot);
+        let now = at(self.now_ms);
         let Some(model) = snapshot.model(MODEL) else { return };
         let mut intent = Intent::new(model, now + Duration::from_secs(60), self.rng.u64(..));
         if self.shape.only_first {
@@ -318,7 +319,8 @@ impl World {
     }
 
     fn look_at(&mut self, decision: &Decision) {
-        let (second, endpoints) = (self.now_ms / 1_000, self.shape.endpoints);
+        let second = self.now_ms / 1_000;
+        let endpoints = self.shape.endpoints;
         for choice in &decision.attempts {
             let Some(chosen) = choice.chosen else { continue };
             if choice.number > 1 {
@@ -341,7 +343,8 @@ impl World {
     fn attempt(&mut self, region: usize, edge: usize, attempt: &AttemptPlan) -> Outcome {
         let endpoint = attempt.endpoint.get();
         let broken = self.faults.iter().filter(|fault| fault.hits(region, edge, endpoint, self.now_ms));
-        let (mut end, mut slower) = (AttemptEnd::Success, 1);
+        let mut end = AttemptEnd::Success;
+        let mut slower = 1;
         for fault in broken {
             slower = slower.max(fault.slower);
             if self.rng.f64() < fault.probability {
@@ -375,7 +378,8 @@ impl World {
     }
 
     fn handle(&mut self, event: Event) {
-        let (now_ms, now) = (self.now_ms, at(self.now_ms));
+        let now_ms = self.now_ms;
+        let now = at(self.now_ms);
         match event {
             Event::Report(region, node, edge, report) => {
                 let region = &mut self.regions[region];

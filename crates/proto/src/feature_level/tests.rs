@@ -41,7 +41,8 @@ fn listed() -> BTreeMap<String, FeatureLevel> {
     let mut listed = BTreeMap::new();
     for line in lines {
         let mut words = line.split_whitespace();
-        let (level, parent) = (FeatureLevel(words.next().unwrap().parse().unwrap()), words.next().unwrap());
+        let level = FeatureLevel(words.next().unwrap().parse().unwrap());
+        let parent = words.next().unwrap();
         listed.extend(words.map(|field| (format!("{parent}.{field}"), level)));
     }
     listed

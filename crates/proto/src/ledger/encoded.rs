@@ -55,7 +55,9 @@ impl<'a> BorrowedRow<'a> {
 
     #[inline]
     fn read(row: &'a [u8]) -> Option<Self> {
-        let (mut kind, mut period, mut names) = (0, 0, [&row[..0]; _]);
+        let mut kind = 0;
+        let mut period = 0;
+        let mut names = [&row[..0]; _];
         let totals = read_totals(row, |field, number, bytes| {
             let facet = match field {
                 1 => return kind = number as i32,
@@ -198,7 +200,8 @@ fn write_number(field: u64, number: u64, out: &mut Vec<u8>) {
 #[inline(always)]
 fn write_amount(field: u64, amount: Money, out: &mut Vec<u8>) {
     if amount != Money::ZERO {
-        let (amount, zigzag) = (v1::Amount::from(amount), |number: i64| ((number << 1) ^ (number >> 63)).cast_unsigned());
+        let amount = v1::Amount::from(amount);
+        let zigzag = |number: i64| ((number << 1) ^ (number >> 63)).cast_unsigned();
         write_nested(field, out, |out| {
             write_number(1, zigzag(amount.dollars), out);
             write_number(2, zigzag(amount.picodollars), out);
@@ -264,7 +267,8 @@ mod tests {
             assert_eq!(totals_in(&written), Some(totals));
         }
 
-        let (all, mut facets) = ([&Facet::ALL[..], &[Facet::Item]].concat(), Facets::default());
+        let all = [&Facet::ALL[..], &[Facet::Item]].concat();
+        let mut facets = Facets::default();
         all.iter().for_each(|facet| *facets.get_mut(*facet) = facet.as_str().into());
         let row = v1::RollupRow::from(&Row { period: Period::Day(3), facets, totals });
         let others = v1::UsageRows { earlier: vec![row.clone()], erasures: vec![Default::default()], ..Default::default() };

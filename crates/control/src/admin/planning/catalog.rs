@@ -98,7 +98,8 @@ impl Planner<'_> {
         if given.is_empty() {
             return Expansion::default();
         }
-        let (alone, providers) = (expand(&given), given.len());
+        let alone = expand(&given);
+        let providers = given.len();
         // A client before 0.3.0 stored the catalog's models like its own. Their names tell them apart.
         let is_own = |(id, body): &(Id, Bytes)| {
             !self.is_from_catalog(id) && alone.entries.get(id).is_none_or(|entry| entry["name"] != parse(body)["name"])

@@ -21,7 +21,8 @@ impl Planner<'_> {
 
     /// Removes what only the writer manages and no longer wants.
     pub(super) fn prune(&mut self) {
-        let (intent, state) = (self.intent, self.state);
+        let intent = self.intent;
+        let state = self.state;
         let stored = Kind::ALL.into_iter().filter(|kind| kind.is_configuration()).flat_map(|kind| state.newest().of_kind(kind));
         let is_named = |id: &Id| intent.upserts.contains_key(id) || intent.removes.contains(id);
         let unwanted: Vec<&Id> = stored.map(|(id, _)| id).filter(|id| !is_named(id) && !self.supplied.contains(id)).collect();
@@ -66,7 +67,8 @@ impl Planner<'_> {
     }
 
     fn prune_one(&mut self, id: &Id) {
-        let (writer, managers) = (&self.intent.writer, self.state.managers(id));
+        let writer = &self.intent.writer;
+        let managers = self.state.managers(id);
         let is_own = managers.iter().any(|manager| manager.name == writer.name);
         // The default manager stands for the files that were applied before there were managers.
         if !is_own && writer.name != FILE {

@@ -71,8 +71,10 @@ pub(in crate::admin) fn routes() -> Routes<Admin> {
 
 /// `operations` has the id and the summary of each route.
 fn routes_of<T: Typed>(segment: &str, operations: [(&'static str, &'static str); 4]) -> Routes<Admin> {
-    let (all, one) = (format!("/resources/{segment}"), format!("/resources/{segment}/{{*name}}"));
-    let ([listing, reading, putting, deleting], operator) = (operations, Permission::Needs(Role::Operator));
+    let all = format!("/resources/{segment}");
+    let one = format!("/resources/{segment}/{{*name}}");
+    let [listing, reading, putting, deleting] = operations;
+    let operator = Permission::Needs(Role::Operator);
     Routes::new()
         .get(&all, list::<T>, Permission::Read.to(listing.0, listing.1))
         .get(&one, get::<T>, Permission::Read.to(reading.0, reading.1))

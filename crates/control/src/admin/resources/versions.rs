@@ -78,7 +78,8 @@ impl<S: Send + Sync> FromRequestParts<S> for Precondition {
     type Rejection = AdminError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self> {
-        let (one_of, none_of) = (Tags::of(parts, &IF_MATCH)?, Tags::of(parts, &IF_NONE_MATCH)?);
+        let one_of = Tags::of(parts, &IF_MATCH)?;
+        let none_of = Tags::of(parts, &IF_NONE_MATCH)?;
         Ok(Precondition(one_of.map(Condition::OneOf).into_iter().chain(none_of.map(Condition::NoneOf)).collect()))
     }
 }

@@ -211,7 +211,8 @@ async fn a_role_binding_needs_the_roles_that_it_grants_or_withdraws() {
 #[tokio::test]
 async fn a_file_and_the_console_share_a_workspace() {
     let api = Api::start().await;
-    let (day, rate) = (|amount: u32| json!({ "spend_per_day": amount }), |amount: u32| json!({ "requests_per_minute": amount }));
+    let day = |amount: u32| json!({ "spend_per_day": amount });
+    let rate = |amount: u32| json!({ "requests_per_minute": amount });
     api.apply(file_with(&json!([day(5)]))).await;
     api.put("workspace/w?manager=console", team(&json!([day(5), rate(9)]))).await;
     api.put("workspace/new?manager=console", team(&json!([]))).await;

@@ -23,7 +23,8 @@ pub(crate) fn check(document: &Value, method: &str, path: &str, status: u16, bod
 
 /// The last `{…}` of a pattern takes the rest, as names have slashes.
 fn fits(pattern: &str, path: &str) -> bool {
-    let (mut wanted, mut given) = (pattern.split('/').peekable(), path.split('/'));
+    let mut wanted = pattern.split('/').peekable();
+    let mut given = path.split('/');
     while let Some(part) = wanted.next() {
         match given.next() {
             Some(_) if part.starts_with('{') && wanted.peek().is_none() => return true,

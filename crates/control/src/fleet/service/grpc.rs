@@ -20,7 +20,8 @@ fn from_control<T>(request: &Request<T>) -> Result<(), Status> {
 impl fleet_server::Fleet for FleetService {
     async fn exchange(&self, request: Request<FleetExchange>) -> Result<Response<FleetExchanged>, Status> {
         from_control(&request)?;
-        let (now, exchange) = (self.inner.now(), request.into_inner());
+        let now = self.inner.now();
+        let exchange = request.into_inner();
         let hosts = !exchange.guests.is_empty();
         let (response, has_unjudged) = {
             let mut fleet = self.inner.fleet.lock();

@@ -10,8 +10,10 @@ impl Inner {
     /// Judges all endpoints four times a second, and those with news soon after it came. Takes in what was agreed at once.
     pub(super) async fn judge_until(&self, stop: Shutdown) {
         let mut states = self.peers.published.watch();
-        let (mut ticked, mut rest) = (Instant::now(), LEAST_REST);
-        let (mut swept, mut heard) = (ticked, 0);
+        let mut ticked = Instant::now();
+        let mut rest = LEAST_REST;
+        let mut swept = ticked;
+        let mut heard = 0;
         loop {
             let news = async {
                 while !self.fleet.lock().has_unjudged() {
@@ -72,7 +74,8 @@ impl Inner {
         let agreed = self.peers.published.load();
         let configured = self.configured.get(&agreed, &self.region);
         let (changed, has_moved, (active, suspects)) = {
-            let (mut fleet, now) = (self.fleet.lock(), self.now());
+            let mut fleet = self.fleet.lock();
+            let now = self.now();
             fleet.set_feature_level(agreed.feature_level());
             let changed = fleet.tick(agreed.health(), now);
             fleet.observe(&configured, self.clock.unix_millis(), now);

@@ -55,7 +55,8 @@ impl FleetService {
     /// The reports of all experiments, as of the log. With `only`, they have just the requests of these workspaces.
     #[must_use]
     pub fn experiments(&self, only: Option<&BTreeSet<String>>) -> ExperimentList {
-        let (state, now_ms) = (self.inner.peers.published.load(), self.inner.clock.unix_millis());
+        let state = self.inner.peers.published.load();
+        let now_ms = self.inner.clock.unix_millis();
         let analysis = Analysis::restore(state.health().quality().filter(|(key, _)| Record::is_in_reports(key)), now_ms);
         let configured = self.inner.quality.lock().experiments(&state);
         ExperimentList { scope: "mesh", experiments: analysis.reports(&configured, only, now_ms) }
@@ -132,8 +133,10 @@ impl Inner {
     }
 
     fn analyze(&self, state: &State) {
-        let (mut quality, now_ms) = (self.quality.lock(), self.clock.unix_millis());
-        let (experiments, report) = (quality.experiments(state), std::mem::take(&mut quality.pending));
+        let mut quality = self.quality.lock();
+        let now_ms = self.clock.unix_millis();
+        let experiments = quality.experiments(state);
+        let report = std::mem::take(&mut quality.pending);
         let analysis = quality.analysis.get_or_insert_with(|| Analysis::restore(state.health().quality(), now_ms));
         if state.feature_level() >= FeatureLevel::V5 {
             analysis.finalize();

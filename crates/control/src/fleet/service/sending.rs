@@ -35,7 +35,8 @@ impl Inner {
         let forwards = self.guests.lock().forwards(self.node_id, |region| (self.peers.nodes_of)(region), self.now());
         let calls = forwards.into_iter().map(|Forward { region, host, others, exchange }| {
             let to_host = {
-                let (mut client, exchange) = (clients.get(&host, &self.peers.dial), exchange.clone());
+                let mut client = clients.get(&host, &self.peers.dial);
+                let exchange = exchange.clone();
                 async move { client.exchange(exchange).await }
             };
             // Only the host responds for the guests.
@@ -101,7 +102,8 @@ impl Inner {
             self.batcher.lock().clear();
             return DIGEST_EVERY;
         }
-        let (agreed, began) = (self.peers.published.load(), self.now());
+        let agreed = self.peers.published.load();
+        let began = self.now();
         let batch = {
             let mut batcher = self.batcher.lock();
             match batcher.wait(agreed.health(), began) {

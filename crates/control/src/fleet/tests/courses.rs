@@ -4,7 +4,8 @@ use super::*;
 
 /// Each hears what the other has to say.
 fn exchange(one: &mut Fleet, other: &mut Fleet, now: Timestamp) {
-    let (from_one, from_other) = (one.exchange(now), other.exchange(now));
+    let from_one = one.exchange(now);
+    let from_other = other.exchange(now);
     other.take_exchange(&from_one, now);
     one.take_exchange(&from_other, now);
 }
@@ -32,7 +33,8 @@ fn tell_leader(agreed: &mut Health, fleet: &mut Fleet, now: Timestamp) {
 #[test]
 fn a_node_that_missed_what_opened_breakers_goes_by_its_neighbour() {
     let agreed = Health::default();
-    let (mut old, mut new) = (warm(1), started(2, at(0)));
+    let mut old = warm(1);
+    let mut new = started(2, at(0));
     all(&mut old, 6, 1, &quiet(), at(0));
     old.tick(&agreed, at(250));
     all(&mut old, 6, 2, &ReportCell { server_error: 5, ..opened(100, 0) }, at(1_000));
@@ -89,7 +91,8 @@ fn a_node_that_started_repeats_its_neighbours_course_and_not_its_own_first_impre
 #[test]
 fn what_a_node_took_back_is_taken_back_everywhere_and_not_revived() {
     let agreed = Health::default();
-    let (mut one, mut two) = (warm(1), warm(2));
+    let mut one = warm(1);
+    let mut two = warm(2);
     let mut cursor = ViewCursor::default();
     let began = to_probing(&mut one, &agreed);
     to_probing(&mut two, &agreed);
@@ -141,7 +144,8 @@ fn a_node_that_starts_long_after_an_ejection_starts_no_ramp_and_remembers_the_ne
         fleet.tick(&agreed, at(began + 46_010));
         assert_eq!(fleet.verdict(EndpointId(ENDPOINT)), RegionVerdict::Ejected);
     }
-    let (one, two) = (old.exchange(at(began + 46_020)), new.exchange(at(began + 46_020)));
+    let one = old.exchange(at(began + 46_020));
+    let two = new.exchange(at(began + 46_020));
     assert_eq!(one.courses, two.courses);
     assert_eq!((one.courses[0].openings, one.courses[0].returns), (2, 1));
 }
@@ -168,7 +172,8 @@ fn a_message_has_a_thousand_courses_at_most_and_the_next_has_the_others() {
         left_ms: 300_000,
         ..Default::default()
     };
-    let (mut one, mut two) = (warm(1), warm(2));
+    let mut one = warm(1);
+    let mut two = warm(2);
     let from = |courses| FleetExchange { region: "eu".into(), node_id: 9, courses, ..FleetExchange::default() };
     one.take_exchange(&from((0..5_000).map(says).collect()), at(0));
     assert_eq!(one.endpoints.len(), 1_000, "no more than the protocol says");
@@ -190,7 +195,8 @@ fn a_message_has_a_thousand_courses_at_most_and_the_next_has_the_others() {
 #[test]
 fn an_ejection_that_ended_because_edges_became_few_ends_at_both() {
     let agreed = Health::default();
-    let (mut one, mut two) = (warm(1), warm(2));
+    let mut one = warm(1);
+    let mut two = warm(2);
     for fleet in [&mut one, &mut two] {
         all(fleet, 4, 1, &cell(0, 12), at(0));
         fleet.tick(&agreed, at(10));
@@ -208,7 +214,8 @@ fn an_ejection_that_ended_because_edges_became_few_ends_at_both() {
         }
     }
     assert_eq!((verdict(&one), verdict(&two)), (Verdict::Degraded, Verdict::Degraded));
-    let (from_one, from_two) = (one.exchange(at(13_000)), two.exchange(at(13_000)));
+    let from_one = one.exchange(at(13_000));
+    let from_two = two.exchange(at(13_000));
     assert_eq!((from_one.courses[0].returns, from_two.courses[0].returns), (1, 1));
     two.take_exchange(&FleetExchange { node_id: 3, courses: Vec::new(), ..from_one }, at(13_010));
     assert_eq!(verdict(&two), Verdict::Degraded);
@@ -217,7 +224,8 @@ fn an_ejection_that_ended_because_edges_became_few_ends_at_both() {
 #[test]
 fn what_is_no_longer_declared_is_forgotten_by_both_though_it_was_out() {
     let agreed = Health::default();
-    let (mut one, mut two) = (warm(1), warm(2));
+    let mut one = warm(1);
+    let mut two = warm(2);
     all(&mut one, 6, 1, &cell(0, 12), at(0));
     one.tick(&agreed, at(10));
     for second in 1..1_000 {

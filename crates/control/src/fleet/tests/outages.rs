@@ -53,8 +53,8 @@ fn heard(agreed: &Health) -> [Option<Elsewhere>; 3] {
 
 #[test]
 fn the_outage_of_a_pool_lowers_all_its_endpoints_in_other_regions() {
-    let (silent, unreachable) =
-        (FailedAttempt { overdue: true, ..Default::default() }, FailedAttempt { connect: true, ..Default::default() });
+    let silent = FailedAttempt { overdue: true, ..Default::default() };
+    let unreachable = FailedAttempt { connect: true, ..Default::default() };
     for (regions, level, like, is_one_tenants, expected) in [
         (&["us"][..], FeatureLevel::V4, silent, false, Some(Verdict::Healthy)),
         (&["us", "ap"], FeatureLevel::V4, silent, false, Some(Verdict::Degraded)),
@@ -74,7 +74,8 @@ fn the_outage_of_a_pool_lowers_all_its_endpoints_in_other_regions() {
 
 #[test]
 fn an_outage_enters_the_log_once_and_its_end_does_not_wait() {
-    let (mut fleet, mut agreed) = (failing("us", FeatureLevel::V4, FailedAttempt::default(), false), Health::default());
+    let mut fleet = failing("us", FeatureLevel::V4, FailedAttempt::default(), false);
+    let mut agreed = Health::default();
     publish(&mut fleet, "us", &mut agreed, 250);
     assert!(fleet.digest(&agreed, UNIX_MS, at(500)).is_none());
     let evidence = vec![ScopeEvidence { scope: POOL, proofs: 3, ..ScopeEvidence::default() }];
@@ -87,7 +88,8 @@ fn an_outage_enters_the_log_once_and_its_end_does_not_wait() {
 
 #[test]
 fn a_slow_minute_is_uptime_with_a_reason() {
-    let (mut fleet, agreed) = (fleet(), Health::default());
+    let mut fleet = fleet();
+    let agreed = Health::default();
     for (seq, slow) in [(1, true), (2, false)] {
         all(&mut fleet, 2, seq, &ReportCell { endpoint: EndpointId::of("busy").0, slow, ..cell(9, 0) }, at(seq * 1_000));
         step(&mut fleet, &agreed, seq * 1_000);

@@ -13,7 +13,8 @@ impl Tally {
         let age = now_ms.saturating_sub(self.began_ms);
         if age >= TALLY_MS {
             self.before = if age < 2 * TALLY_MS { self.now } else { (0, 0) };
-            (self.now, self.began_ms) = ((0, 0), now_ms);
+            self.now = (0, 0);
+            self.began_ms = now_ms;
         }
         self
     }

@@ -87,7 +87,8 @@ impl History {
             self.time(minute, reported.up_seconds, reported.down_seconds);
         }
         if let Some(reason) = state_reason(reported.down_reason) {
-            let (hour, bit) = (minute / 60, 1 << (minute % 60));
+            let hour = minute / 60;
+            let bit = 1 << (minute % 60);
             let reasons = Arc::make_mut(&mut self.down_reasons).entry(hour).or_insert(DownReasons { hour, ..DownReasons::default() });
             match reason {
                 StateReason::Errors => reasons.errors |= bit,
@@ -100,7 +101,8 @@ impl History {
     /// All nodes of a region observe the same endpoint, but a node that started within the minute has seen less of it. So the node that has seen most
     /// of the minute counts, and of two that have seen equally much, the worse result. The order in which they report does not matter.
     fn time(&mut self, minute: u64, up: u64, down: u64) {
-        let (hour, at) = (minute / 60, (minute % 60) as usize);
+        let hour = minute / 60;
+        let at = (minute % 60) as usize;
         let seconds = Arc::make_mut(self.minute_seconds.entry(hour).or_insert_with(|| Arc::new([[0; 2]; 60])));
         let down = down.min(60) as u8;
         let reported = [up.min(60 - u64::from(down)) as u8, down];
@@ -116,7 +118,8 @@ impl History {
     }
 
     fn add(&mut self, minute: u64, ok: u64, failed: u64) {
-        let (hour, at) = (minute / 60, (minute % 60) as usize);
+        let hour = minute / 60;
+        let at = (minute % 60) as usize;
         let minutes = Arc::make_mut(self.minutes.entry(hour).or_insert_with(|| Arc::new([[0; 2]; 60])));
         let mut counts = UptimeCounts { ok, failed, ..UptimeCounts::default() };
         counts.add(minutes[at]);
@@ -194,7 +197,8 @@ impl History {
     }
 
     fn hour(&self, hour: u64) -> UptimeCounts {
-        let (day, at) = (hour / 24, (hour % 24) as usize);
+        let day = hour / 24;
+        let at = (hour % 24) as usize;
         let [ok, failed] = self.hours.get(&day).map_or([0; 2], |hours| hours[at]);
         let [up, down] = self.hour_seconds.get(&day).map_or([0; 2], |seconds| seconds[at]);
         UptimeCounts { ok: decode(ok), failed: decode(failed), up: decode(up), down: decode(down) }
@@ -256,7 +260,8 @@ fn copy<const N: usize>(
     let mut merge = |chunks: &BTreeMap<u64, Arc<[Slot; N]>>, is_time: bool| {
         for (number, chunk) in chunks.range(first / N as u64..) {
             let start = number * N as u64;
-            let (from, to) = (first.saturating_sub(start) as usize, start.saturating_sub(first) as usize);
+            let from = first.saturating_sub(start) as usize;
+            let to = start.saturating_sub(first) as usize;
             // Decoded counts are below 2^19.
             for (stored, slot) in chunk[from..].iter().zip(slots.iter_mut().skip(to)) {
                 match is_time {
@@ -272,7 +277,9 @@ fn copy<const N: usize>(
 
 /// The slots whose numbers are in the window, oldest first.
 fn within<const N: usize>(chunks: &BTreeMap<u64, Arc<[Slot; N]>>, window: &RangeInclusive<u64>) -> impl Iterator<Item = Slot> {
-    let (first, last, length) = (*window.start(), *window.end(), N as u64);
+    let first = *window.start();
+    let last = *window.end();
+    let length = N as u64;
     let slots = chunks.range(first / length..=last / length).flat_map(move |(number, slots)| (number * length..).zip(slots.iter()));
     slots.filter(move |(number, _)| (first..=last).contains(number)).map(|(_, slot)| *slot)
 }

@@ -11,16 +11,19 @@ pub(super) fn encode(count: u64) -> u8 {
     }
     let shift = 59 - count.leading_zeros();
     // Rounding up may carry into the next exponent.
-    let (mut mantissa, mut shift) = ((count + (1 << shift >> 1)) >> shift, shift);
+    let mut mantissa = (count + (1 << shift >> 1)) >> shift;
+    let mut shift = shift;
     if mantissa == 32 {
-        (mantissa, shift) = (16, shift + 1);
+        mantissa = 16;
+        shift = shift + 1;
     }
     ((shift as u8 + 1) << 4) | (mantissa as u8 - 16)
 }
 
 /// The count that a byte stands for.
 pub(super) fn decode(byte: u8) -> u64 {
-    let (exponent, mantissa) = (byte >> 4, u64::from(byte & 15));
+    let exponent = byte >> 4;
+    let mantissa = u64::from(byte & 15);
     if exponent == 0 { mantissa } else { (16 + mantissa) << (exponent - 1) }
 }
 

@@ -18,7 +18,8 @@ fn cells(region: &str, success_permille: u32) -> HealthBatch {
 
 #[test]
 fn a_share_counts_once_per_node() {
-    let (mut health, minute) = (Health::default(), START_MS / MINUTE_MS);
+    let mut health = Health::default();
+    let minute = START_MS / MINUTE_MS;
     for (node, seq) in [(1, 10), (1, 10), (2, 5), (1, 9)] {
         health.apply(share(node, seq, minute, 20, 1), START_MS);
     }
@@ -31,7 +32,8 @@ fn a_share_counts_once_per_node() {
 
 #[test]
 fn windows_see_their_own_stretch() {
-    let (mut health, now) = (Health::default(), START_MS / MINUTE_MS);
+    let mut health = Health::default();
+    let now = START_MS / MINUTE_MS;
     for (seq, back) in [(1, 0), (2, 5), (3, 6), (4, 30), (5, 31), (6, 100)] {
         health.apply(share(1, seq, now - back, 1, 0), START_MS);
     }
@@ -53,7 +55,8 @@ fn seconds(node_id: u64, seq: u64, minute: u64, up_seconds: u64, down_seconds: u
 
 #[test]
 fn slots_are_copied_from_any_start_across_hours_and_days() {
-    let (mut health, midnight) = (Health::default(), START_MS / DAY_MS * 1_440);
+    let mut health = Health::default();
+    let midnight = START_MS / DAY_MS * 1_440;
     for (seq, minute, down) in [(1, midnight - 1, 10), (2, midnight + 1, 20)] {
         health.apply(seconds(1, seq, minute, 60 - down, down), minute * MINUTE_MS);
     }
@@ -94,7 +97,8 @@ fn more_than_a_minute_in_a_minute_is_cut() {
 
 #[test]
 fn another_time_than_the_leaders_is_not_believed() {
-    let (mut health, minute) = (Health::default(), START_MS / MINUTE_MS);
+    let mut health = Health::default();
+    let minute = START_MS / MINUTE_MS;
     health.apply(share(1, 1, minute + 3, 5, 5), START_MS);
     health.apply(share(1, 2, minute - 121, 5, 5), START_MS);
     assert_eq!(health.with_history().count(), 0);
@@ -145,7 +149,8 @@ fn what_the_first_release_stored_opens_whole() {
     let stored = include_bytes!("testdata/section-1.bin");
     let mut health = Health::from_section(HealthSection::decode(&stored[..]).unwrap()).unwrap();
     assert_eq!(health.to_section().encode_to_vec(), stored, "nothing of it is lost");
-    let (endpoint, now) = (EndpointId::of("tidal/harbor@kelpforge"), health.leader_time_ms());
+    let endpoint = EndpointId::of("tidal/harbor@kelpforge");
+    let now = health.leader_time_ms();
     let day = |health: &Health| health.uptime(endpoint, "eu", UptimeWindow::Day, now);
     assert_eq!(day(&health), UptimeCounts { ok: 88, failed: 7, up: 0, down: 0 });
     assert_eq!(day(&health).uptime(), None, "nobody kept time then");
@@ -175,7 +180,8 @@ use prost::Message;
 fn downtime_keeps_its_reason_by_minute_and_by_hour() {
     use tidegate_routing::StateReason::{Errors, NotResponding, Slow};
 
-    let (mut health, first) = (Health::default(), START_MS / DAY_MS * 1_440);
+    let mut health = Health::default();
+    let first = START_MS / DAY_MS * 1_440;
     let reasons = [Some(Errors), Some(NotResponding), Some(NotResponding), None];
     for (minute, reason) in (first..).zip(reasons) {
         let mut batch = seconds(1, minute, minute, 0, 60);

@@ -112,7 +112,8 @@ fn what_somebody_changed_since_and_who_has_got_keys_stays() {
 #[test]
 fn an_owner_that_keys_belong_to_goes_only_when_it_is_named() {
     let mut cluster = Cluster::default();
-    let (search, idle) = (workspace_of("acme", 1), workspace_of("acme", 2));
+    let search = workspace_of("acme", 1);
+    let idle = workspace_of("acme", 2);
     let owners = [
         (Kind::Organisation, "acme", "{}"),
         (Kind::Organisation, "none", "{}"),

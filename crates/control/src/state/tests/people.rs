@@ -66,7 +66,8 @@ fn a_person_keeps_revoked_keys_until_the_list_is_full() {
 
 #[test]
 fn keys_follow_their_person_to_a_new_id() {
-    let (mut cluster, new) = (Cluster::default(), "https://idp.test#new");
+    let mut cluster = Cluster::default();
+    let new = "https://idp.test#new";
     cluster.done(&sign_in(&[]));
     cluster.done(&create("a", ANN));
     let again = RecordSignIn { person: new.into(), claims: r#"{"sub":"ann"}"#.into(), other_ids: vec![ANN.into()], ..Default::default() };

@@ -57,7 +57,8 @@ fn aimed(state: &State, command: &Command, aim: bool) -> Command {
     if let (true, Some(running)) = (aim, state.rollouts().running()) {
         match &mut command.body {
             Some(command::Body::AdvanceRollout(advance)) => {
-                (advance.revision, advance.from) = (running.revision, running.stage.max(1));
+                advance.revision = running.revision;
+                advance.from = running.stage.max(1);
             }
             Some(command::Body::RevertRollout(revert)) => revert.revision = running.revision,
             _ => {}
@@ -98,8 +99,10 @@ proptest! {
         commands in prop::collection::vec((any_command(), any::<bool>(), any::<bool>()), 1..60),
         cut in any::<prop::sample::Index>(),
     ) {
-        let (mut one, mut other) = (State::default(), State::default());
-        let (mut named, mut unnamed) = (Follower::default(), Follower::default());
+        let mut one = State::default();
+        let mut other = State::default();
+        let mut named = Follower::default();
+        let mut unnamed = Follower::default();
         let cut = cut.index(commands.len());
         for (position, (command, aim, look)) in commands.iter().enumerate() {
             let index = position as u64 + 1;

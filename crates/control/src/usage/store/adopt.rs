@@ -55,7 +55,8 @@ fn move_rows(writer: &mut Writer<'_>, series: Series, region: &str) -> io::Resul
             Ok(keys.len() < MOVED_AT_ONCE)
         })?;
         for key in &keys {
-            let ((number, names), mut facets) = (series.parse(key), Facets::default());
+            let (number, names) = series.parse(key);
+            let mut facets = Facets::default();
             names.for_each(|(facet, name)| *facets.get_mut(facet) = if facet == Facet::Region { region } else { name }.into());
             let moved = series.key(number, &facets);
             let mut totals = writer.totals(key)?;

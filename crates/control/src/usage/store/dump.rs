@@ -25,11 +25,13 @@ pub(super) fn write(table: &Snapshot) -> io::Result<Vec<u8>> {
 pub(super) fn load(dump: &[u8], path: &Path) -> io::Result<()> {
     let damaged = |error: io::Error| io::Error::new(io::ErrorKind::InvalidData, format!("the usage totals are damaged: {error}"));
     fs::File::create(path)?;
-    let (database, mut records) = (database(path)?, BufReader::new(zstd::Decoder::with_buffer(dump)?));
+    let database = database(path)?;
+    let mut records = BufReader::new(zstd::Decoder::with_buffer(dump)?);
     let transaction = database.begin_write().map_err(failed)?;
     let mut table = transaction.open_table(TABLE).map_err(failed)?;
     while !records.fill_buf().map_err(damaged)?.is_empty() {
-        let (key, value) = (part(&mut records).map_err(damaged)?, part(&mut records).map_err(damaged)?);
+        let key = part(&mut records).map_err(damaged)?;
+        let value = part(&mut records).map_err(damaged)?;
         table.insert(key.as_slice(), value.as_slice()).map_err(failed)?;
     }
     require_format(&table.message(HEAD)?.ok_or_else(|| damaged(io::Error::other("they have no head")))?)?;

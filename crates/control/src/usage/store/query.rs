@@ -34,7 +34,9 @@ pub(super) struct Scan<'a> {
 
 impl Question {
     pub(super) fn begin(&self, view: &View, now_ms: u64) -> io::Result<Scan<'_>> {
-        let (series, filter, facets) = (self.series, &self.filter, self.series.facets());
+        let series = self.series;
+        let filter = &self.filter;
+        let facets = self.series.facets();
         let wanted = |facet: &Facet| self.filter.names().find(|(own, _)| own == facet).map(|(_, name)| name);
         let mut names: Vec<_> = facets.iter().map(|facet| (wanted(facet), self.by.contains(facet))).collect();
         names.truncate(names.iter().rposition(|name| *name != (None, false)).map_or(0, |last| last + 1));
@@ -43,7 +45,8 @@ impl Question {
         if periods.is_empty() || !filter.names().all(|(facet, _)| facets.contains(&facet)) {
             return Ok(scan);
         }
-        let (first, last) = (*periods.start(), *periods.end());
+        let first = *periods.start();
+        let last = *periods.end();
         let organisations = match (&filter.organisation, &filter.key) {
             (Some(organisation), _) => BTreeSet::from([organisation.clone()]),
             (None, Some(key)) => organisations_of(key, view)?,
@@ -63,7 +66,8 @@ impl Question {
 
     /// The wanted hours or days that can have rows.
     fn periods(&self, view: &View, now_ms: u64) -> RangeInclusive<u32> {
-        let (series, filter) = (self.series, &self.filter);
+        let series = self.series;
+        let filter = &self.filter;
         // One more than now, for edges whose clocks are ahead.
         let newest = match series.period(0) {
             Period::Hour(_) => Period::hour_of(now_ms).number() + 1,
@@ -103,7 +107,8 @@ impl Scan<'_> {
         }
         let Question { series, by_period, .. } = *self.question;
         let row = |(key, totals): (&Vec<u8>, &UsageTotals)| {
-            let ((number, names), mut facets) = (series.parse(key), Facets::default());
+            let (number, names) = series.parse(key);
+            let mut facets = Facets::default();
             names.filter(|(_, name)| !name.is_empty()).for_each(|(facet, name)| *facets.get_mut(facet) = name.into());
             Row { period: if by_period { series.period(number) } else { Period::Total }, facets, totals: *totals }
         };

@@ -47,7 +47,8 @@ fn a_batch_counts_once_in_any_order_and_over_restarts_flushes_and_trimming() {
     let (folder, mut store) = store();
     let batches: Vec<UsageBatch> =
         (0..12).map(|n| added(n % 3, u64::from(n / 3) + 1, vec![row(Period::Hour(HOUR - u32::from(n)), "o", "k", 1 << n)])).collect();
-    let (mut random, mut expected) = (fastrand::Rng::with_seed(34), 0);
+    let mut random = fastrand::Rng::with_seed(34);
+    let mut expected = 0;
     for step in 0..40 {
         let number = random.usize(..batches.len());
         store.insert(vec![batches[number].clone()], NOW_MS).unwrap();
@@ -76,7 +77,8 @@ fn a_full_buffer_is_flushed_with_the_next_commit() {
 
 #[test]
 fn every_series_has_the_same_rows_in_memory_after_a_restart_and_on_disk() {
-    let ((folder, store), mut random) = (store(), fastrand::Rng::with_seed(7));
+    let (folder, store) = store();
+    let mut random = fastrand::Rng::with_seed(7);
     let mut draw = |series: Series| {
         let mut facets = Facets::default();
         series.facets().iter().for_each(|facet| *facets.get_mut(*facet) = ["", "a", "ab"][random.usize(..3)].into());
@@ -87,7 +89,8 @@ fn every_series_has_the_same_rows_in_memory_after_a_restart_and_on_disk() {
     };
     let [hours, users, items] =
         [Series::Hours, Series::Users, Series::Items].map(|series| (0..200).map(|_| draw(series)).collect::<Vec<_>>());
-    let (added, line_items) = (hours.iter().chain(&users).map(RollupRow::from).collect(), items.iter().map(RollupRow::from).collect());
+    let added = hours.iter().chain(&users).map(RollupRow::from).collect();
+    let line_items = items.iter().map(RollupRow::from).collect();
     let rows = UsageRows { added, line_items, ..UsageRows::default() };
     let check = |store: &Store, times: usize| {
         let name = || Some("a".to_owned());
@@ -153,7 +156,8 @@ fn a_flush_in_the_middle_of_a_start_loses_nothing_and_counts_nothing_twice() {
     store.with(|open| open.write_each(log, append)).unwrap();
     drop(store);
     for _ in 0..2 {
-        let (store, rows) = (Store::new(folder.path().join("usage"), u64::MAX), write::MAX_STAGED_ROWS as u64);
+        let store = Store::new(folder.path().join("usage"), u64::MAX);
+        let rows = write::MAX_STAGED_ROWS as u64;
         assert_eq!((all(&store), store.head().unwrap().flushed), ([rows + 2, rows + 1, rows + 1], 1));
     }
 }
@@ -162,7 +166,8 @@ fn a_flush_in_the_middle_of_a_start_loses_nothing_and_counts_nothing_twice() {
 fn the_version_of_a_range_changes_with_its_totals_only() {
     let (_folder, store) = store();
     let versions = || store.versions(Series::Days, &[DAY - 7..DAY, DAY..DAY + 1]).unwrap();
-    let (before, late) = (versions(), added(1, 1, vec![row(Period::Hour(HOUR - 24), "o", "k", 1)]));
+    let before = versions();
+    let late = added(1, 1, vec![row(Period::Hour(HOUR - 24), "o", "k", 1)]);
     store.insert(vec![late.clone()], NOW_MS).unwrap();
     let after = versions();
     assert_eq!([after[0] == before[0], after[1] == before[1]], [false, true]);
@@ -178,7 +183,8 @@ fn a_key_is_found_under_each_organisation_that_it_has_belonged_to() {
     store.insert(vec![added(1, 1, vec![row(hour, "a", "k", 1), row(hour, "a", "k2", 2), row(hour, "ab", "x", 4)])], NOW_MS).unwrap();
     maintain(&store, u64::MAX, NOW_MS, Vec::new());
     store.insert(vec![added(1, 2, vec![row(hour, "", "k", 8), row(Period::Hour(HOUR - 24), "a", "k", 16)])], NOW_MS).unwrap();
-    let (key, organisation) = (Some("k".to_owned()), Some("a".to_owned()));
+    let key = Some("k".to_owned());
+    let organisation = Some("a".to_owned());
     for (filter, expected) in [
         (Filter { key: key.clone(), ..Filter::default() }, 25),
         (Filter { key: key.clone(), from: DAY, ..Filter::default() }, 9),
@@ -242,7 +248,8 @@ fn the_log_waits_for_every_node_and_a_full_store_gives_up_hours_before_days() {
 
 #[test]
 fn a_copy_of_another_store_keeps_what_only_this_one_has_and_a_damaged_one_changes_nothing() {
-    let ((_one, theirs), (_other, ours)) = (store(), store());
+    let (_one, theirs) = store();
+    let (_other, ours) = store();
     let one = |source, requests| added(source, 1, vec![row(Period::Hour(HOUR), "o", "k", requests)]);
     theirs.insert(vec![one(1, 1), one(2, 2)], 0).unwrap();
     maintain(&theirs, u64::MAX, NOW_MS, Vec::new());
@@ -262,7 +269,8 @@ fn a_copy_of_another_store_keeps_what_only_this_one_has_and_a_damaged_one_change
 
 #[test]
 fn a_start_with_a_clock_that_is_ahead_deletes_nothing() {
-    let ((_folder, store), ahead_ms) = (store(), NOW_MS + 1_000 * 86_400_000);
+    let (_folder, store) = store();
+    let ahead_ms = NOW_MS + 1_000 * 86_400_000;
     // The first round of a new store has nothing to go by, and must not keep later usage out.
     maintain(&store, u64::MAX, ahead_ms, Vec::new());
     maintain(&store, u64::MAX, NOW_MS, Vec::new());
@@ -278,7 +286,9 @@ fn totals_that_were_imported_without_a_region_count_once_when_regions_import_the
         let imported = vec![RollupRow { region: region.to_owned(), ..row(Period::Total, "o", "k", requests) }];
         batch(source, 1, &UsageRows { imported, ..UsageRows::default() })
     };
-    let (old, eu, us) = ((1, "", 30), (2, "eu", 30), (3, "us", 10));
+    let old = (1, "", 30);
+    let eu = (2, "eu", 30);
+    let us = (3, "us", 10);
     for (imports, expected) in
         [(vec![old, us], [30, 0]), (vec![old, eu], [30, 30]), (vec![old, us, eu], [40, 30]), (vec![eu, old, us], [40, 30])]
     {
@@ -302,10 +312,12 @@ fn a_restore_takes_over_the_totals_of_a_server_and_leaves_those_of_a_mesh() {
         let case = format!("{name} in {before}, restored in {restoring}");
         let in_region = |region: &str, user: &str, requests| {
             let mut row = Row::from(&row(if user.is_empty() { Period::Hour(HOUR) } else { Period::Day(DAY) }, "o", "k", requests));
-            (row.facets.region, row.facets.user) = (region.into(), user.into());
+            row.facets.region = region.into();
+            row.facets.user = user.into();
             RollupRow::from(&row)
         };
-        let ((_old_folder, old), (_new_folder, new)) = (store(), store());
+        let (_old_folder, old) = store();
+        let (_new_folder, new) = store();
         let edge = Some(UsageEdge { region: before.into(), name: name.into(), until_ms: NOW_MS, ..UsageEdge::default() });
         let rows = vec![in_region(before, "", 1), in_region(before, "ada", 1), in_region(after, "", 2), in_region(after, "ada", 2)];
         old.insert(vec![UsageBatch { edge, ..added(1, 1, rows) }], NOW_MS).unwrap();

@@ -65,7 +65,9 @@ impl Unflushed {
 
     pub(super) fn add(&mut self, staged: &Staged) -> io::Result<()> {
         // Nearly every lookup misses the CPU's caches. In short loops of their own, the misses of several rows overlap.
-        let (mut start, mut encoded, mut places) = (0, Vec::new(), Vec::with_capacity(GROUP));
+        let mut start = 0;
+        let mut encoded = Vec::new();
+        let mut places = Vec::with_capacity(GROUP);
         for group in staged.rows.chunks(GROUP) {
             places.clear();
             for ([owner_end, end], _) in group {
@@ -120,7 +122,8 @@ impl Unflushed {
 
     /// Visits the rows of these series, owner by owner, whose first names are `owner`. Expired periods are among them.
     pub(super) fn visit(&self, series: &[Series], owner: &[&str], visit: Visit<'_>) -> io::Result<()> {
-        let (prefix, mut key) = (Series::Lifetime.prefix(0, owner.iter().copied()).split_off(PERIOD_BYTES), Vec::new());
+        let prefix = Series::Lifetime.prefix(0, owner.iter().copied()).split_off(PERIOD_BYTES);
+        let mut key = Vec::new();
         let wants = |wanted| series.contains(&wanted);
         let wants_all_time = wants(Series::Lifetime) || wants(Series::Keys);
         for (owner, index) in self.sorted.range(layout::under(prefix)) {
@@ -138,7 +141,8 @@ impl Unflushed {
             for (subject, counts) in rows {
                 let subject = &self.subjects[*subject as usize];
                 let (own, number) = Series::of(subject)?;
-                let (names, is_hourly) = (&subject[PERIOD_BYTES..], own == Series::Hours);
+                let names = &subject[PERIOD_BYTES..];
+                let is_hourly = own == Series::Hours;
                 if !(wants(own) || is_hourly && (wants(Series::Days) || wants_all_time)) {
                     continue;
                 }

@@ -29,10 +29,12 @@ impl Upkeep {
             for edge in writer.table.messages::<UsageEdge>(layout::EDGE)?.into_iter().filter(gone) {
                 writer.remove(&layout::edge_key(&edge.region, &edge.name))?;
             }
-            let (hour, day) = (Period::hour_of(self.now_ms).number(), Period::day_of(self.now_ms).number());
+            let hour = Period::hour_of(self.now_ms).number();
+            let day = Period::day_of(self.now_ms).number();
             if writer.head.first_hour > hour {
                 // A clock was ahead for long, or when the store was made. New usage must be stored again.
-                (writer.head.first_hour, writer.head.first_day) = (0, 0);
+                writer.head.first_hour = 0;
+                writer.head.first_day = 0;
             }
             writer.head.first_hour = writer.head.first_hour.max(hour.saturating_sub(self.retention.hours));
             writer.head.first_day = writer.head.first_day.max(day.saturating_sub(self.retention.days));
@@ -69,7 +71,8 @@ impl Upkeep {
         } else {
             return Ok(false);
         }
-        let (hours, days) = (hour.saturating_sub(writer.head.first_hour), day.saturating_sub(writer.head.first_day));
+        let hours = hour.saturating_sub(writer.head.first_hour);
+        let days = day.saturating_sub(writer.head.first_day);
         tracing::warn!(hours, days, "the usage store is near `usage.max_bytes`, and keeps less than is configured");
         Ok(true)
     }
@@ -78,8 +81,8 @@ impl Upkeep {
 /// The time of the store's last round, to the hour. `None` before the first.
 pub(super) fn last_round_ms(head: &UsageStoreHead, retention: Retention) -> Option<u64> {
     // Where hours were given up for room, the days tell more. Both err toward a time at which nothing expires.
-    let (by_hours, by_days) =
-        (u64::from(head.first_hour) + u64::from(retention.hours), u64::from(head.first_day) + u64::from(retention.days));
+    let by_hours = u64::from(head.first_hour) + u64::from(retention.hours);
+    let by_days = u64::from(head.first_day) + u64::from(retention.days);
     (head.first_hour != 0).then(|| by_hours.min(by_days * 24 + 23) * 3_600_000)
 }
 

@@ -47,7 +47,8 @@ impl OpenStore {
         require_format(&head)?;
         transaction.open_table(TABLE).map_err(failed)?.insert(HEAD, head.encode_to_vec().as_slice()).map_err(failed)?;
         transaction.commit().map_err(failed)?;
-        let (table, epoch) = (snapshot(&database)?, fastrand::u64(1..));
+        let table = snapshot(&database)?;
+        let epoch = fastrand::u64(1..);
         let view = View { table, head, epoch, unflushed: Unflushed::default(), changes: Changes::default() };
         let mut open = Self { view: Arc::new(RwLock::new(view)), database, buffer_bytes };
         open.write_each(head.flushed + 1..=head.last, |writer, index| {
@@ -86,9 +87,11 @@ impl OpenStore {
         };
         transaction.commit().map_err(failed)?;
 
-        let (table, mut view) = (snapshot(&self.database)?, self.view.write());
+        let table = snapshot(&self.database)?;
+        let mut view = self.view.write();
         let flushed = has_flushed.then(|| std::mem::take(&mut view.unflushed));
-        (view.table, view.head) = (table, head);
+        view.table = table;
+        view.head = head;
         view.changes.add(changes);
         view.unflushed.add(&staged)?;
         // Readers need not wait while a million rows are freed.
@@ -199,7 +202,8 @@ impl Writer<'_> {
     /// Below feature level 4, totals since the beginning are imported without their region. They count only as far as they exceed what all regions
     /// have imported for the owner of this row. Zero for other periods.
     fn imported_without_region(&self, row: &Row) -> io::Result<UsageTotals> {
-        let (mut without, mut with) = (UsageTotals::default(), UsageTotals::default());
+        let mut without = UsageTotals::default();
+        let mut with = UsageTotals::default();
         if row.period == Period::Total {
             let owner = Series::Lifetime.prefix(0, [&*row.facets.organisation, &*row.facets.key, &*row.facets.workspace]);
             self.table.scan(&layout::under([vec![layout::IMPORTED], owner].concat()), &mut |key, value| {
@@ -254,7 +258,8 @@ impl Writer<'_> {
 
     /// Adds what is in memory to the totals on disk.
     pub(super) fn flush(&mut self) -> io::Result<()> {
-        let (mut own, mut value) = (Unflushed::default(), Vec::new());
+        let mut own = Unflushed::default();
+        let mut value = Vec::new();
         own.add(&std::mem::take(&mut self.staged))?;
         for rows in self.unflushed.take().into_iter().chain([&own]) {
             rows.visit(&Series::ALL, &[], &mut |key, totals| self.add_on_disk(key, totals, &mut value))?;

@@ -159,7 +159,8 @@ impl World {
             ..HealthReport::default()
         };
         one.from_ms = now_ms;
-        let (near, node) = (self.shape.near_ms, one.follows);
+        let near = self.shape.near_ms;
+        let node = one.follows;
         self.post(near, Event::Report(region, node, edge, report));
     }
 

@@ -81,7 +81,8 @@ impl World {
 
     /// A node starts, knowing nothing but what was agreed, and its share of the edges follows it.
     pub(crate) fn start(&mut self, region: usize, node: usize) {
-        let (nodes, now_ms) = (self.shape.nodes, self.now_ms);
+        let nodes = self.shape.nodes;
+        let now_ms = self.now_ms;
         let region = &mut self.regions[region];
         region.nodes[node].forget(now_ms);
         region.nodes[node].is_up = true;
@@ -99,7 +100,8 @@ impl World {
     pub(crate) fn row(&self, region: usize, node: usize, endpoint: usize) -> HealthRow {
         let Node { fleet, agreed, configured, .. } = &self.regions[region].nodes[node];
         let table = fleet.table(agreed, configured, at(self.now_ms));
-        let (name, region) = (format!("endpoint-{endpoint}"), format!("region-{region}"));
+        let name = format!("endpoint-{endpoint}");
+        let region = format!("region-{region}");
         table.rows.into_iter().find(|row| row.endpoint == name && row.region == region).expect("an endpoint that was used")
     }
 
