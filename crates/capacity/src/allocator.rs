@@ -40,7 +40,8 @@ impl Allocator {
     pub fn report(&mut self, region: &str, edge: &str, demands: Vec<Demand>, now: Duration) -> Option<Lease> {
         let name = (region.to_owned(), edge.to_owned());
         let edge = self.edges.entry(name.clone()).or_default();
-        (edge.demands, edge.heard) = (demands, now);
+        edge.demands = demands;
+        edge.heard = now;
         if now < self.began + Self::IDLE_REPORTS {
             return None;
         }

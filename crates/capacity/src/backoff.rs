@@ -51,7 +51,8 @@ impl Backoff {
 
     pub(crate) fn rejected(&mut self) {
         if self.pause <= 0.0 {
-            (self.by_rejections, self.pause) = ((self.by_rejections * DECREASE).max(LEAST_SCALE), 1.0);
+            self.by_rejections = (self.by_rejections * DECREASE).max(LEAST_SCALE);
+            self.pause = 1.0;
         }
     }
 }

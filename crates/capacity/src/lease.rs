@@ -70,7 +70,9 @@ pub(crate) fn divide(capacity: f64, edges: &[&[Demand]]) -> Vec<Lease> {
     let mut totals = Totals::new();
     for demand in edges.iter().copied().flatten() {
         let total = totals.entry((demand.workspace, demand.priority)).or_default();
-        (total.demand, total.edges, total.guaranteed) = (total.demand + demand.rate, total.edges + 1.0, demand.guaranteed);
+        total.demand = total.demand + demand.rate;
+        total.edges = total.edges + 1.0;
+        total.guaranteed = demand.guaranteed;
     }
     let mut left = capacity - guarantee(capacity, &mut totals);
     let mut leases = vec![Lease::default(); edges.len()];
@@ -81,7 +83,8 @@ pub(crate) fn divide(capacity: f64, edges: &[&[Demand]]) -> Vec<Lease> {
             of_these_classes.map(|demand| part(demand, &totals) * totals[&(demand.workspace, demand.priority)].allotted).sum()
         };
         let allotted: Vec<f64> = edges.iter().map(allotted).collect();
-        let (sum, equal) = (allotted.iter().sum::<f64>(), 1.0 / edges.len() as f64);
+        let sum = allotted.iter().sum::<f64>();
+        let equal = 1.0 / edges.len() as f64;
         for (lease, allotted) in leases.iter_mut().zip(&allotted) {
             // Half of what is left goes where the traffic is, and half to where it may begin.
             lease.rates[priority as usize] = allotted + left * equal.midpoint(if sum > 0.0 { allotted / sum } else { equal });
@@ -89,7 +92,8 @@ pub(crate) fn divide(capacity: f64, edges: &[&[Demand]]) -> Vec<Lease> {
     }
     for (lease, demands) in leases.iter_mut().zip(edges) {
         let grant = |demand: &Demand| {
-            let (weight, total) = (part(demand, &totals), &totals[&(demand.workspace, demand.priority)]);
+            let weight = part(demand, &totals);
+            let total = &totals[&(demand.workspace, demand.priority)];
             // The next burst can come at any of its edges.
             let reserved = weight * total.reserved.min(total.allotted) + (total.reserved - total.allotted).max(0.0) / total.edges;
             Grant { workspace: demand.workspace, priority: demand.priority, weight, reserved }
@@ -106,7 +110,8 @@ fn part(demand: &Demand, totals: &Totals) -> f64 {
 
 /// Allots each workspace's guarantee to its classes, the highest first. Returns the sum.
 fn guarantee(capacity: f64, totals: &mut Totals) -> f64 {
-    let (mut sum, mut unused) = (0.0, BTreeMap::new());
+    let mut sum = 0.0;
+    let mut unused = BTreeMap::new();
     for ((workspace, _), total) in totals {
         let unused: &mut f64 = unused.entry(*workspace).or_insert(total.guaranteed * capacity);
         total.allotted = total.demand.min(*unused).min(capacity - sum);
@@ -121,10 +126,12 @@ fn guarantee(capacity: f64, totals: &mut Totals) -> f64 {
 fn fill(available: f64, totals: &mut Totals, priority: Priority) -> f64 {
     let mut class: Vec<&mut Total> = totals.iter_mut().filter(|((_, of), _)| *of == priority).map(|(_, total)| total).collect();
     class.sort_by(|a, b| (a.demand - a.allotted).total_cmp(&(b.demand - b.allotted)));
-    let (count, mut left) = (class.len(), available);
+    let count = class.len();
+    let mut left = available;
     let mut level = None;
     for (at, total) in class.iter_mut().enumerate() {
-        let (wanted, equal) = (total.demand - total.allotted, left / (count - at) as f64);
+        let wanted = total.demand - total.allotted;
+        let equal = left / (count - at) as f64;
         level = level.or((wanted > equal).then_some(equal));
         total.allotted += wanted.min(equal);
         left -= wanted.min(equal);

@@ -133,7 +133,8 @@ impl<T> Limiter<T> {
     /// It holds until the next one, however long that takes.
     pub fn take_lease(&mut self, lease: &Lease, now: Duration) {
         self.advance(now);
-        (self.source, self.leased) = (Source::Leader, now);
+        self.source = Source::Leader;
+        self.leased = now;
         self.buckets.set(lease);
     }
 
@@ -212,7 +213,8 @@ impl<T> Limiter<T> {
     /// # Errors
     /// The time until it could pass, if that is clearly more than `max_wait`, or if the queue is full.
     pub fn enqueue(&mut self, claim: Claim, bytes: usize, max_wait: Duration, waiter: T, now: Duration) -> Result<Ticket, Duration> {
-        let (wait, flow) = (self.wait_of(&claim, now), claim.flow);
+        let wait = self.wait_of(&claim, now);
+        let flow = claim.flow;
         // New demand gets a larger lease within seconds, and higher classes may end at any time.
         let lease_may_grow = self.source == Source::Leader && now < self.was_empty[flow.priority as usize] + LEASE_DELAY;
         let with_whole_pool = (self.buckets.debt(flow.priority) + self.queue.cost_ahead(flow)) / self.scale;
@@ -236,7 +238,8 @@ impl<T> Limiter<T> {
     /// The waiting requests that pass now, and when to ask again: `None` if nobody waits.
     pub fn release(&mut self, now: Duration) -> (Vec<(Claim, T)>, Option<Duration>) {
         self.advance(now);
-        let (mut passed, mut next) = (Vec::new(), f64::INFINITY);
+        let mut passed = Vec::new();
+        let mut next = f64::INFINITY;
         let reserved = self.buckets.reservations().into_iter().map(|(priority, workspace)| (priority, Some(workspace)));
         for (priority, workspace) in reserved.chain(Priority::ALL.map(|priority| (priority, None))) {
             while let Some(ticket) =
@@ -260,7 +263,8 @@ impl<T> Limiter<T> {
     /// The time until a request like this would pass, at the present rates.
     pub fn wait_of(&mut self, claim: &Claim, now: Duration) -> Duration {
         self.advance(now);
-        let (flow, priority) = (claim.flow, claim.flow.priority);
+        let flow = claim.flow;
+        let priority = claim.flow.priority;
         let left = self.buckets.rate(priority) * self.scale - self.cost(self.meters.sent_above(priority)).dominant();
         let in_class = (self.buckets.debt(priority) + self.queue.cost_ahead(flow)) / left.max(LEAST_RATE);
         let reserved = (self.buckets.reserved_rate(flow) * self.scale).max(LEAST_RATE);
@@ -352,7 +356,8 @@ impl<T> Limiter<T> {
 
     fn advance(&mut self, now: Duration) {
         // Threads read the clock before they take their turn.
-        let (seconds, now) = (now.saturating_sub(self.now).as_secs_f64(), now.max(self.now));
+        let seconds = now.saturating_sub(self.now).as_secs_f64();
+        let now = now.max(self.now);
         self.now = now;
         self.backoff.advance(seconds);
         let target = if self.pool.has_fixed_window { TARGET_OF_FIXED_WINDOW } else { TARGET };
@@ -423,7 +428,8 @@ mod tests {
     #[test]
     fn a_burst_is_rejected_at_once_beyond_what_the_whole_pool_could_serve() {
         let pool = Pool { limits: Limits { requests: Some(120), ..Limits::default() }, ..Pool::default() };
-        let (mut limiter, now) = (Limiter::new(pool, Duration::ZERO), Duration::from_secs(1));
+        let mut limiter = Limiter::new(pool, Duration::ZERO);
+        let now = Duration::from_secs(1);
         limiter.take_lease(&Lease { rates: [0.1; 3], ..Lease::default() }, now);
         let queued = (0..40).filter(|_| {
             let claim = limiter.offer(Flow::default(), 1, None, now);

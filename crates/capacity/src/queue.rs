@@ -165,8 +165,11 @@ impl<C: Default> Level<C> {
             member.tag = member.tag.max(self.virtual_time);
             self.order.insert((member.tag.to_bits(), id));
         }
-        (member.weight, member.waiting, member.cost) = (weight.max(LEAST_WEIGHT), member.waiting + 1, member.cost + cost);
-        (self.waiting, self.cost) = (self.waiting + 1, self.cost + cost);
+        member.weight = weight.max(LEAST_WEIGHT);
+        member.waiting = member.waiting + 1;
+        member.cost = member.cost + cost;
+        self.waiting = self.waiting + 1;
+        self.cost = self.cost + cost;
         &mut member.inner
     }
 
@@ -177,7 +180,9 @@ impl<C: Default> Level<C> {
             self.virtual_time = self.virtual_time.max(member.tag);
             member.tag += cost / member.weight;
         }
-        (member.waiting, self.waiting, self.cost) = (member.waiting - 1, self.waiting - 1, self.cost - cost);
+        member.waiting = member.waiting - 1;
+        self.waiting = self.waiting - 1;
+        self.cost = self.cost - cost;
         member.cost = if member.waiting == 0 { 0.0 } else { member.cost - cost };
         if member.waiting > 0 {
             self.order.insert((member.tag.to_bits(), id));

@@ -62,7 +62,10 @@ impl Throttle {
         // A long block shows a fixed window, which must not be used up early.
         let ramp = (3.0 * block.as_secs_f64()).clamp(SHORTEST_RAMP, LONGEST_RAMP);
         self.ramp = if paced.is_some() { ramp.max(self.ramp * START) } else { ramp };
-        (self.began, self.blocked_until, self.sent, self.held_back) = (Some(now), now + block, Amounts::default(), 0.0);
+        self.began = Some(now);
+        self.blocked_until = now + block;
+        self.sent = Amounts::default();
+        self.held_back = 0.0;
     }
 }
 

@@ -42,7 +42,8 @@ fn request(bytes: &[u8], cut: usize) {
 /// A body's payload does not depend on how it was cut.
 fn same_in_parts(framing: Framing, body: &[u8], cut: usize) {
     let decode = |parts: &[&[u8]]| {
-        let (mut framing, mut payload) = (framing.clone(), Vec::new());
+        let mut framing = framing.clone();
+        let mut payload = Vec::new();
         for part in parts {
             let mut part = part.to_vec();
             let length = framing.decode(&mut part)?;

@@ -19,7 +19,8 @@ fuzz_target!(|bytes: &[u8]| {
             tidegate_json::scan::check(&texts.finish()).expect("a masked message is JSON");
         }
     }
-    let (mut whole, mut cut) = (Parser::default(), Parser::default());
+    let mut whole = Parser::default();
+    let mut cut = Parser::default();
     whole.push(bytes);
     bytes.chunks(1 + bytes.len() % 7).for_each(|chunk| cut.push(chunk));
     assert_eq!((whole.pending(), &whole.ready), (cut.pending(), &cut.ready));

@@ -35,7 +35,9 @@ fn parse(chunks: &[&[u8]]) -> Vec<Owned> {
 fn reference(body: &[u8]) -> Vec<Owned> {
     let body = body.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(body);
     let mut events = Vec::new();
-    let (mut name, mut data, mut id) = (Vec::new(), None::<Vec<u8>>, Vec::new());
+    let mut name = Vec::new();
+    let mut data = None::<Vec<u8>>;
+    let mut id = Vec::new();
     for line in lines(body).chain([&b""[..]]) {
         if line.is_empty() {
             let event = (std::mem::take(&mut name), data.take(), std::mem::take(&mut id));

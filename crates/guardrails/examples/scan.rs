@@ -21,12 +21,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let rule = |builtin| Rule { guardrail: "all".into(), detector: Detector::Builtin(builtin), action: Action::Mask };
     let scanner = Scanner::new(&builtins.into_iter().map(rule).collect::<Vec<_>>())?;
-    let (mut paths, mut files, mut bytes, mut changed): (Vec<PathBuf>, _, _, _) = (arguments.map(PathBuf::from).collect(), 0, 0, 0);
+    let mut paths: Vec<PathBuf> = arguments.map(PathBuf::from).collect();
+    let mut files = 0;
+    let mut bytes = 0;
+    let mut changed = 0;
     while let Some(path) = paths.pop() {
         if path.metadata().map_err(|error| format!("{}: {error}", path.display()))?.is_dir() {
             paths.extend(path.read_dir()?.flatten().map(|entry| entry.path()).filter(|path| !path.is_symlink()));
         } else if let Ok(text) = String::from_utf8(std::fs::read(&path)?) {
-            (files, bytes) = (files + 1, bytes + text.len());
+            files = files + 1;
+            bytes = bytes + text.len();
             if let Some(masked) = mask(&scanner, &text) {
                 changed += 1;
                 print_findings(&path, &masked);

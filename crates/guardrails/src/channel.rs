@@ -77,7 +77,8 @@ impl Channel {
                     json.partial.push(c);
                 }
             } else if c == '"' && json.partial.is_empty() {
-                let (siblings, if_name) = (json.siblings.after_value(&self.text.text), json.siblings.after_name(&self.text.text));
+                let siblings = json.siblings.after_value(&self.text.text);
+                let if_name = json.siblings.after_name(&self.text.text);
                 *json = JsonState { siblings, if_name, ..JsonState::default() };
                 out.push_str(&escaped(&self.text.flush(scanner, redactor)));
                 out.push(c);
@@ -148,7 +149,8 @@ impl Pending {
     }
 
     fn edit(&mut self, end: usize, scanner: &Scanner, redactor: &mut Redactor) -> String {
-        let (scan, new) = (Scan { field: self.field, ..Scan::of(&self.text[..end], self.released) }, &self.text[self.released..end]);
+        let scan = Scan { field: self.field, ..Scan::of(&self.text[..end], self.released) };
+        let new = &self.text[self.released..end];
         if new.is_empty() {
             return String::new();
         }

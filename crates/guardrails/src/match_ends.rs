@@ -29,7 +29,8 @@ impl<'a> MatchEnds<'a> {
 
     /// The end of the first match from `from` on. Every call takes the same `dfa` and `cache`.
     pub(crate) fn next(&mut self, dfa: &DFA, cache: &mut Cache, from: usize) -> Result<Option<usize>, TooMuchWork> {
-        let (mut clears, mut end) = (cache.clear_count(), None);
+        let mut clears = cache.clear_count();
+        let mut end = None;
         let mut state = dfa.start_state_forward(cache, &Input::new(self.text).range(from..)).map_err(|_| TooMuchWork)?;
         for at in from..=self.text.len() {
             self.steps_left = self.steps_left.checked_sub(1).ok_or(TooMuchWork)?;
@@ -80,9 +81,11 @@ mod tests {
     #[test]
     fn the_ends_are_those_of_a_plain_search() {
         let patterns = [r"[a-c-]+@c", r"a(?:bb)*!", r"(?-u:\b)ab?", "c-"];
-        let (dfa, regex) = (DFA::new_many(&patterns).unwrap(), Regex::new_many(&patterns).unwrap());
+        let dfa = DFA::new_many(&patterns).unwrap();
+        let regex = Regex::new_many(&patterns).unwrap();
         for seed in 0..100 {
-            let (mut rng, mut cache) = (fastrand::Rng::with_seed(seed), dfa.create_cache());
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let mut cache = dfa.create_cache();
             let text: String =
                 (0..40).map(|_| ["a", "b", "c-", "-a", "bb", "ab-", "@", "!"][rng.usize(..8)].repeat(rng.usize(1..20))).collect();
             let mut ends = MatchEnds::new(&text);

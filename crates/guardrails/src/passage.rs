@@ -32,7 +32,8 @@ struct Streamed {
 impl Passages {
     /// Reads the texts with their replacements so far. `None` if they take more than 4 GiB.
     pub fn of(texts: &Texts) -> Option<Self> {
-        let (mut passages, mut blocks) = (Self::default(), HashMap::new());
+        let mut passages = Self::default();
+        let mut blocks = HashMap::new();
         for text in texts.current().filter(|text| text.info.is_editable && !text.text.is_empty()) {
             let info = text.info;
             match info.form {

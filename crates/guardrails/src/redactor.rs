@@ -103,7 +103,9 @@ impl Redactor {
 
     /// Like [`Redactor::edit_all`], but gives up once `stop` is set. The texts must then be dropped.
     pub fn edit_all_until(&mut self, scanner: &Scanner, texts: &mut Texts, stop: &AtomicBool) {
-        let (mut edits, mut fields, mut blocked) = (Vec::new(), Fields::default(), None);
+        let mut edits = Vec::new();
+        let mut fields = Fields::default();
+        let mut blocked = None;
         for text in texts.current().take_while(|_| !stop.load(Ordering::Relaxed)).filter(|text| text.info.is_editable) {
             let scan = Scan { text: &text.text, from: 0, field: fields.next(&text), stop };
             if let Some(edited) = self.edit_scan(scanner, scan, Placeholders::Restore(&mut Quoting::default())) {
@@ -125,7 +127,8 @@ impl Redactor {
 
     /// Masks the values in `named` wherever else they stand. A restored value comes back in the next turn, perhaps without its name.
     fn mask_repetitions(&self, texts: &mut Texts, stop: &AtomicBool) {
-        let (mask, mut edits) = (self.repetitions(), Vec::new());
+        let mask = self.repetitions();
+        let mut edits = Vec::new();
         let editable = texts.current().filter(|text| text.info.is_editable && text.info.role != TextRole::MediaUrl);
         for text in editable.take_while(|_| !stop.load(Ordering::Relaxed)) {
             edits.extend(mask(&text.text).map(|edited| (text.index, edited)));
@@ -172,7 +175,8 @@ impl Redactor {
     }
 
     pub(crate) fn edit_scan(&mut self, scanner: &Scanner, scan: Scan<'_>, mut placeholders: Placeholders<'_>) -> Option<String> {
-        let (text, mut read) = (scan.text, scan.from);
+        let text = scan.text;
+        let mut read = scan.from;
         if scanner.reports() {
             for Hit { range, rule } in scanner.reported(scan) {
                 rule.and_then(|rule| self.found(&rule.guardrail, rule.detector.name(), rule.action, &text[range]));

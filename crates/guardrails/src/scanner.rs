@@ -91,7 +91,8 @@ impl Scanner {
         let mut rules = rules.to_vec();
         rules.sort_by_key(|rule| (is_numeric(rule), Reverse(rule.action)));
         let (reporting, enforcing) = rules.iter().cloned().partition(|rule| rule.action == Action::Report);
-        let (enforcing, reporting) = (RuleSet::compile(enforcing)?, RuleSet::compile(reporting)?);
+        let enforcing = RuleSet::compile(enforcing)?;
+        let reporting = RuleSet::compile(reporting)?;
         let in_progress = |rule: &Rule| match &rule.detector {
             Detector::Builtin(builtin) => Ok(detect::in_progress(*builtin).to_owned()),
             Detector::Pattern { regex, .. } => patterns::checked(regex),
@@ -124,12 +125,15 @@ impl Scanner {
 
     /// The last position after `from` that no match can reach or cross, whatever follows `text`; `from` if there is none.
     pub(crate) fn settled(&self, text: &str, from: usize) -> usize {
-        let (dfa, mut pooled) = (&self.progress, self.caches.get());
+        let dfa = &self.progress;
+        let mut pooled = self.caches.get();
         let cache = pooled.get_or_insert_with(|| dfa.create_cache());
         let start = |cache: &mut Cache, before| dfa.start_state(cache, &start::Config::new().look_behind(before)).ok();
         // With no match in progress, the automaton is in the state in which a search would start there.
         let idle_states = |cache: &mut Cache| [b' ', b'a', b'\n', b'\r'].map(|before| start(cache, Some(before)));
-        let (mut idle, mut clears, mut settled) = (idle_states(cache), cache.clear_count(), from);
+        let mut idle = idle_states(cache);
+        let mut clears = cache.clear_count();
+        let mut settled = from;
         let Some(mut state) = start(cache, text.as_bytes()[..from].last().copied()) else { return from };
         let keys = if self.finds_private_keys { detect::private_key_readings(text, from) } else { Vec::new() };
         let mut keys = keys.iter().peekable();
@@ -137,7 +141,8 @@ impl Scanner {
             let Ok(next) = dfa.next_state(cache, state, *byte) else { break };
             state = next;
             if cache.clear_count() != clears {
-                (idle, clears) = (idle_states(cache), cache.clear_count());
+                idle = idle_states(cache);
+                clears = cache.clear_count();
             }
             if idle.contains(&Some(state)) && text.is_char_boundary(end) {
                 while keys.next_if(|reading| reading.end <= end).is_some() {}
@@ -151,7 +156,9 @@ impl Scanner {
 
 impl RuleSet {
     fn compile(rules: Vec<Rule>) -> Result<Self, PatternError> {
-        let (mut builtins, mut regexes, mut positions) = (Vec::new(), Vec::new(), Vec::new());
+        let mut builtins = Vec::new();
+        let mut regexes = Vec::new();
+        let mut positions = Vec::new();
         for (position, rule) in rules.iter().enumerate() {
             match &rule.detector {
                 Detector::Builtin(builtin) => builtins.push(*builtin),

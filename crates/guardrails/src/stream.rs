@@ -121,13 +121,16 @@ impl StreamFilter {
             return Err(event);
         }
         self.waiting_bytes -= open.channel.held_bytes();
-        let (text, delta) = (open.channel.push(&found.text, scanner, redactor), found.span);
+        let text = open.channel.push(&found.text, scanner, redactor);
+        let delta = found.span;
         self.waiting_bytes += open.channel.held_bytes();
         let last = (open.channel.held_bytes() > 0).then(|| (self.first + self.waiting.len(), 0, String::new()));
         if let Some((earlier, ..)) = std::mem::replace(&mut open.last, last) {
             self.waiting[earlier - self.first].holds -= 1;
         }
-        let (bytes, holds, is_edited) = (event.len(), usize::from(open.last.is_some()), text != found.text);
+        let bytes = event.len();
+        let holds = usize::from(open.last.is_some());
+        let is_edited = text != found.text;
         self.waiting.push_back(Event { content: Content::Matched { event, delta, text, is_edited }, bytes, holds });
         Ok(())
     }
@@ -135,14 +138,19 @@ impl StreamFilter {
     fn take(&mut self, mut texts: Texts, scanner: &Scanner, redactor: &mut Redactor) {
         self.template = texts.template();
         let mut holds = 0;
-        let (number, mut edits, mut continued) = (self.first + self.waiting.len(), Vec::new(), Vec::new());
-        let (mut released, mut repeated, mut fields) = (Vec::new(), Vec::new(), Fields::default());
+        let number = self.first + self.waiting.len();
+        let mut edits = Vec::new();
+        let mut continued = Vec::new();
+        let mut released = Vec::new();
+        let mut repeated = Vec::new();
+        let mut fields = Fields::default();
         for choice in texts.signed_items() {
             self.sign(*choice);
         }
         for text in texts.iter().filter(|text| !text.text.is_empty()) {
             let TextInfo { role, form, item, block, is_editable, signing } = text.info;
-            let (id, field) = ((role, item, block), fields.next(&text));
+            let id = (role, item, block);
+            let field = fields.next(&text);
             let is_whole = matches!(form, TextForm::Whole | TextForm::FieldName);
             continued.extend((!is_whole).then_some(id));
             if !is_editable {
@@ -187,7 +195,8 @@ impl StreamFilter {
             self.end(choice, open, scanner, redactor);
         }
         // A text has ended when its choice goes on with something else. The arguments of parallel calls may alternate.
-        let (ids, mut choices): (HashSet<Id>, _) = (continued.iter().copied().collect(), HashSet::new());
+        let ids: HashSet<Id> = continued.iter().copied().collect();
+        let mut choices = HashSet::new();
         for (_, choice, _) in continued.iter().copied().filter(|(_, choice, _)| choices.insert(*choice)) {
             let Some(texts) = self.texts.get_mut(&choice) else { continue };
             for id in texts.extract_if(.., |id| !ids.contains(id)).collect::<Vec<_>>() {
@@ -244,7 +253,8 @@ impl StreamFilter {
 
     fn release(&mut self, redactor: &Redactor, out: &mut BytesMut) {
         while let Some(event) = self.waiting.pop_front_if(|event| event.holds == 0 && redactor.blocked().is_none()) {
-            (self.first, self.waiting_bytes) = (self.first + 1, self.waiting_bytes - event.bytes);
+            self.first = self.first + 1;
+            self.waiting_bytes = self.waiting_bytes - event.bytes;
             match event.content {
                 Content::Parsed(texts) => out.extend_from_slice(&texts.finish()),
                 Content::Matched { event, is_edited: false, .. } => out.extend_from_slice(&event),

@@ -107,7 +107,8 @@ fn lower(name: &mut [u8]) {
         let letters = u64::from_le_bytes(*word);
         let low = letters & (ONES * 0x7F);
         // In the first sum, the top bit of each byte says whether it is at least `A`; in the second, whether it is above `Z`.
-        let (from_a, above_z) = (low + ONES * u64::from(0x80 - b'A'), low + ONES * u64::from(0x7F - b'Z'));
+        let from_a = low + ONES * u64::from(0x80 - b'A');
+        let above_z = low + ONES * u64::from(0x7F - b'Z');
         let capital = (from_a & !above_z & !letters) & (ONES * 0x80);
         *word = (letters | capital >> 2).to_le_bytes();
     }

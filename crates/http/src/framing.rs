@@ -76,7 +76,8 @@ impl Framing {
             return false;
         }
         // The connection cannot be used again.
-        (self.state, self.beyond) = (State::Done, true);
+        self.state = State::Done;
+        self.beyond = true;
         true
     }
 
@@ -85,7 +86,8 @@ impl Framing {
     /// # Errors
     /// If the bytes break the grammar of chunks. Nothing after that can be trusted.
     pub fn decode(&mut self, bytes: &mut [u8]) -> Result<usize, &'static str> {
-        let (mut at, mut payload) = (0, 0);
+        let mut at = 0;
+        let mut payload = 0;
         while at < bytes.len() {
             let byte = bytes[at];
             let next = match self.state {
@@ -163,13 +165,16 @@ mod tests {
 
     /// Decodes the bytes in reads of these sizes, which are used in turn.
     fn decode(framing: &mut Framing, wire: &[u8], sizes: &[usize]) -> Result<Vec<u8>, &'static str> {
-        let (mut rest, mut payload, mut turn) = (wire, Vec::new(), 0);
+        let mut rest = wire;
+        let mut payload = Vec::new();
+        let mut turn = 0;
         while !rest.is_empty() {
             let (read, after) = rest.split_at(sizes[turn % sizes.len()].clamp(1, rest.len()));
             let mut read = read.to_vec();
             let length = framing.decode(&mut read)?;
             payload.extend_from_slice(&read[..length]);
-            (rest, turn) = (after, turn + 1);
+            rest = after;
+            turn = turn + 1;
         }
         Ok(payload)
     }
@@ -182,7 +187,8 @@ mod tests {
             sizes in prop::collection::vec(1..200_usize, 1..5),
             behind in prop::collection::vec(any::<u8>(), 0..3),
         ) {
-            let (mut wire, mut expected) = (Vec::new(), Vec::new());
+            let mut wire = Vec::new();
+            let mut expected = Vec::new();
             for (data, extension, upper) in &chunks {
                 let size = if *upper { format!("{:X}", data.len()) } else { format!("00{:x}", data.len()) };
                 wire.extend_from_slice(format!("{size}{extension}\r\n").as_bytes());

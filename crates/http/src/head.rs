@@ -50,7 +50,8 @@ impl Head {
     /// A head that was read elsewhere.
     pub fn of<'a>(method: Method, path: &str, query: &str, fields: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Self {
         let mut fields = Fields::of(fields);
-        let (path, query) = (fields.add(path.as_bytes()), fields.add(query.as_bytes()));
+        let path = fields.add(path.as_bytes());
+        let query = fields.add(query.as_bytes());
         Self { method, fields, path, query }
     }
 

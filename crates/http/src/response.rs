@@ -47,7 +47,10 @@ pub fn read_response(bytes: &[u8]) -> Result<Option<ReadResponse>, &'static str>
     let modern = response.version == Some(1);
     let mut spans = Spans::new();
     let mut length_said: Option<u64> = None;
-    let (mut chunked, mut coded, mut close, mut stay) = (false, false, false, false);
+    let mut chunked = false;
+    let mut coded = false;
+    let mut close = false;
+    let mut stay = false;
     for field in response.headers.iter() {
         // The length of a name already excludes most comparisons.
         let is = |name: &str| field.name.eq_ignore_ascii_case(name);

@@ -8,7 +8,8 @@ use crate::scan::{self, Cursor, Kind, StringToken};
 
 /// What `serde_json` would write for `json` after `Value::sort_all_objects`. `None` if it could not read it.
 pub fn canonical(json: &str) -> Option<Vec<u8>> {
-    let (json, mut out) = (json.as_bytes(), Vec::with_capacity(json.len()));
+    let json = json.as_bytes();
+    let mut out = Vec::with_capacity(json.len());
     match scan::check(json) {
         Ok(value) => write(&mut Cursor::resume(json, value.start), &mut out)?,
         // `serde_json` reads twice as deep as the scanner.
@@ -19,7 +20,8 @@ pub fn canonical(json: &str) -> Option<Vec<u8>> {
 
 /// Consumes a value. Each byte is read once more for each object around it, so at most [`scan::MAX_DEPTH`] times.
 fn write(cursor: &mut Cursor<'_>, out: &mut Vec<u8>) -> Option<()> {
-    let (json, start) = (cursor.bytes(), out.len() + 1);
+    let json = cursor.bytes();
+    let start = out.len() + 1;
     let separate = |out: &mut Vec<u8>| out.extend((out.len() > start).then_some(b','));
     match cursor.kind().ok()? {
         Kind::Array => {
@@ -33,7 +35,8 @@ fn write(cursor: &mut Cursor<'_>, out: &mut Vec<u8>) -> Option<()> {
         }
         Kind::Object => {
             // Only where each field begins is kept: a field can be as short as 5 bytes.
-            let (mut object, mut fields) = (cursor.enter_object().ok()?, Vec::new());
+            let mut object = cursor.enter_object().ok()?;
+            let mut fields = Vec::new();
             while let Some(key) = cursor.next_key(&mut object).ok()? {
                 fields.push(key.outer().start);
                 cursor.skip().ok()?;

@@ -183,7 +183,8 @@ impl<'a> Cursor<'a> {
     /// A cursor before the first value.
     #[inline]
     pub fn open(bytes: &'a [u8]) -> Result<Self, ScanError> {
-        let (survey, ahead) = (Some(Survey::of(bytes)?), Ahead::default());
+        let survey = Some(Survey::of(bytes)?);
+        let ahead = Ahead::default();
         Ok(Self { bytes, at: 0, depth: 0, deepest: MAX_DEPTH, survey, notes: None, ahead, count: Count::default() })
     }
 

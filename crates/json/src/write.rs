@@ -290,7 +290,8 @@ pub fn quoted(text: &str) -> Vec<u8> {
 
 /// `text` as JSON on one line: line feeds between tokens become spaces. A line feed inside a string is not valid JSON, and is left as it is.
 pub fn on_one_line(text: &[u8]) -> Vec<u8> {
-    let (mut in_string, mut escaped) = (false, false);
+    let mut in_string = false;
+    let mut escaped = false;
     let mut line = text.to_vec();
     for byte in &mut line {
         match byte {

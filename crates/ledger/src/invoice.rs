@@ -64,7 +64,8 @@ pub struct Billable<'a> {
 impl Invoice {
     /// Adds the line items of one model call.
     pub fn add(&mut self, prices: &PriceTable, call: &Billable<'_>) {
-        let (usage, parts) = (call.usage, PromptParts::of(call.usage));
+        let usage = call.usage;
+        let parts = PromptParts::of(call.usage);
         let conditions = Conditions { prompt_tokens: usage.prompt_tokens, utc_hhmm: call.utc_hhmm, options: &call.options };
         let table = prices.under(&conditions);
         if parts.audio > 0 && table.audio.is_none() {
@@ -78,7 +79,8 @@ impl Invoice {
         let uncached = lines.add_split("prompt_tokens", parts.plain, table.prompt, &[Metered::IMAGE_INPUT])
             + lines.add("audio_tokens", parts.audio, table.audio.unwrap_or(table.prompt))
             + lines.add_fee("images", usage.image_count, table.image);
-        let (cache_read, cache_write) = (table.cache_read.unwrap_or(table.prompt), table.cache_write.unwrap_or(table.prompt));
+        let cache_read = table.cache_read.unwrap_or(table.prompt);
+        let cache_write = table.cache_write.unwrap_or(table.prompt);
         let cached = lines.add_split("cache_read_tokens", parts.cached, cache_read, &[Metered::CACHE_READ_AUDIO])
             + lines.add_split("cache_write_tokens", parts.written_5m, cache_write, &[Metered::CACHE_WRITE_12H])
             + lines.add("cache_write_1h_tokens", parts.written_1h, table.cache_write_1h.unwrap_or(cache_write));
@@ -118,7 +120,8 @@ impl Invoice {
 
     /// Compares the total with the cost that the provider reported, and notes a large difference.
     pub fn compare(&mut self, reported: Money) {
-        let (low, high) = (self.charge.total.min(reported), self.charge.total.max(reported));
+        let low = self.charge.total.min(reported);
+        let high = self.charge.total.max(reported);
         self.itemization.cost_mismatch = high - low > high.share_ppm(MISMATCH_PPM).max(MIN_MISMATCH);
     }
 

@@ -49,7 +49,8 @@ impl Money {
             return Money::ZERO;
         }
         // Whole units and the rest are calculated separately, so that the product cannot overflow for any amount.
-        let (units, rest) = (self.0 / PPM, self.0 % PPM);
+        let units = self.0 / PPM;
+        let rest = self.0 % PPM;
         let ppm = i128::from(ppm);
         let rounded = (rest * ppm + PPM / 2 * self.0.signum()) / PPM;
         Money(units.saturating_mul(ppm).saturating_add(rounded))

@@ -62,7 +62,8 @@ pub struct PriceTime {
 impl PriceTime {
     /// The time of day and the kind of day at a Unix time.
     pub fn at(unix_seconds: u64) -> Self {
-        let (day, minute) = (unix_seconds / 86_400, unix_seconds / 60 % (24 * 60));
+        let day = unix_seconds / 86_400;
+        let minute = unix_seconds / 60 % (24 * 60);
         // Day 0 was a Thursday.
         let utc_day = if matches!(day % 7, 2 | 3) { "weekend" } else { "weekday" };
         Self { utc_hhmm: u16::try_from(minute / 60 * 100 + minute % 60).unwrap_or(0), utc_day }

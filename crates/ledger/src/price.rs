@@ -199,7 +199,8 @@ impl PriceTable {
         let kept = i128::from(WHOLE_PPM - self.discount_ppm.min(WHOLE_PPM));
         let picodollars = amount.picodollars();
         // Whole units and the rest are calculated separately, so that the product cannot overflow for any amount.
-        let (units, rest) = (picodollars / whole, picodollars % whole);
+        let units = picodollars / whole;
+        let rest = picodollars % whole;
         let rounded = (rest * kept + whole / 2 * picodollars.signum()) / whole;
         Money::from_picodollars(units.saturating_mul(kept).saturating_add(rounded))
     }

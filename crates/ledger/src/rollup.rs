@@ -335,7 +335,8 @@ impl Rollups {
             facets.app = OTHER.into();
         }
         *self.totals.entry(facets.owner()).or_default() += totals;
-        let (hour, day) = (Period::hour_of(created_ms).number(), Period::day_of(created_ms).number());
+        let hour = Period::hour_of(created_ms).number();
+        let day = Period::day_of(created_ms).number();
         put(self.hours.entry(hour).or_default(), facets.clone(), totals);
         put(self.days.entry(day).or_default(), facets, totals);
     }
@@ -351,7 +352,8 @@ impl Rollups {
 
     /// Removes hourly and daily totals older than `kept` at `now_ms`, in milliseconds of Unix time. All-time totals are never removed.
     pub fn expire(&mut self, kept: Retention, now_ms: u64) {
-        let (hour, day) = (Period::hour_of(now_ms).number(), Period::day_of(now_ms).number());
+        let hour = Period::hour_of(now_ms).number();
+        let day = Period::day_of(now_ms).number();
         self.hours = self.hours.split_off(&hour.saturating_sub(kept.hours));
         self.days = self.days.split_off(&day.saturating_sub(kept.days));
         self.forget_client_names(MOST_ROWS_IN_ALL);

@@ -58,7 +58,8 @@ impl Variable {
     }
 
     fn json(self) -> Value {
-        let (name, label) = (self.name(), ["Region", "Provider", "Model"][self as usize]);
+        let name = self.name();
+        let label = ["Region", "Provider", "Model"][self as usize];
         let source = match self {
             Self::Region => "tidegate_build_info",
             Self::Provider => "tidegate_edge_breaker_state",
@@ -151,7 +152,9 @@ impl Dashboard {
 
     /// Panels with their places, each row under a heading of its own.
     fn laid_out(&self) -> Vec<Value> {
-        let (mut panels, mut top, mut id) = (Vec::new(), 0, 0);
+        let mut panels = Vec::new();
+        let mut top = 0;
+        let mut id = 0;
         let mut next = || {
             id += 1;
             id
@@ -160,12 +163,14 @@ impl Dashboard {
             let place = json!({ "x": 0, "y": top, "w": WIDTH, "h": 1 });
             panels.push(json!({ "id": next(), "type": "row", "title": row.title, "collapsed": false, "gridPos": place, "panels": [] }));
             top += 1;
-            let (mut left, mut height) = (0, 0);
+            let mut left = 0;
+            let mut height = 0;
             for panel in &row.panels {
                 let (width, tall) = panel.size();
                 if left + width > WIDTH {
                     top += height;
-                    (left, height) = (0, 0);
+                    left = 0;
+                    height = 0;
                 }
                 panels.push(panel.json(next(), json!({ "x": left, "y": top, "w": width, "h": tall })));
                 left += width;

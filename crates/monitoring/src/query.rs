@@ -36,7 +36,8 @@ pub fn problems(expression: &str, records: &BTreeSet<String>) -> Vec<String> {
 /// What is wrong with a series and the selector that follows its name.
 fn of_series(name: &str, rest: &[Token<'_>]) -> Vec<String> {
     let Some(metric) = metrics::find(name) else { return vec![format!("there is no metric `{name}`")] };
-    let (mut problems, mut after) = (Vec::new(), rest);
+    let mut problems = Vec::new();
+    let mut after = rest;
     if rest.first() == Some(&Token::Sign("{")) {
         let end = rest.iter().position(|token| *token == Token::Sign("}")).unwrap_or(rest.len());
         for pair in rest[..end].windows(2) {
@@ -72,7 +73,8 @@ enum Token<'a> {
 /// Words and signs; what stands in quotes is left out.
 fn tokens(expression: &str) -> Vec<Token<'_>> {
     let is_word = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '_' | ':' | '.' | '$');
-    let (mut tokens, mut rest) = (Vec::new(), expression);
+    let mut tokens = Vec::new();
+    let mut rest = expression;
     while let Some(first) = rest.chars().next() {
         let length = if first == '"' {
             // Up to the closing one; none of ours holds an escaped one.

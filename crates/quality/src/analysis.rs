@@ -139,7 +139,8 @@ fn limit_of(spent_before: &BTreeMap<u64, u64>, experiment: &Experiment) -> u64 {
 impl Analysis {
     /// Reads the stored form. A record that cannot be read is left out.
     pub fn restore<'a>(records: impl IntoIterator<Item = (&'a str, &'a [u8])>, now_ms: u64) -> Self {
-        let (mut analysis, mut findings) = (Self::default(), Vec::new());
+        let mut analysis = Self::default();
+        let mut findings = Vec::new();
         for (key, json) in records {
             let Some((kind, id)) = Record::parse(key) else { continue };
             analysis.is_finalized |= matches!(kind, "experiment" | "slice" | "feedback" | "spent");
@@ -285,7 +286,8 @@ impl Analysis {
 
     /// The records that are due to be written or deleted. `stored` has the keys of the stored form, in case a former leader wrote one late.
     pub fn changes<'a>(&mut self, stored: impl IntoIterator<Item = &'a str>, now_ms: u64) -> Vec<Record> {
-        let (mut changes, mut written) = (Vec::new(), BTreeMap::new());
+        let mut changes = Vec::new();
+        let mut written = BTreeMap::new();
         for entry in self.entries(now_ms) {
             let mut last = self.written.get(&entry.key).copied();
             if last.is_none_or(|(version, at_ms)| version != entry.version && now_ms.saturating_sub(at_ms) >= entry.pause_ms) {

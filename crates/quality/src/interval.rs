@@ -33,14 +33,15 @@ impl Estimate {
     /// Newcombe's interval for the difference of two independent shares.
     pub(crate) fn minus(self, other: Self) -> Self {
         let value = self.value - other.value;
-        let (below, above) =
-            ((self.value - self.low).hypot(other.high - other.value), (self.high - self.value).hypot(other.value - other.low));
+        let below = (self.value - self.low).hypot(other.high - other.value);
+        let above = (self.high - self.value).hypot(other.value - other.low);
         Self { value, low: value - below, high: value + above }
     }
 
     /// Applies a monotonic function.
     pub(crate) fn map(self, function: impl Fn(f64) -> f64) -> Self {
-        let (low, high) = (function(self.low), function(self.high));
+        let low = function(self.low);
+        let high = function(self.high);
         Self { value: function(self.value), low: low.min(high), high: low.max(high) }
     }
 }

@@ -127,7 +127,8 @@ impl Monitor {
             self.strata.retain(|_, stratum| now_ms.saturating_sub(stratum.last_ms) < kept_ms);
         }
         let is_over = |open: &Open| {
-            let (idle, age) = (now_ms.saturating_sub(open.last_ms), now_ms.saturating_sub(open.finding.since_ms));
+            let idle = now_ms.saturating_sub(open.last_ms);
+            let age = now_ms.saturating_sub(open.finding.since_ms);
             idle >= if open.finding.is_confirmed { 6 * HOUR_MS } else { HOUR_MS } || (open.finding.is_pinned && age >= 24 * HOUR_MS)
         };
         let over: Vec<u64> = self.findings.open.iter().filter(|(_, open)| is_over(open)).map(|(id, _)| *id).collect();
@@ -194,7 +195,8 @@ impl Monitor {
         let trial = Trial { voter: if sample.is_workspace { tenant } else { 0 }, has_failed, defect };
 
         let is_sound = |endpoint| !self.findings.concern(endpoint, subject, tenant, sample.is_pinned);
-        let (peers, was_sound) = (stratum.peers(endpoint, is_sound), is_sound(endpoint));
+        let peers = stratum.peers(endpoint, is_sound);
+        let was_sound = is_sound(endpoint);
         let shared = self.shared.entry(group).or_default();
         if was_sound && !sample.is_pinned {
             let tests = stratum.tracks.iter_mut().map(|track| (track.endpoint, &mut track.test));
@@ -272,7 +274,8 @@ impl Findings {
         let open = self.open.get_mut(&step.id);
         let waited = open.as_ref().map_or(0, |open| open.waited);
         if let Some(open) = open {
-            (open.waited, open.last_ms) = (waited.saturating_add(1), step.now_ms);
+            open.waited = waited.saturating_add(1);
+            open.last_ms = step.now_ms;
             if open.finding.is_confirmed {
                 // A monitor that has adopted the finding has no baseline yet.
                 let baseline = if step.has_history { step.baseline } else { step.baseline.min(open.finding.expected) };

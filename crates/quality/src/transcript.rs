@@ -36,7 +36,8 @@ impl Transcript {
     }
 
     fn of(texts: &Texts) -> Self {
-        let (mut messages, mut separator) = (Vec::<Message>::new(), "");
+        let mut messages = Vec::<Message>::new();
+        let mut separator = "";
         let mut append = |role, text: &str, next_separator| {
             match messages.last_mut().filter(|last| last.role == role) {
                 Some(last) => last.content.extend([separator, text]),
@@ -112,11 +113,9 @@ mod tests {
 
     #[test]
     fn an_earlier_tool_call_has_its_name_in_every_api() {
-        let (name, input, path) = (
-            "delete",
-            json!({"path": "a", "dry": false}),
-            InPath { model: "m".into(), stream: false, framing: Framing::Events, ..InPath::default() },
-        );
+        let name = "delete";
+        let input = json!({"path": "a", "dry": false});
+        let path = InPath { model: "m".into(), stream: false, framing: Framing::Events, ..InPath::default() };
         let call = json!({"id": "1", "type": "function", "function": {"name": name, "arguments": input.to_string()}});
         let block = json!({"type": "tool_use", "id": "1", "name": name, "input": input});
         let item = json!({"type": "function_call", "call_id": "1", "name": name, "arguments": input.to_string()});

@@ -81,7 +81,8 @@ impl Seconds {
         }
         self.epoch = epoch;
         let sum = |of: fn(&Second) -> u32| self.latest.iter().map(of).fold(0, u32::saturating_add);
-        (self.requests, self.retries) = (sum(|second| second.requests), sum(|second| second.retries));
+        self.requests = sum(|second| second.requests);
+        self.retries = sum(|second| second.retries);
     }
 }
 

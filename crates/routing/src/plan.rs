@@ -271,7 +271,8 @@ impl Plan {
         if let Some(account) = health.account(attempt.credential) {
             account.accepted();
         }
-        let (in_flight, mut watch) = (running.slot.in_flight(), running.watch);
+        let in_flight = running.slot.in_flight();
+        let mut watch = running.watch;
         if self.intent.is_unobserved {
             return;
         }

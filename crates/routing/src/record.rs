@@ -53,8 +53,12 @@ impl Clone for Decision {
         self.excluded.clone_from(excluded);
         self.attempts.clone_from(attempts);
         self.considered.clone_from(considered);
-        (self.revision, self.seed, self.strategy) = (*revision, *seed, *strategy);
-        (self.sticky, self.expected_output, self.stopped) = (*sticky, *expected_output, *stopped);
+        self.revision = *revision;
+        self.seed = *seed;
+        self.strategy = *strategy;
+        self.sticky = *sticky;
+        self.expected_output = *expected_output;
+        self.stopped = *stopped;
     }
 }
 

@@ -150,11 +150,13 @@ impl Table<'_> {
 
     /// The candidate with the lowest key. If keys are equal, the earlier one, so that the order of configuration decides.
     pub(crate) fn lowest(&self, pool: &Pool, key: impl Fn(&Considered) -> f64) -> usize {
-        let (mut best, mut lowest) = (pool[0], key(&self.considered[pool[0]]));
+        let mut best = pool[0];
+        let mut lowest = key(&self.considered[pool[0]]);
         for at in &pool[1..] {
             let key = key(&self.considered[*at]);
             if key < lowest {
-                (best, lowest) = (*at, key);
+                best = *at;
+                lowest = key;
             }
         }
         best

@@ -52,8 +52,10 @@ mod tests {
             let count = draws.len() as f64;
             let mean = draws.iter().sum::<f64>() / count;
             let variance = draws.iter().map(|draw| (draw - mean).powi(2)).sum::<f64>() / count;
-            let (a, b) = (1.0 + good, 1.0 + bad);
-            let (expected, spread) = (a / (a + b), a * b / ((a + b).powi(2) * (a + b + 1.0)));
+            let a = 1.0 + good;
+            let b = 1.0 + bad;
+            let expected = a / (a + b);
+            let spread = a * b / ((a + b).powi(2) * (a + b + 1.0));
             assert!((mean - expected).abs() < 0.01, "{good} {bad}: {mean} {expected}");
             assert!((variance / spread - 1.0).abs() < 0.1, "{good} {bad}: {variance} {spread}");
             assert!(draws.iter().all(|draw| (0.0..=1.0).contains(draw)));

@@ -20,7 +20,9 @@ const PROMPT: Duration = Duration::from_millis(250);
 fn each_seed(name: &str, scenario: &Scenario, check: impl Fn(&Outcome)) {
     for seed in 0..5 {
         let outcome = world::run(scenario, seed);
-        let (used, throttled, first) = (outcome.used(), outcome.share_of_429s(), &outcome.clients[0]);
+        let used = outcome.used();
+        let throttled = outcome.share_of_429s();
+        let first = &outcome.clients[0];
         let shares: Vec<String> = outcome.clients.iter().take(4).map(|tally| format!("{:.2}", tally.share())).collect();
         println!(
             "{name}, seed {seed}: {:.1}% used, {:.2}% 429s, shares {shares:?}; first client: {} served, {} rejected, p99 {:.0?}",
@@ -185,9 +187,11 @@ fn an_idle_pool_takes_a_minute_of_prompts_at_once_although_it_estimates_them_too
 
 #[test]
 fn a_retry_at_the_stated_time_passes_and_an_earlier_one_does_not() {
-    let (pool, flow) = (Pool { limits: Limits { requests: Some(600), ..Limits::default() }, ..Pool::default() }, Flow::default());
+    let pool = Pool { limits: Limits { requests: Some(600), ..Limits::default() }, ..Pool::default() };
+    let flow = Flow::default();
     for (part, passes) in [(0.9, false), (1.02, true)] {
-        let (mut limiter, mut now) = (Limiter::new(pool.clone(), Duration::ZERO), Duration::ZERO);
+        let mut limiter = Limiter::new(pool.clone(), Duration::ZERO);
+        let mut now = Duration::ZERO;
         limiter.own_whole_pool();
         let claim = limiter.offer(flow, 10, None, now);
         let wait = (0..100).find_map(|_| limiter.enqueue(claim, 0, Duration::from_secs(3), (), now).err()).unwrap();
@@ -201,7 +205,8 @@ fn a_retry_at_the_stated_time_passes_and_an_earlier_one_does_not() {
 
 #[test]
 fn scattered_429s_slow_nobody() {
-    let (mut limiter, flow) = (Limiter::<()>::new(Pool::default(), Duration::ZERO), Flow::default());
+    let mut limiter = Limiter::<()>::new(Pool::default(), Duration::ZERO);
+    let flow = Flow::default();
     for second in 0..600 {
         let now = Duration::from_secs(second);
         // A burst of 50 in each minute.

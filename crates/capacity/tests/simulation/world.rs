@@ -238,11 +238,14 @@ impl World<'_> {
 
     /// As an edge does that has no other endpoint.
     fn admit(&mut self, request: Request) {
-        let (now, priority) = (self.now, self.scenario.clients[request.client].flow.priority);
+        let now = self.now;
+        let priority = self.scenario.clients[request.client].flow.priority;
         let most = Duration::from_secs(if self.scenario.has_pool { [2, 10, 60][priority as usize] } else { 1 });
-        let (edge, max_wait) = (&mut self.edges[request.edge], most.saturating_sub(now - request.arrived));
+        let edge = &mut self.edges[request.edge];
+        let max_wait = most.saturating_sub(now - request.arrived);
         if edge.blocked_until > now {
-            let (is_light, block) = (edge.limiter.blocked(&request.claim), edge.blocked_until - now);
+            let is_light = edge.limiter.blocked(&request.claim);
+            let block = edge.blocked_until - now;
             return match block <= max_wait + Duration::from_millis(100) && (is_light || self.scenario.has_pool) {
                 true => self.after(block.as_secs_f64(), Event::Unblock(request)),
                 false => self.reject(&request),

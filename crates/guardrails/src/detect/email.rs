@@ -35,18 +35,21 @@ pub(super) fn decoded(mut address: &str) -> String {
 fn local_part(text: &str, from: usize, sign: usize) -> Option<usize> {
     let is_local = |c: char| is_letter(c) || c.is_ascii_digit() || "._%+-'’\\".contains(c);
     let mut at = escape::after_color(text.as_bytes(), from + text[from..sign].trim_end_matches(is_local).len());
-    let (mut start, mut last) = (None, ' ');
+    let mut start = None;
+    let mut last = ' ';
     while at < sign {
         let (c, mut length) = next_char(&text[at..sign])?;
         if c == '\\' || (c == '%' && text.as_bytes()[at + 1].is_ascii_digit()) {
-            (start, length) = (None, escape::length(&text.as_bytes()[at..sign]).unwrap_or(1));
+            start = None;
+            length = escape::length(&text.as_bytes()[at..sign]).unwrap_or(1);
         } else if c == '\'' || c == '’' {
             // It is a quote, unless it is within a name.
             start = start.filter(|start| is_letter(last) && !STRING_PREFIXES.contains(&&text[*start..at]));
         } else if c.is_alphanumeric() {
             start.get_or_insert(at);
         }
-        (at, last) = (at + length, c);
+        at = at + length;
+        last = c;
     }
     // `grep` writes `app.py-12-@app.route`.
     start.filter(|_| !".-+'’".contains(last))
@@ -54,7 +57,9 @@ fn local_part(text: &str, from: usize, sign: usize) -> Option<usize> {
 
 /// The length of the domain that `text` begins with.
 fn domain(text: &str) -> Option<usize> {
-    let (mut at, mut label, mut end) = (0, 0, None);
+    let mut at = 0;
+    let mut label = 0;
+    let mut end = None;
     // Whether the label so far could be a top-level domain.
     let mut letters = Some(0);
     loop {

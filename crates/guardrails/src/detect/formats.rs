@@ -148,7 +148,8 @@ impl Format {
         let (mut length, mut end) = body().take(limit).fold((0, prefix.end), |(length, _), (_, end)| (length + 1, end));
         // A full stop ends the sentence.
         while length > 0 && bytes[end - 1] == b'.' {
-            (length, end) = (length - 1, end - 1);
+            length = length - 1;
+            end = end - 1;
         }
         let is_too_long = self.max.is_some_and(|max| length > max || bytes.get(end).is_some_and(u8::is_ascii_alphanumeric));
         if length < self.min || is_too_long {
@@ -167,7 +168,8 @@ impl Format {
 
     /// The characters of the alphabet after the prefix, each with its end. After a token of full length, a color code may begin the next one.
     fn body<'a>(&'a self, bytes: &'a [u8], prefix: Range<usize>) -> impl Iterator<Item = (u8, usize)> {
-        let (mut at, may_wrap) = (prefix.end, bytes[prefix.start..].starts_with(WRAPPED));
+        let mut at = prefix.end;
+        let may_wrap = bytes[prefix.start..].starts_with(WRAPPED);
         (0..).map_while(move |count| {
             if may_wrap && LINE_WIDTHS.iter().any(|width| (prefix.len() + count).is_multiple_of(*width)) {
                 at += [b"\n".as_slice(), b"\r\n", br"\n"].iter().find(|end| bytes[at..].starts_with(end)).map_or(0, |end| end.len());

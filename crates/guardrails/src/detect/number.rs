@@ -9,7 +9,8 @@ use super::{Found, Subject, escape, prefilter};
 use crate::builtin::{Builtin, Builtins};
 
 pub(super) fn find(subject: &Subject<'_>, from: usize) -> Option<Found> {
-    let (bytes, mut untried) = (subject.text.as_bytes(), from);
+    let bytes = subject.text.as_bytes();
+    let mut untried = from;
     while !subject.is_stopped() {
         let at = prefilter::next_number(bytes, untried)?;
         let mut starts = untried.max(at.saturating_sub(MAX_LEAD))..=at;

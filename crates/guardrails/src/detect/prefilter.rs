@@ -79,7 +79,9 @@ fn tokens<S: Simd>(simd: S, window: u8x64<S>) -> u64 {
     if long_word == 0 {
         return 0;
     }
-    let (digit, upper, lower) = (range(window, b'0', b'9'), range(window, b'A', b'Z'), range(window, b'a', b'z'));
+    let digit = range(window, b'0', b'9');
+    let upper = range(window, b'A', b'Z');
+    let lower = range(window, b'a', b'z');
     // Code rarely has these: `7a`, `A7`, `AbC` and `ABc`.
     let rare = (digit & ((upper | lower) >> 1)) | (upper & ((digit >> 1) | ((lower >> 1) & (upper >> 2)) | ((upper >> 1) & (lower >> 2))));
     // Names and paths also rarely have `a7`, or 14 capitals or digits in a row.
@@ -109,7 +111,8 @@ fn numbers<S: Simd>(window: u8x64<S>) -> u64 {
     if run::<2>(digit) == 0 {
         return 0;
     }
-    let (upper, plus) = (range(window, b'A', b'Z'), window.simd_eq(b'+').to_bitmask());
+    let upper = range(window, b'A', b'Z');
+    let plus = window.simd_eq(b'+').to_bitmask();
     let separator = (window.simd_eq(b' ') | window.simd_eq(b'-') | window.simd_eq(b'.')).to_bitmask();
     // `555-0132`. A card number in groups has that too.
     let grouped = run::<3>(digit) & (separator >> 3) & (run::<4>(digit) >> 4);
@@ -148,7 +151,8 @@ const WINDOW: usize = 64;
 const STEP: usize = WINDOW - MIN_TOKEN;
 
 const IS_TOKEN: [bool; 256] = {
-    let (mut table, mut byte) = ([false; 256], 0_u8);
+    let mut table = [false; 256];
+    let mut byte = 0_u8;
     while byte < 128 {
         let is_sign =
             matches!(byte, b'_' | b'-' | b'+' | b'/' | b'=' | b'.' | b'~' | b'%' | b'\\' | b'!' | b'#' | b'$' | b'&' | b'*' | b'@' | b'^');
@@ -159,7 +163,8 @@ const IS_TOKEN: [bool; 256] = {
 };
 
 const IS_WORD: [bool; 256] = {
-    let (mut table, mut byte) = ([false; 256], 0_u8);
+    let mut table = [false; 256];
+    let mut byte = 0_u8;
     while byte < 128 {
         table[byte as usize] = matches!(byte, b'!' | b'#'..=b'~' | ESC_BYTE);
         byte += 1;
@@ -169,7 +174,8 @@ const IS_WORD: [bool; 256] = {
 
 /// For each lower half of a byte, one bit for each upper half that puts it in the class.
 const fn rows(class: &[bool; 256]) -> [u8; 16] {
-    let (mut table, mut byte) = ([0; 16], 0);
+    let mut table = [0; 16];
+    let mut byte = 0;
     while byte < 128 {
         table[byte % 16] |= (class[byte] as u8) << (byte / 16);
         byte += 1;

@@ -66,7 +66,8 @@ fn next_reading(bytes: &[u8], from: usize) -> Option<Reading> {
 
 /// The end of the header or footer whose `BEGIN` or `END` is at `at`, or else how far that was read.
 fn armor_end(bytes: &[u8], mut at: usize) -> Result<usize, usize> {
-    let (limit, mut label) = (at + MAX_ARMOR, Vec::new());
+    let limit = at + MAX_ARMOR;
+    let mut label = Vec::new();
     // `grep` colors what it was asked for.
     while at < limit
         && let Some(byte) = bytes.get(at).filter(|byte| !b"-\n\"".contains(byte))
@@ -89,9 +90,12 @@ fn body(bytes: &[u8], start: usize, header_end: usize) -> Reading {
         let breaks = gap.breaks[0].max(gap.breaks[1]);
         breaks <= most_breaks && gap.words <= words_per_line * breaks.max(1)
     };
-    let (mut gap, mut at) = (Gap { start: header_end, ..Gap::default() }, header_end);
+    let mut gap = Gap { start: header_end, ..Gap::default() };
+    let mut at = header_end;
     // After a sentence, lines belong to the key only if a footer follows them.
-    let (mut key_end, mut width, mut is_interrupted) = (None, None, false);
+    let mut key_end = None;
+    let mut width = None;
+    let mut is_interrupted = false;
     while at < bytes.len() && at - gap.start <= MAX_GAP {
         let rest = &bytes[at..];
         if rest.starts_with(b"END ")
@@ -113,7 +117,8 @@ fn body(bytes: &[u8], start: usize, header_end: usize) -> Reading {
             let belongs = width.map_or(gap.words <= 8 * words_per_line, |width| is_plain(&gap, 2) || width == length);
             is_interrupted |= !belongs;
             key_end = if is_interrupted { key_end } else { Some(end) };
-            (gap, width) = (Gap { start: end, ..Gap::default() }, Some(length));
+            gap = Gap { start: end, ..Gap::default() };
+            width = Some(length);
         } else if width.is_some() && !is_interrupted && is_plain(&gap, 1) && is_last_line(run) {
             key_end = Some(end);
         }

@@ -4,9 +4,11 @@
 
 /// The share of irregular pairs of neighbors, in percent: about 5 in names, 50 in random hexadecimal digits, and 65 in random base64.
 pub(super) fn irregularity(value: &[u8]) -> usize {
-    let (mut pairs, mut halves) = (0, 0);
+    let mut pairs = 0;
+    let mut halves = 0;
     for [left, right] in value[..value.len().min(SAMPLE)].array_windows() {
-        let (left_is_letter, right_is_letter) = (left.is_ascii_alphabetic(), right.is_ascii_alphabetic());
+        let left_is_letter = left.is_ascii_alphabetic();
+        let right_is_letter = right.is_ascii_alphabetic();
         halves += match (left_is_letter, right_is_letter) {
             // Camel case has this once per word.
             (true, true) if left.is_ascii_lowercase() && right.is_ascii_uppercase() => 1,

@@ -41,7 +41,8 @@ fn plain_run_end(bytes: &[u8], start: usize) -> Option<usize> {
 
 /// The first token in the run of token characters that begins at `start`, or else the end of that run.
 fn in_run(subject: &Subject<'_>, start: usize) -> Result<Found, usize> {
-    let (bytes, table) = (subject.text.as_bytes(), &*TABLE);
+    let bytes = subject.text.as_bytes();
+    let table = &*TABLE;
     // Where the value of an assignment would begin.
     let mut value = after_escapes(bytes, escape::after_color(bytes, start));
     if bytes[start..].starts_with(b"-p") && assignment::is_mysql_command(subject.before(start)) {

@@ -105,7 +105,10 @@ fn a_color_code_within_a_token_or_its_name_hides_nothing() {
 #[test]
 fn one_json_field_tells_the_secret_in_another() {
     let scanner = Scanner::restoring(&rules_of_secrets(Action::Mask)).unwrap();
-    let (secret, password, id, key_id) = (made("{b40}"), made("({a6};{a5}'{a7}"), made("{x32}"), made("AKIA{U16}"));
+    let secret = made("{b40}");
+    let password = made("({a6};{a5}'{a7}");
+    let id = made("{x32}");
+    let key_id = made("AKIA{U16}");
     for (arguments, hidden) in [
         (json!([{ "name": "DB_PASSWORD", "value": secret }, { "name": "BUILD", "value": id }]), &secret),
         (json!([{ "Name": "/prod/db/password", "Type": "SecureString", "Value": password }, { "Value": id }]), &password),
@@ -149,7 +152,8 @@ fn examples_names_and_ids_are_no_secrets() {
 #[test]
 fn the_name_of_a_json_field_tells_a_secret_also_in_a_stream() {
     let scanner = Scanner::restoring(&rules_of_secrets(Action::Mask)).unwrap();
-    let (secret, id) = (made("{b40}"), made("{x40}"));
+    let secret = made("{b40}");
+    let id = made("{x40}");
     let arguments = format!(r#"{{"SecretAccessKey": "{secret}", "token": null, "id": "{id}", "all": ["token", "{id}"]}}"#);
     let mut whole = texts(Api::Chat, &json!({ "choices": [{ "message": { "function_call": { "arguments": arguments } } }] }));
     Redactor::new([1; 32]).edit_all(&scanner, &mut whole);
@@ -162,7 +166,8 @@ fn the_name_of_a_json_field_tells_a_secret_also_in_a_stream() {
 
 #[test]
 fn a_value_that_only_its_name_tells_is_masked_in_the_whole_request() {
-    let (scanner, secret) = (Scanner::new(&rules_of_secrets(Action::Mask)).unwrap(), made("{a24}"));
+    let scanner = Scanner::new(&rules_of_secrets(Action::Mask)).unwrap();
+    let secret = made("{a24}");
     let parts = [format!("mysql -p{secret}"), format!("DB_PASSWORD={secret}")].map(|text| json!({ "text": text }));
     let mut whole = texts(Api::Messages, &json!({ "content": parts }));
     Redactor::new([1; 32]).edit_all(&scanner, &mut whole);
@@ -188,8 +193,10 @@ fn the_signature_of_a_url_passes_only_where_the_provider_fetches_it() {
 
 #[test]
 fn a_restored_key_fits_the_syntax_around_it() {
-    let (scanner, key) = (Scanner::restoring(&rules(Action::Mask)).unwrap(), private_key());
-    let (quoted, indented) = (key.replace('\n', r"\n"), key.replace('\n', "\n  "));
+    let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
+    let key = private_key();
+    let quoted = key.replace('\n', r"\n");
+    let indented = key.replace('\n', "\n  ");
     let literals = key.replace('\n', "\\n\"\n    \"");
     let in_json = json!(literals).to_string().trim_matches('"').to_owned();
     let long = format!("{{\n  \"note\": \"a \\\"{}@@\"}}", "word ".repeat(60));
@@ -222,7 +229,8 @@ fn an_address_with_escaped_letters_is_the_same_address() {
 
 #[test]
 fn the_place_of_a_blocked_value_has_no_part_of_it() {
-    let (scanner, secret) = (Scanner::new(&rules(Action::Block)).unwrap(), made("ghp_{a36}"));
+    let scanner = Scanner::new(&rules(Action::Block)).unwrap();
+    let secret = made("ghp_{a36}");
     for (message, place) in [
         (json!({ "content": [{ "text": "a" }, { "text": format!("a\nb\n{secret}") }] }), "line 3 of `choices[1].message.content[1].text`"),
         (json!({ "function_call": { "arguments": json!({ &secret: 1 }).to_string() } }), "`choices[1].message.function_call.arguments`"),

@@ -67,8 +67,10 @@ fn private_keys(rng: &mut Rng) -> Vec<Sample> {
 fn measure(title: &str, samples: impl Fn(&mut Rng) -> Vec<Sample>) -> (usize, usize) {
     #[expect(clippy::disallowed_methods, reason = "the size of a test")]
     let rounds = std::env::var("TIDEGATE_CORPUS_ROUNDS").map_or(1, |rounds| rounds.parse().unwrap());
-    let (scanner, mut count) = (Scanner::new(&rules_of_secrets(Action::Mask)).unwrap(), 0);
-    let (mut kinds, mut layouts) = (BTreeMap::<_, usize>::new(), BTreeMap::<_, usize>::new());
+    let scanner = Scanner::new(&rules_of_secrets(Action::Mask)).unwrap();
+    let mut count = 0;
+    let mut kinds = BTreeMap::<_, usize>::new();
+    let mut layouts = BTreeMap::<_, usize>::new();
     for sample in (0..rounds).flat_map(|seed| samples(&mut Rng::with_seed(seed))) {
         count += 1;
         if !sample.is_hidden_in(&masked(&scanner, &sample.text)) {
@@ -99,7 +101,8 @@ fn at_least_98_percent_of_the_secrets_are_hidden() {
 /// Such a password may have no 8 letters or digits in a row, so no 5 of its characters in a row may be left.
 #[test]
 fn most_passwords_with_symbols_are_hidden() {
-    let (scanner, mut rng) = (Scanner::new(&rules_of_secrets(Action::Mask)).unwrap(), Rng::with_seed(1));
+    let scanner = Scanner::new(&rules_of_secrets(Action::Mask)).unwrap();
+    let mut rng = Rng::with_seed(1);
     for (kind, least) in [("{s16}", 750), ("{s24}", 890), ("django-insecure-{j50}", 950)] {
         let layouts = ["DB_PASSWORD=@@\n", "password: @@\n", "SECRET_KEY = '@@'\n", r#"{"password":"@@"}"#];
         let is_hidden = |layout: &&str| {
@@ -115,7 +118,8 @@ fn most_passwords_with_symbols_are_hidden() {
 
 #[test]
 fn a_stream_gives_the_same_text_as_the_whole() {
-    let (scanner, mut rng) = (Scanner::restoring(&rules_of_secrets(Action::Mask)).unwrap(), Rng::with_seed(3));
+    let scanner = Scanner::restoring(&rules_of_secrets(Action::Mask)).unwrap();
+    let mut rng = Rng::with_seed(3);
     let mut samples: Vec<_> = [with_format(&mut rng), tokens(secrets::WITH_NAME, &mut rng)].into_iter().flatten().step_by(19).collect();
     samples.extend(private_keys(&mut rng).into_iter().step_by(2));
     for Sample { text, kind, layout, .. } in samples {

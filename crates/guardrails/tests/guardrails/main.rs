@@ -52,10 +52,12 @@ fn masked(scanner: &Scanner, text: &str) -> String {
 
 #[test]
 fn each_value_is_masked_whole_and_restored() {
-    let (scanner, restoring) = (Scanner::new(&rules(Action::Mask)).unwrap(), Scanner::restoring(&[]).unwrap());
+    let scanner = Scanner::new(&rules(Action::Mask)).unwrap();
+    let restoring = Scanner::restoring(&[]).unwrap();
     for (detector, value) in values() {
         for (before, after) in [("", ""), ("ü: ", ". Next"), ("\"", "\""), ("id 4000 ", ", EUR")] {
-            let (text, mut redactor) = (format!("{before}{value}{after}"), Redactor::new([1; 32]));
+            let text = format!("{before}{value}{after}");
+            let mut redactor = Redactor::new([1; 32]);
             let edited = redactor.edit(&scanner, &text, 0).unwrap_or_else(|| panic!("nothing found in {text}"));
             let placeholder = edited.strip_prefix(before).and_then(|rest| rest.strip_suffix(after)).unwrap_or_else(|| panic!("{edited}"));
             assert_eq!(placeholder, masked(&scanner, &value), "{text}");
@@ -103,7 +105,8 @@ fn look_alikes_pass() {
 
 #[test]
 fn only_the_placeholders_of_this_request_and_key_are_restored() {
-    let (scanner, restoring) = (Scanner::new(&rules(Action::Mask)).unwrap(), Scanner::restoring(&[]).unwrap());
+    let scanner = Scanner::new(&rules(Action::Mask)).unwrap();
+    let restoring = Scanner::restoring(&[]).unwrap();
     let placeholder = masked(&scanner, "a@example.com");
     assert_eq!(Redactor::new([1; 32]).edit(&restoring, &placeholder, 0), None);
     assert_ne!(Redactor::new([2; 32]).edit(&scanner, "a@example.com", 0), Some(placeholder));
@@ -120,7 +123,8 @@ fn a_rule_that_reports_does_not_hide_one_that_blocks() {
 
 #[test]
 fn overlapping_spans_of_a_service_become_one_placeholder() {
-    let (mut redactor, text) = (Redactor::new([1; 32]), "Ann Lee, TG_EMAIL_0123456789AB");
+    let mut redactor = Redactor::new([1; 32]);
+    let text = "Ann Lee, TG_EMAIL_0123456789AB";
     let spans = [(4..7, "LAST".into()), (0..5, "PERSON".into()), (12..17, "PERSON".into()), (5..99, "BEYOND".into())];
     let edited = redactor.edit_spans(&"g".into(), Action::Mask, text, &spans[..3]).unwrap();
     assert!(edited.starts_with("TG_PERSON_") && edited[22..] == text[7..], "{edited}");
@@ -157,7 +161,8 @@ fn event(api: Api, is_json: bool, delta: &str) -> (Value, &'static str) {
 
 /// The deltas that the client gets, and how many of them came before the stream's end.
 fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool, deltas: &[&str]) -> (Vec<String>, usize) {
-    let (mut filter, mut out) = (StreamFilter::new(api, Framing::Events), BytesMut::new());
+    let mut filter = StreamFilter::new(api, Framing::Events);
+    let mut out = BytesMut::new();
     for delta in deltas {
         filter.push(&Bytes::from(format!("data: {}\n\n", event(api, is_json, delta).0)), scanner, redactor, &mut out).unwrap();
     }
@@ -172,7 +177,9 @@ fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool,
 fn a_value_beside_the_delta_is_masked_in_every_event_that_has_it() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
     for field in ["note", "obfuscation"] {
-        let (mut filter, mut redactor, mut out) = (StreamFilter::new(Api::Chat, Framing::Events), Redactor::new([1; 32]), BytesMut::new());
+        let mut filter = StreamFilter::new(Api::Chat, Framing::Events);
+        let mut redactor = Redactor::new([1; 32]);
+        let mut out = BytesMut::new();
         for value in ["plain", "plain", "ann@example.com", "ann@example.com", "plain"] {
             let mut event = event(Api::Chat, false, " word").0;
             event[field] = value.into();
@@ -230,8 +237,10 @@ fn plain_text_waits_for_one_delta_at_most() {
 
 #[test]
 fn a_text_ends_when_a_tool_call_begins() {
-    let (scanner, mut redactor) = (Scanner::restoring(&rules(Action::Mask)).unwrap(), Redactor::new([1; 32]));
-    let (mut filter, mut out) = (StreamFilter::new(Api::Messages, Framing::Events), BytesMut::new());
+    let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
+    let mut redactor = Redactor::new([1; 32]);
+    let mut filter = StreamFilter::new(Api::Messages, Framing::Events);
+    let mut out = BytesMut::new();
     let events = format!("data: {}\n\ndata: {}\n\n", event(Api::Messages, false, "Look").0, event(Api::Messages, true, "{").0);
     filter.push(&events.clone().into(), &scanner, &mut redactor, &mut out).unwrap();
     assert_eq!(out, events);
@@ -239,7 +248,8 @@ fn a_text_ends_when_a_tool_call_begins() {
 
 #[test]
 fn no_part_of_a_blocked_value_is_sent() {
-    let (scanner, mut redactor) = (Scanner::restoring(&rules(Action::Block)).unwrap(), Redactor::new([1; 32]));
+    let scanner = Scanner::restoring(&rules(Action::Block)).unwrap();
+    let mut redactor = Redactor::new([1; 32]);
     let (deltas, _) = filtered(&scanner, &mut redactor, Api::Chat, false, &["Use, ", "5555 5555 ", "5555 44", "44, then", " pay."]);
     assert_eq!((deltas.concat().as_str(), redactor.blocked().is_some()), ("Use, ", true));
 }

@@ -20,7 +20,9 @@ fn events(api: Api, deltas: &[&str], is_signed: bool) -> Vec<Value> {
         Api::Chat => detail(json!({ "text": text })),
         _ => part(json!({ "text": text, "thought": true })),
     };
-    let (mut events, whole, signature) = (deltas.iter().map(delta).collect::<Vec<_>>(), deltas.concat(), is_signed.then_some("c2ln"));
+    let mut events = deltas.iter().map(delta).collect::<Vec<_>>();
+    let whole = deltas.concat();
+    let signature = is_signed.then_some("c2ln");
     events.extend(match api {
         Api::Messages => vec![json!({ "index": 0, "delta": { "signature": signature } })],
         Api::Responses => vec![
@@ -36,8 +38,9 @@ fn events(api: Api, deltas: &[&str], is_signed: bool) -> Vec<Value> {
 
 /// What the client has got before the stream's end.
 fn sent(api: Api, events: &[Value], action: Action, redactor: &mut Redactor) -> String {
-    let (scanner, mut filter, mut out) =
-        (Scanner::restoring(&rules(action)).unwrap(), StreamFilter::new(api, Framing::Events), BytesMut::new());
+    let scanner = Scanner::restoring(&rules(action)).unwrap();
+    let mut filter = StreamFilter::new(api, Framing::Events);
+    let mut out = BytesMut::new();
     for event in events {
         filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, redactor, &mut out).unwrap();
     }
@@ -52,7 +55,8 @@ fn reasoning(api: Api, stream: &str) -> String {
 #[test]
 fn unsigned_reasoning_is_masked_or_blocked() {
     for api in APIS {
-        let (events, mut redactor) = (events(api, &DELTAS, false), Redactor::new([1; 32]));
+        let events = events(api, &DELTAS, false);
+        let mut redactor = Redactor::new([1; 32]);
         let out = sent(api, &events, Action::Mask, &mut redactor);
         let placeholder = crate::masked(&Scanner::new(&rules(Action::Mask)).unwrap(), "ann@example.com");
         assert_eq!(reasoning(api, &out), format!("I could ask {placeholder} about it"), "{api:?}");

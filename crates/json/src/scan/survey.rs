@@ -50,7 +50,8 @@ impl<'a> Survey<'a> {
             return None;
         }
         let word = self.window.get(start.wrapping_sub(self.begin) / BLOCK)?;
-        let (ends, backslashes) = (word.ends >> (start % BLOCK), word.backslashes >> (start % BLOCK));
+        let ends = word.ends >> (start % BLOCK);
+        let backslashes = word.backslashes >> (start % BLOCK);
         // All bits below that of the first end.
         let before = ends.wrapping_sub(1) & !ends;
         (ends != 0).then_some((start + ends.trailing_zeros() as usize, backslashes & before != 0))
@@ -122,7 +123,8 @@ impl<'a> Survey<'a> {
             };
             // Beyond the end, and not only up to it; see `advance`.
             let blocks = ((document.len() - at) / BLOCK + 1).min(GROUP);
-            let (words, mut rare) = (&mut words[..blocks], [0; GROUP]);
+            let words = &mut words[..blocks];
+            let mut rare = [0; GROUP];
             // Text with characters above ASCII usually goes on so. Its encoding is then checked in the same loop, which is a tenth faster.
             let found = match self.foreign {
                 true => note::<S, true>(simd, text, words, &mut rare, &mut self.escaped),
@@ -162,7 +164,9 @@ struct Found {
 /// by byte, and it takes five times as long.
 #[inline(always)]
 fn note<S: Simd, const ENCODING: bool>(simd: S, text: &[u8; TEXT], words: &mut [Word], rare: &mut [u64; GROUP], carry: &mut u64) -> Found {
-    let (mut any_rare, mut union, mut mistakes) = (0, u8x64::splat(simd, 0), u8x64::splat(simd, 0));
+    let mut any_rare = 0;
+    let mut union = u8x64::splat(simd, 0);
+    let mut mistakes = u8x64::splat(simd, 0);
     for ((word, rare), blocks) in words.iter_mut().zip(rare).zip(text.as_chunks::<BLOCK>().0.array_windows()) {
         if ENCODING {
             mistakes |= encoding::mistakes(simd, blocks);
@@ -246,7 +250,9 @@ fn look_up<S: Simd>(simd: S, table: &[u8; 16], halves: u8x64<S>) -> u8x64<S> {
 /// The letters that may follow a backslash, but for `b` and `u`, each at the lower half of its byte. The quote has the same half as `r`, so it
 /// stands at that of [`AFTER_QUOTE`].
 const USUAL_LETTERS: [u8; 16] = {
-    let (letters, mut table, mut at) = (b"\\/fnrt", [0; 16], 0);
+    let letters = b"\\/fnrt";
+    let mut table = [0; 16];
+    let mut at = 0;
     while at < letters.len() {
         table[(letters[at] & 0x0F) as usize] = letters[at];
         at += 1;
@@ -277,7 +283,9 @@ mod tests {
 
     /// The same result, found byte by byte.
     fn plain(bytes: &[u8]) -> (Vec<usize>, Vec<usize>) {
-        let (mut ends, mut backslashes, mut escaped) = (Vec::new(), Vec::new(), false);
+        let mut ends = Vec::new();
+        let mut backslashes = Vec::new();
+        let mut escaped = false;
         for (at, &byte) in bytes.iter().enumerate() {
             if byte == b'\\' {
                 backslashes.push(at);

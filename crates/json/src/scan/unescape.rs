@@ -12,7 +12,8 @@ fn in_blocks<S: Simd>(simd: S, mut rest: &str) -> String {
     loop {
         // A copy of a fixed size takes two instructions, and what it has too much is cut off again.
         let index = if let Some((block, after)) = rest.split_at_checked(BLOCK) {
-            let (length, backslashes) = (out.len(), u8x32::from_slice(simd, block.as_bytes()).simd_eq(b'\\').to_bitmask());
+            let length = out.len();
+            let backslashes = u8x32::from_slice(simd, block.as_bytes()).simd_eq(b'\\').to_bitmask();
             out.push_str(block);
             if backslashes == 0 {
                 rest = after;
@@ -59,7 +60,8 @@ const BLOCK: usize = 32;
 
 /// What each letter stands for after a backslash. A table, because a branch could not be predicted.
 const MEANINGS: [u8; 128] = {
-    let (mut table, mut letter) = ([0; 128], 0_u8);
+    let mut table = [0; 128];
+    let mut letter = 0_u8;
     while letter < 128 {
         table[letter as usize] = match letter {
             b'b' => 0x08,

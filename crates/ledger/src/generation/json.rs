@@ -109,7 +109,8 @@ impl<'a> From<&'a LineItem> for Item<'a> {
 
 impl<'a> From<&'a Generation> for Data<'a> {
     fn from(generation: &'a Generation) -> Data<'a> {
-        let (usage, itemization) = (&generation.usage, &generation.itemization);
+        let usage = &generation.usage;
+        let itemization = &generation.itemization;
         let quantity = |unit: &str| itemization.items.iter().find(|item| item.unit == unit).map(|item| item.quantity);
         Data {
             id: &generation.id,

@@ -45,8 +45,13 @@ impl UnixMillis {
 impl fmt::Display for UnixMillis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = self.to_utc();
-        let (year, month, day) = (time.year(), time.month(), time.day());
-        let (hour, minute, second, millis) = (time.hour(), time.minute(), time.second(), time.nanosecond() / 1_000_000);
+        let year = time.year();
+        let month = time.month();
+        let day = time.day();
+        let hour = time.hour();
+        let minute = time.minute();
+        let second = time.second();
+        let millis = time.nanosecond() / 1_000_000;
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
     }
 }

@@ -107,7 +107,8 @@ fn a_discount_is_a_line_item() {
 #[test]
 fn a_reported_cost_replaces_the_total() {
     for (reported, mismatch) in [("0.5", true), ("0.07", false), ("0.01", true)] {
-        let (mut invoice, reported) = (invoice(&prices(), THOUSAND_EACH, &[("teleport", 2)], &[]), Money::parse_usd(reported).unwrap());
+        let mut invoice = invoice(&prices(), THOUSAND_EACH, &[("teleport", 2)], &[]);
+        let reported = Money::parse_usd(reported).unwrap();
         invoice.compare(reported);
         invoice.adjust_to(reported);
         let Invoice { charge, itemization } = invoice;

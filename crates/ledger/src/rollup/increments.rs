@@ -50,7 +50,9 @@ impl Increments {
 
     /// Adds a generation.
     pub fn add(&mut self, record: &Generation) {
-        let (mut facets, totals, day) = (Facets::of(record), UsageTotals::of(record), Period::day_of(record.created_ms));
+        let mut facets = Facets::of(record);
+        let totals = UsageTotals::of(record);
+        let day = Period::day_of(record.created_ms);
         if let (Some(users), Some(user)) = (&mut self.users, record.external_user.as_deref().filter(|user| !user.is_empty())) {
             let user = if users.admits(&record.key, user, day) { user } else { OTHER };
             let facets = Facets { user: user.into(), region: Arc::clone(&facets.region), ..facets.owner() };
@@ -113,10 +115,12 @@ impl DistinctNames {
             return false;
         }
         if day.number() > self.day {
-            (self.day, self.count) = (day.number(), 0);
+            self.day = day.number();
+            self.count = 0;
             self.seen.clear();
         }
-        let (seen, name) = (self.seen.entry(Arc::clone(key)).or_default(), self.hasher.hash_one(name));
+        let seen = self.seen.entry(Arc::clone(key)).or_default();
+        let name = self.hasher.hash_one(name);
         if seen.len() >= self.per_key || self.count >= NAMES_IN_ALL {
             return seen.contains(&name);
         }
@@ -175,8 +179,8 @@ mod tests {
     fn line_items_add_up_by_unit_and_rate() {
         let mut increments = Increments::default();
         for (app, picodollars, is_byok) in [("a", 2, false), ("b", 2, true), ("a", 3, false)] {
-            let (mut record, rate) =
-                (Generation { app_title: Some(app.into()), is_byok, ..generation() }, Rate::from_picodollars(picodollars));
+            let mut record = Generation { app_title: Some(app.into()), is_byok, ..generation() };
+            let rate = Rate::from_picodollars(picodollars);
             record.itemization.items =
                 vec![LineItem { unit: "a@b".into(), quantity: 10, rate: Some(rate), amount: rate.times(10), source: None }];
             increments.add(&record);

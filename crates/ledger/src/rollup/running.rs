@@ -87,7 +87,8 @@ impl RecentTotals {
     /// Adds a generation.
     pub fn add<'a>(&mut self, one: impl Into<Addend<'a>>) {
         let one = one.into();
-        let (over, totals) = (TotalsKey::of(&one), UsageTotals::of(one));
+        let over = TotalsKey::of(&one);
+        let totals = UsageTotals::of(one);
         let same =
             |fresh: &Fresh| fresh.over == over && (over.texts == 0 || (&*fresh.facets.app, &*fresh.facets.tags) == (one.app, one.tags));
         match self.rows.entry(self.hasher.hash_one(over), same, |fresh| self.hasher.hash_one(fresh.over)) {

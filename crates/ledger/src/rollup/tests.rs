@@ -87,7 +87,8 @@ proptest! {
         elsewhere in any::<bool>(),
     ) {
         // As on an edge: an endpoint or a key usually has the same text at the same address.
-        let (endpoints, keys) = (std::array::from_fn::<Arc<str>, 12, _>(|at| format!("e{at}").into()), ["k", "l", "m"].map(Arc::<str>::from));
+        let endpoints = std::array::from_fn::<Arc<str>, 12, _>(|at| format!("e{at}").into());
+        let keys = ["k", "l", "m"].map(Arc::<str>::from);
         let base = generation();
         let records: Vec<Generation> = records
             .into_iter()
@@ -98,7 +99,8 @@ proptest! {
                 Generation { created_ms: hour * HOUR_MS, endpoint: Arc::clone(&endpoints[endpoint]), key, charged, app_title, ..base.clone() }
             })
             .collect();
-        let (mut together, mut alone) = (RunningTotals::default(), Rollups::default());
+        let mut together = RunningTotals::default();
+        let mut alone = Rollups::default();
         let (first, last) = records.split_at(records.len() / 2);
         first.iter().for_each(|record| together.add(record));
         if looked {

@@ -66,7 +66,8 @@ fn callers() -> Row {
     let quantile = |of: &str, share: &str| {
         format!("histogram_quantile({share}, sum by (le) (rate({of}_bucket{{region=~\"$region\"}}[$__rate_interval])))")
     };
-    let (first_token, overhead) = ("tidegate_edge_first_token_seconds", "tidegate_edge_overhead_seconds");
+    let first_token = "tidegate_edge_first_token_seconds";
+    let overhead = "tidegate_edge_overhead_seconds";
     Row {
         title: "Client experience",
         panels: vec![

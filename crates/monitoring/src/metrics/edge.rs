@@ -67,7 +67,11 @@ pub(super) const RESPONSES: Section = Section {
             &["provider", "endpoint", "result"],
             "Sampled responses: `valid`, or their [defect](../guides/quality.md#signals).",
         ),
-        gauge("tidegate_split_stopped", &["experiment"], "1 while a [split](../guides/experiments.md#splits) is stopped because of a limit."),
+        gauge(
+            "tidegate_split_stopped",
+            &["experiment"],
+            "1 while a [split](../guides/experiments.md#splits) is stopped because of a limit.",
+        ),
     ],
 };
 

@@ -60,7 +60,8 @@ impl Metric<'_> {
 
 impl Ratio {
     pub(super) fn of(groups: &Groups, metric: Metric<'_>) -> Self {
-        let (mut parts, mut conversations) = ([(0.0, 0.0); GROUPS as usize], 0.0);
+        let mut parts = [(0.0, 0.0); GROUPS as usize];
+        let mut conversations = 0.0;
         for (number, group) in groups {
             let part = metric.of(group);
             parts[usize::from(number % GROUPS)] = part;

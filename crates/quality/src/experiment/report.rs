@@ -242,7 +242,9 @@ impl ExperimentReport {
         } else {
             format!("{} days", from_seconds / DAY_SECONDS)
         };
-        let (value, low, high) = (dollars(usd.value), dollars(usd.low), dollars(usd.high));
+        let value = dollars(usd.value);
+        let low = dollars(usd.low);
+        let high = dollars(usd.high);
         format!("Monthly saving with only the candidate: {value} ({low} to {high}), extrapolated from {time} of traffic.")
     }
 
@@ -289,7 +291,8 @@ impl Comparison {
             Metric::Score(name) => (format!("score:{name}"), format!("Score: {name}"), Unit::Score),
         };
         let estimate = |one: &Ratio| (one.conversations >= LEAST_CONVERSATIONS).then(|| pair.estimate(one, Z));
-        let (baseline, candidate) = (estimate(&pair.baseline), estimate(&pair.candidate));
+        let baseline = estimate(&pair.baseline);
+        let candidate = estimate(&pair.candidate);
         let change = baseline.and(candidate).and_then(|_| pair.change(Z));
         let same = if matches!(unit, Unit::Usd | Unit::Seconds) { 1.0 } else { 0.0 };
         let higher_is_better = matches!(metric, Metric::Judge | Metric::Score(_));

@@ -27,7 +27,8 @@ impl Sketch {
     }
 
     pub(super) fn count(&self) -> f64 {
-        let (all, empty) = (REGISTERS as f64, self.0.iter().filter(|rank| **rank == 0).count());
+        let all = REGISTERS as f64;
+        let empty = self.0.iter().filter(|rank| **rank == 0).count();
         if empty == REGISTERS {
             return 0.0;
         }

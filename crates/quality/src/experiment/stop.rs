@@ -55,7 +55,8 @@ fn breach(periods: &[Tally], Experiment { limits, .. }: &Experiment) -> Option<S
         (Metric::Cost, ("cost", limits.cost), "the cost per conversation", 50.0),
     ];
     checks.into_iter().find_map(|(metric, (name, limit), what, least)| {
-        let (pair, is_share) = (Pair::of(periods, metric), matches!(metric, Metric::Errors | Metric::Invalid));
+        let pair = Pair::of(periods, metric);
+        let is_share = matches!(metric, Metric::Errors | Metric::Invalid);
         if pair.conversations() < least {
             // With a high share, there may never be a baseline.
             let own = (is_share && pair.candidate.conversations >= least).then(|| pair.estimate(&pair.candidate, BEYOND_DOUBT))?;

@@ -34,7 +34,8 @@ fn defects_and_what_only_looks_like_them_whole_and_streamed() {
     let asking = |text: &str| json!({ "messages": [{ "role": "user", "content": text }] });
     let user = json!({ "role": "user", "content": "Go on." });
     let after = |text: &str| json!({ "messages": [user, { "role": "assistant", "content": text }, user] });
-    let (limit, looping) = (json!({ "max_tokens": 100 }), format!("So {}the ti", "the tide turns. ".repeat(30)));
+    let limit = json!({ "max_tokens": 100 });
+    let looping = format!("So {}the ti", "the tide turns. ".repeat(30));
     let counting: String = (0..400).map(|number| format!("{number}, ")).collect();
     let cases = [
         (json!({}), "Fine.", "stop", 2, None),

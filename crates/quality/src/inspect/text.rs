@@ -4,7 +4,8 @@
 pub(super) fn repeated_tail(text: &str, least: usize) -> Option<Vec<&str>> {
     let tail: Vec<u8> = text.bytes().rev().take(TAIL).collect();
     // Knuth, Morris and Pratt: a prefix minus its longest border is its shortest period.
-    let (mut borders, mut period) = (vec![0; tail.len()], None);
+    let mut borders = vec![0; tail.len()];
+    let mut period = None;
     for at in 1..tail.len() {
         let mut border = borders[at - 1];
         while border > 0 && tail[at] != tail[border] {

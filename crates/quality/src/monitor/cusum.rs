@@ -159,7 +159,8 @@ impl Recovery {
     /// Returns the evidence so far.
     pub(super) fn add(&mut self, trial: Trial, baseline: f64, odds_ratio: f64) -> f64 {
         if let Some((voter, evidence)) = entry(&mut self.0, |(voter, _)| *voter == trial.voter) {
-            (*voter, *evidence) = (trial.voter, (*evidence - Counts::of(trial.has_failed).evidence(baseline, odds_ratio)).max(FLOOR));
+            *voter = trial.voter;
+            *evidence = (*evidence - Counts::of(trial.has_failed).evidence(baseline, odds_ratio)).max(FLOOR);
         }
         let sum = without_lowest(self.0.iter().map(|(_, evidence)| *evidence));
         if sum <= 0.0 {

@@ -72,7 +72,8 @@ impl Track {
 
     /// The first samples are averaged. Later ones move the median by a small step.
     pub(super) fn learn_ratio(&mut self, ratio: f64) {
-        let (median, count) = (self.median.0, self.median.1.saturating_add(1));
+        let median = self.median.0;
+        let count = self.median.1.saturating_add(1);
         let step = (ratio.ln() - median) / f64::from(count);
         self.median = (median + if count <= MEDIAN_SAMPLES { step } else { MEDIAN_STEP.copysign(step) }, count);
     }

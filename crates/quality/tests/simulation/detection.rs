@@ -55,7 +55,8 @@ impl World {
 
     fn sample(&mut self, tenant: &str, endpoint: u64, has_failed: bool) -> Sample {
         let response = Some(Inspected { check: Check::Tools, defect: has_failed.then_some(Defect::InvalidToolCall), cost: 0.01 });
-        let (tenant, conversation) = (tenant.to_owned(), self.rng.u32(..));
+        let tenant = tenant.to_owned();
+        let conversation = self.rng.u32(..);
         Sample { endpoint, tenant, is_workspace: true, is_pinned: self.is_pinned, conversation, response, ..Sample::default() }
     }
 
@@ -183,7 +184,8 @@ fn a_tenant_cannot_hide_a_fault_with_easy_requests() {
 
 #[test]
 fn a_harder_workload_is_not_blamed_on_an_endpoint() {
-    let (mut ever, mut still) = (0, 0);
+    let mut ever = 0;
+    let mut still = 0;
     for seed in 0..100 {
         let mut world = World::new(seed, &[0.01; 3]);
         world.run(3_000, 0.0);
@@ -245,7 +247,8 @@ fn lost_cache_hits_raise_the_price_and_inflated_counts_only_alert() {
 
 #[test]
 fn a_new_leader_keeps_a_finding_until_the_recovery_and_then_has_an_incident() {
-    let (mut world, mut stored) = (World::new(1, &[0.0]), std::collections::BTreeMap::<String, Vec<u8>>::new());
+    let mut world = World::new(1, &[0.0]);
+    let mut stored = std::collections::BTreeMap::<String, Vec<u8>>::new();
     for is_faulty in [true, true, false] {
         let now_ms = 1_000_000 * (stored.len() as u64 + 1);
         let mut analysis = Analysis::restore(stored.iter().map(|(key, value)| (&**key, &**value)), now_ms);

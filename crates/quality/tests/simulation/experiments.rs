@@ -59,15 +59,18 @@ fn traffic_at(experiment: &Experiment, [baseline, candidate]: [Truth; 2], conver
         let size = (0.7 * normal(rng) - 0.245).exp();
         let variants = if experiment.shadow.is_some() { vec![Variant::Baseline, Variant::Candidate] } else { vec![assigned.variant] };
         for variant in variants {
-            let (truth, assignment) = (if variant == Variant::Baseline { baseline } else { candidate }, assigned.on(variant));
-            let (is_troubled, slowness) = (rng.f64() < 2.0 * truth.errors, normal(rng));
+            let truth = if variant == Variant::Baseline { baseline } else { candidate };
+            let assignment = assigned.on(variant);
+            let is_troubled = rng.f64() < 2.0 * truth.errors;
+            let slowness = normal(rng);
             for _ in 0..turns {
                 let latency = Some(Duration::from_secs_f64(truth.latency * (0.5 * slowness + 0.5 * normal(rng)).exp()));
                 let cost = truth.cost / 4.0 * size * (0.5 + rng.f64());
                 tally.add(assignment, Outcome { cost, is_error: is_troubled && rng.bool(), latency, first_token: None });
             }
             tally.add_inspected(assignment, rng.f64() >= truth.invalid);
-            let (group, score) = (assignment.group(), Some(("solved".to_owned(), f64::from(u8::from(rng.f64() < truth.score)))));
+            let group = assignment.group();
+            let score = Some(("solved".to_owned(), f64::from(u8::from(rng.f64() < truth.score))));
             feedback.push(Feedback {
                 experiment: experiment.id(),
                 variant,
@@ -257,7 +260,8 @@ fn a_split_stops_only_beyond_its_limits() {
     let experiments = [split(0.3)];
     for (candidate, expected) in cases {
         for seed in 0..5 {
-            let (mut analysis, mut rng) = (finalized(), Rng::with_seed(seed));
+            let mut analysis = finalized();
+            let mut rng = Rng::with_seed(seed);
             (1..60).for_each(|now_ms| analysis.take(&traffic(&experiments[0], candidate, 20, &mut rng), &experiments, now_ms));
             let reason = analysis.report(&experiments[0], 0).reason;
             assert_eq!(reason.as_deref().map(|reason| &reason[..expected.map_or(0, str::len)]), expected, "seed {seed}: {reason:?}");
@@ -298,7 +302,9 @@ fn a_promoted_candidate_that_breaks_is_stopped() {
 
 #[test]
 fn a_late_fault_stops_a_split_with_much_good_data() {
-    let (experiments, mut analysis, mut rng) = ([split(0.5)], finalized(), Rng::with_seed(1));
+    let experiments = [split(0.5)];
+    let mut analysis = finalized();
+    let mut rng = Rng::with_seed(1);
     analysis.take(&traffic(&experiments[0], BASELINE, 8_000, &mut rng), &experiments, 1);
     analysis.take(&traffic(&experiments[0], Truth { invalid: 0.9, ..BASELINE }, 100, &mut rng), &experiments, 7_200_000);
     assert_eq!(analysis.report(&experiments[0], 0).status, Status::Stopped);
@@ -317,7 +323,9 @@ fn few_conversations_are_not_enough_data_however_many_requests_they_have() {
 #[test]
 fn the_saving_is_that_of_all_eligible_traffic_in_30_days() {
     for experiment in [split(0.3), shadow(u64::MAX)] {
-        let (experiments, mut analysis, mut rng) = ([experiment], finalized(), Rng::with_seed(1));
+        let experiments = [experiment];
+        let mut analysis = finalized();
+        let mut rng = Rng::with_seed(1);
         for now_ms in [1, 1 + 86_400_000] {
             let copied = if experiments[0].shadow.is_some() { 200 } else { 1_000 };
             let mut report = traffic(&experiments[0], CHEAPER, copied, &mut rng);
@@ -347,7 +355,9 @@ fn repeated_feedback_replaces_the_earlier_and_a_fifth_name_is_reported() {
 
 #[test]
 fn shadow_traffic_ends_with_its_budget_or_its_date() {
-    let (experiments, mut analysis, mut report) = ([shadow(1_000_000)], Analysis::default(), Report::default());
+    let experiments = [shadow(1_000_000)];
+    let mut analysis = Analysis::default();
+    let mut report = Report::default();
     report.tallies.entry(experiments[0].id()).or_default().spent = 0.6;
     let statuses = [1, 2].map(|now_ms| (analysis.take(&report, &experiments, now_ms), analysis.report(&experiments[0], now_ms).status).1);
     assert_eq!(statuses, [Status::Running, Status::Ended]);

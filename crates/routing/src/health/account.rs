@@ -191,7 +191,8 @@ mod tests {
         assert!(account.admit(second(303)) && account.admit(second(303)));
 
         account.block(second(900), BlockReason::KeyLeaked);
-        let (earlier, account) = (&account, account.to_try_again());
+        let earlier = &account;
+        let account = account.to_try_again();
         // The old secret is rejected once more, after it was replaced.
         earlier.block(Timestamp(u64::MAX), BlockReason::Unauthorized);
         assert_eq!((account.blocked(second(304)), account.block_reason().unwrap().1), (None, BlockReason::KeyLeaked));

@@ -62,7 +62,8 @@ impl PeakEwma {
 
     /// The estimate now, in seconds.
     pub(crate) fn get(&self, settings: &Settings, now: Timestamp) -> Option<f64> {
-        let ((peak, at), base) = (self.peak?, self.base.get()?);
+        let (peak, at) = self.peak?;
+        let base = self.base.get()?;
         let idle = now.seconds_since(at) / settings.first_token_fall.as_secs_f64();
         Some(if peak <= base || idle < FRESH { peak } else { base + (peak - base) * (-idle).exp() })
     }

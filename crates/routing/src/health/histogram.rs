@@ -249,7 +249,8 @@ mod tests {
 
     #[test]
     fn a_recorder_empties_into_what_it_was_told() {
-        let (mut recorder, values) = (Recorder::default(), [1.0, 1.0, 30.0, 7_000.0]);
+        let mut recorder = Recorder::default();
+        let values = [1.0, 1.0, 30.0, 7_000.0];
         values.iter().for_each(|value| recorder.record(*value));
         assert_eq!(recorder.take(), of(&values));
         assert!(recorder.take().is_empty());
@@ -263,7 +264,9 @@ mod tests {
         #[test]
         fn merging_is_exact_in_any_order_and_grouping(a in values(), b in values(), c in values()) {
             let all = of(&[a.clone(), b.clone(), c.clone()].concat());
-            let (a, b, c) = (of(&a), of(&b), of(&c));
+            let a = of(&a);
+            let b = of(&b);
+            let c = of(&c);
             let mut left = a.clone();
             left.merge(&b);
             left.merge(&c);

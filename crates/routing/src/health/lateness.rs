@@ -132,7 +132,8 @@ impl Usual {
         self.size += (size - self.size) * weight;
         self.samples = (self.samples + 1).min(MEMORY);
         self.late = self.late << 1 | u8::from(is_late);
-        (self.last, self.last_seconds) = (now, seconds);
+        self.last = now;
+        self.last_seconds = seconds;
     }
 }
 
@@ -159,7 +160,8 @@ mod tests {
     #[test]
     fn long_requests_are_no_delay_while_later_ones_are_on_time() {
         for (has_other_traffic, is_delayed) in [(true, false), (false, true)] {
-            let (mut lateness, settings) = (Lateness::default(), Settings::default());
+            let mut lateness = Lateness::default();
+            let settings = Settings::default();
             let mut add = |seconds, second: u64| lateness.first_token(seconds, 100, &settings, Timestamp(second * 1_000_000));
             (1..=if has_other_traffic { 60 } else { 30 }).for_each(|second| add(0.5, second));
             (61..=65).for_each(|second| add(25.0, second));

@@ -85,7 +85,8 @@ impl Limiter {
 impl Course {
     /// The next limit, or `None` if it stays.
     fn step(&self, limit: f64, settings: &Settings) -> Option<f64> {
-        let (short, long) = (self.short.get()?, self.long.get()?);
+        let short = self.short.get()?;
+        let long = self.long.get()?;
         let gradient = (settings.limit_tolerance * long / short.max(LEAST_SECONDS)).clamp(0.5, 1.0);
         let busiest = f64::from(self.busiest);
         let slower = gradient < 1.0;
@@ -138,11 +139,15 @@ mod tests {
     /// Offers 10 requests a second for 5 minutes; each takes 10 s. Returns the shares that were turned away by the limit and refused by the
     /// provider in the last 2 minutes.
     fn offer(seed: u64, refuses: impl Fn(usize, &mut fastrand::Rng) -> bool) -> (f64, f64) {
-        let (settings, mut rng) = (Settings::default(), fastrand::Rng::with_seed(seed));
-        let (mut limiter, mut ends) = (Limiter::new(&settings), std::collections::VecDeque::new());
-        let (mut skipped, mut refused) = (0, 0);
+        let settings = Settings::default();
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut limiter = Limiter::new(&settings);
+        let mut ends = std::collections::VecDeque::new();
+        let mut skipped = 0;
+        let mut refused = 0;
         for tick in 0..3_000_u64 {
-            let (now, counts) = (Timestamp(tick * 100_000), u32::from(tick >= 1_800));
+            let now = Timestamp(tick * 100_000);
+            let counts = u32::from(tick >= 1_800);
             ends.retain(|end| *end > tick);
             let in_flight = ends.len() as u32 + 1;
             if in_flight > limiter.limit() {

@@ -51,7 +51,8 @@ impl Refusals {
             return Reaction::None;
         };
         count.refusals += 1;
-        let (refusals, attempts) = (f64::from(count.refusals), f64::from(attempts.wrapping_sub(count.attempts_before).max(count.refusals)));
+        let refusals = f64::from(count.refusals);
+        let attempts = f64::from(attempts.wrapping_sub(count.attempts_before).max(count.refusals));
         let background = self.background.filter(|(_, found)| now.since(*found) < BACKGROUND_LIFETIME).map_or(0.0, |(share, _)| share);
         if now.since(count.began) < settings.limit_step || !is_clearly_above(background + TOLERATED_SHARE, refusals, attempts) {
             return Reaction::None;
@@ -60,7 +61,9 @@ impl Refusals {
 
         let begun = Episode { limit_before: limit, load_before: None, attempts: 0.0, refusals: 0.0, backed_off: now };
         let mut episode = self.episode.take().filter(|episode| now.since(episode.backed_off) < EPISODE_GAP).unwrap_or(begun);
-        (episode.attempts, episode.refusals, episode.backed_off) = (episode.attempts + attempts, episode.refusals + refusals, now);
+        episode.attempts = episode.attempts + attempts;
+        episode.refusals = episode.refusals + refusals;
+        episode.backed_off = now;
         let load = f64::from(in_flight);
         if episode.load_before.is_some_and(|before| load <= LOWER_LOAD * before) {
             self.background = Some((episode.refusals / episode.attempts, now));

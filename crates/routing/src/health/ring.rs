@@ -21,7 +21,8 @@ impl<T: Default, const N: usize> Ring<T, N> {
         let epoch = epoch(slot_micros, now);
         let (of, slot) = &mut self.slots[(epoch % N as u64) as usize];
         if *of != epoch {
-            (*of, *slot) = (epoch, T::default());
+            *of = epoch;
+            *slot = T::default();
         }
         slot
     }

@@ -82,7 +82,8 @@ pub(crate) fn percentiles<'a>(sketches: impl IntoIterator<Item = &'a Sketch>) ->
 fn bucket_of(value: f64) -> usize {
     // A value that makes no sense lands in the first or the last bucket: `max` drops NaN.
     let bits = (value * (1.0 / LOWEST)).max(1.0).to_bits();
-    let (doublings, mantissa) = ((bits >> 52) as usize - 1_023, bits << 12);
+    let doublings = (bits >> 52) as usize - 1_023;
+    let mantissa = bits << 12;
     let steps = STEPS.iter().filter(|step| mantissa >= step.to_bits() << 12).count();
     (doublings * (STEPS.len() + 1) + steps).min(BUCKETS - 1)
 }

@@ -110,7 +110,8 @@ impl<'a> Survey<'a> {
     fn pooled_delay(&self, index: EndpointIndex, phase: Phase) -> Option<Delay> {
         let all = self.of_provider(index, phase);
         let late = || all.iter().filter(|sample| sample.streak > 0);
-        let (endpoints, samples) = (late().count(), late().map(|sample| sample.streak).sum::<u32>());
+        let endpoints = late().count();
+        let samples = late().map(|sample| sample.streak).sum::<u32>();
         if endpoints < LEAST_LATE_ENDPOINTS || samples < LEAST_LATE_SAMPLES || endpoints * 4 < all.len() * 3 {
             return None;
         }

@@ -106,7 +106,8 @@ impl Rank {
         let model = u32::from(self.model) << 20;
         let tier = u32::from(self.tier) << 2;
         let nearly = if self.nearly { NEARLY } else { 0 };
-        let (end, on_demand) = (u32::from(pushed_to_the_end || self.is_last_resort), u32::from(!self.provisioned));
+        let end = u32::from(pushed_to_the_end || self.is_last_resort);
+        let on_demand = u32::from(!self.provisioned);
         match self.listed {
             Some(listed) => model | u32::from(listed) << 4 | nearly | tier | end << 1 | on_demand,
             None => end << 28 | model | nearly | tier | on_demand,

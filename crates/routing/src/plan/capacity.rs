@@ -29,7 +29,9 @@ impl Plan {
         self.held_back.retain(|account| *account != (endpoint, credential));
         self.tried_credentials.retain(|account| *account != (endpoint, credential));
         self.max_attempts = self.max_attempts.max(self.attempts.saturating_add(1));
-        (self.decision.stopped, self.same_endpoint, self.skips_retry_budget) = (None, None, true);
+        self.decision.stopped = None;
+        self.same_endpoint = None;
+        self.skips_retry_budget = true;
     }
 
     /// The account whose rate limit ends first, of those that this request could use.

@@ -233,7 +233,8 @@ impl Plan {
         mut visit: impl FnMut(Usable),
     ) -> Result<(), Gate> {
         let endpoint = snapshot.endpoint(index);
-        let (mut has_usable, mut otherwise) = (false, Gate::CredentialsTried);
+        let mut has_usable = false;
+        let mut otherwise = Gate::CredentialsTried;
         let mut back: Option<(Timestamp, BlockReason)> = None;
         for (credential, account) in snapshot.provider(endpoint.provider()).credentials() {
             if account.weight() == 0 || self.tried_credentials.contains(&(index, credential)) {

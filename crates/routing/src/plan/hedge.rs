@@ -44,7 +44,9 @@ impl Plan {
             return None;
         }
         let waiting = self.running.take();
-        let (untouched, same_endpoint, budget_free) = (self.candidates.clone(), self.same_endpoint.take(), self.skips_retry_budget);
+        let untouched = self.candidates.clone();
+        let same_endpoint = self.same_endpoint.take();
+        let budget_free = self.skips_retry_budget;
         for candidate in self.candidates.iter_mut().filter(|one| !elsewhere(one.endpoint) && one.state == CandidateState::Untried) {
             candidate.state = CandidateState::Tried;
         }

@@ -833,7 +833,8 @@ proptest! {
             let endpoint = sticky.filter(|at| *at < prices.len()).map(|at| EndpointIndex::new(at as u32));
             intent.affinity = Some(Affinity { key: seed, endpoint, placement: crate::Placement::MemoryThenRandom });
             let Ok(mut plan) = Plan::new(&world.snapshot, intent) else { continue };
-            let (mut seen, mut paid) = (Vec::new(), 0);
+            let mut seen = Vec::new();
+            let mut paid = 0;
             while let Next::Attempt(attempt) = world.next(&mut plan) {
                 let pair = (attempt.endpoint, attempt.credential);
                 // A last resort is asked again after it has turned the request away.

@@ -413,7 +413,8 @@ impl Plan {
         end: AttemptEnd,
         now: Timestamp,
     ) -> AttemptEnd {
-        let (settings, watch) = (snapshot.settings(), &mut running.watch);
+        let settings = snapshot.settings();
+        let watch = &mut running.watch;
         let Some(scopes) = health.scopes(attempt.endpoint) else { return end };
         let phase = if running.first_token_known { Phase::Stream } else { Phase::Start };
         match end {

@@ -61,7 +61,8 @@ fn balanced_lets_price_and_speed_both_move_traffic() {
         }
         world.share("cheap", 4_000, mode(Mode::Balanced))
     };
-    let (faster, slower) = (measured(100, 20), measured(20, 100));
+    let faster = measured(100, 20);
+    let slower = measured(20, 100);
     assert!(faster > 0.85, "cheaper and faster: {faster}");
     assert!((0.3..0.7).contains(&slower), "cheaper and slower: {slower}");
 }
@@ -203,7 +204,8 @@ fn a_conversation_stays_where_its_prompt_is_cached_unless_that_endpoint_is_poor(
 fn edge(dear: u64, seed: u64) -> World {
     let mut endpoints = prices(&[("cheap", 1_000_000), ("dear", dear)]);
     endpoints.iter_mut().for_each(|endpoint| endpoint.price.cache_read = Some(100_000));
-    let (world, mut rng) = (World::new(endpoints), Rng::with_seed(seed));
+    let world = World::new(endpoints);
+    let mut rng = Rng::with_seed(seed);
     for name in ["cheap", "dear"] {
         for _ in 0..rng.u32(1..100) {
             world.observe_outcome(name, &success(Duration::from_millis(rng.u64(300..900)), rng.u32(80..120)));
@@ -218,7 +220,8 @@ fn edges_place_conversations_alike_and_keep_the_shares_by_price() {
         [(Mode::Balanced, 1, 0.5), (Mode::Balanced, 3, 0.9), (Mode::Simple, 2, 0.8), (Mode::Exacto, 2, 0.8), (Mode::Price, 2, 0.94)];
     for (mode, multiple, share) in cases {
         let edges: Vec<World> = (0..4).map(|seed| edge(multiple * 1_000_000, seed)).collect();
-        let (mut moves, mut cheap) = (0, 0);
+        let mut moves = 0;
+        let mut cheap = 0;
         for key in 0..1_000 {
             let turn = |(at, edge): (u64, &World)| {
                 // What an edge remembers may be out of date.

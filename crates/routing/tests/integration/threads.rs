@@ -36,7 +36,10 @@ fn concurrent_requests_keep_every_promise() {
 
     thread::scope(|scope| {
         for worker in 0..8_u64 {
-            let (snapshot, health, running, probes) = (&snapshot, &health, &running, &probes);
+            let snapshot = &snapshot;
+            let health = &health;
+            let running = &running;
+            let probes = &probes;
             scope.spawn(move || {
                 for request in 0..2_000_u64 {
                     let seed = worker * 2_000 + request;

@@ -23,13 +23,15 @@ fn snapshot() -> Snapshot {
 
 /// Five minutes with ten requests a second, of which the first endpoint fails all for so long. What an observer makes of it.
 fn observe(fails: std::ops::Range<u64>, seed: u64) -> (Observer, Timestamp) {
-    let (snapshot, mut observer) = (snapshot(), Observer::default());
+    let snapshot = snapshot();
+    let mut observer = Observer::default();
     let health = Health::new(&snapshot, None);
     let model = snapshot.model("author/model").expect("it is declared");
     // Past the first minutes of a process.
     let start = 1_000;
     for tenth in 0..=3_000_u64 {
-        let (second, now) = (tenth / 10, Timestamp((start * 10 + tenth) * 100_000));
+        let second = tenth / 10;
+        let now = Timestamp((start * 10 + tenth) * 100_000);
         if tenth % 10 == 0 {
             observer.look(&health, EndpointIndex::new(0), false, Judge::Here, now);
         }

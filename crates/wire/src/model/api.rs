@@ -101,7 +101,8 @@ pub enum Framing {
 impl Framing {
     /// Splits whole events, as this crate writes them, into single ones. Each keeps what separates it from the next.
     pub fn events(self, chunk: &Bytes) -> impl Iterator<Item = Bytes> {
-        let (mut start, mut line) = (0, 0);
+        let mut start = 0;
+        let mut line = 0;
         memchr::memchr_iter(b'\n', chunk).map(|at| at + 1).chain([chunk.len()]).filter_map(move |end| {
             let is_blank = chunk[std::mem::replace(&mut line, end)..end].trim_ascii().is_empty();
             let is_end = self == Self::Array || is_blank || end == chunk.len();

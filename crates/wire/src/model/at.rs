@@ -35,7 +35,8 @@ mod tests {
 
     #[test]
     fn places_are_named_as_they_are_written() {
-        let (contents, part) = (At::Top("contents"), "functionCall");
+        let contents = At::Top("contents");
+        let part = "functionCall";
         let place = At::Element(&contents, 2);
         assert_eq!(At::JsonField(&place, part).to_string(), "contents[2].functionCall");
     }

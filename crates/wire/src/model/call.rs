@@ -161,7 +161,8 @@ impl ChatCall {
             return Err(cursor.wrong_text().map_or(no_object, not_json));
         }
         let mut fields = Vec::with_capacity(USUAL_FIELDS);
-        let (mut messages, mut tools) = (None, Tools::default());
+        let mut messages = None;
+        let mut tools = Tools::default();
         let mut object = cursor.enter_object().map_err(not_json)?;
         while let Some(key) = cursor.next_key(&mut object).map_err(not_json)? {
             check_field(key, fields.len(), &body)?;

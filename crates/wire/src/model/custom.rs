@@ -229,7 +229,8 @@ mod tests {
 
     /// The text that is read from arguments that arrive in chunks of this length.
     fn read(arguments: &str, length: usize) -> String {
-        let (mut reader, mut text) = (InputReader::default(), String::from("\""));
+        let mut reader = InputReader::default();
+        let mut text = String::from("\"");
         let characters: Vec<char> = arguments.chars().collect();
         for chunk in characters.chunks(length) {
             let mut out = BytesMut::new();

@@ -76,7 +76,8 @@ mod tests {
     proptest! {
         #[test]
         fn behaves_like_a_searched_list(steps in prop::collection::vec((prop::bool::weighted(0.6), 0..8_u8), 0..300)) {
-            let (mut queue, mut list) = (KeyedQueue::default(), Vec::new());
+            let mut queue = KeyedQueue::default();
+            let mut list = Vec::new();
             for (value, (pushes, key)) in steps.into_iter().enumerate() {
                 if pushes {
                     queue.push(key, value);

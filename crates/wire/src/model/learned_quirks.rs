@@ -136,7 +136,8 @@ fn names(said: &str, name: &str) -> bool {
 
 fn is_named(said: &str, name: &str) -> bool {
     said.match_indices(name).any(|(at, _)| {
-        let (before, after) = (&said[..at], &said[at + name.len()..]);
+        let before = &said[..at];
+        let after = &said[at + name.len()..];
         let quote = |c: Option<char>| matches!(c, Some('"' | '\'' | '`'));
         // Some vendors write `body.store`, and quotes inside JSON are escaped.
         let begins = quote(before.chars().next_back()) || before.ends_with('.');

@@ -140,7 +140,8 @@ impl ProviderInfo {
     /// The quirks of one of its models: first those of the provider, then those of the model, then the operator's corrections. This is calculated
     /// once for each endpoint, not for each request.
     pub fn quirks_of(&self, model: ModelName<'_>) -> Quirks {
-        let (vendor, cloud_api) = (self.vendor(), self.cloud_api(model));
+        let vendor = self.vendor();
+        let cloud_api = self.cloud_api(model);
         // The provider's own quirks describe the API at its base URL.
         let mut quirks = Quirks { cloud_api, ..if cloud_api.dialect().is_some() { Quirks::default() } else { self.quirks.clone() } };
         match cloud_api {
@@ -182,7 +183,8 @@ impl ProviderInfo {
     /// Whether the quirks of this model are known, from the shipped table or from an operator. They are not needed for a router, which adapts
     /// requests by itself.
     pub fn knows(&self, model: ModelName<'_>) -> bool {
-        let (vendor, dialect) = (self.vendor(), self.cloud_api(model).dialect().unwrap_or(self.dialect));
+        let vendor = self.vendor();
+        let dialect = self.cloud_api(model).dialect().unwrap_or(self.dialect);
         self.quirks.aggregator
             || quirks::shipped().iter().any(|entry| entry.is_of(vendor, dialect, model))
             || self.corrections.models.iter().any(|(names, _)| model.is(names))

@@ -8,7 +8,8 @@ use tidegate_json::{
 
 /// A response or stream in any client API with every count and cost at 0, and without the routing of the original request.
 pub fn without_usage(body: &Bytes, is_stream: bool) -> Result<Bytes, ScanError> {
-    let (mut edits, mut line) = (Edits::default(), 0);
+    let mut edits = Edits::default();
+    let mut line = 0;
     if is_stream {
         for text in body.split_inclusive(|byte| *byte == b'\n') {
             if let Some(json) = text.iter().position(|byte| *byte == b'{').filter(|_| matches!(text[0], b'd' | b'[' | b',')) {
@@ -32,7 +33,8 @@ fn envelope(cursor: &mut Cursor<'_>, edits: &mut Edits) -> Result<(), ScanError>
             b"response" | b"message" | b"metadata" => envelope(cursor, edits)?,
             b"usage" | b"usageMetadata" | b"meta" => {
                 // One edit for all of it: an edit for each number would take 40 times the size of a list of numbers.
-                let (mut zeroed, start) = (Vec::new(), cursor.position());
+                let mut zeroed = Vec::new();
+                let start = cursor.position();
                 let mut copied = start;
                 zero(cursor, &mut copied, &mut zeroed)?;
                 if copied > start {

@@ -138,7 +138,9 @@ impl ToolCalls {
                 cursor.skip()?;
                 continue;
             }
-            let (mut index, mut id, mut function) = (position, Span::default(), Function::default());
+            let mut index = position;
+            let mut id = Span::default();
+            let mut function = Function::default();
             let mut fields = cursor.enter_object()?;
             while let Some(key) = cursor.next_key(&mut fields)? {
                 match (key.inner.of(array), cursor.kind()?) {

@@ -38,7 +38,8 @@ fn strip(value: Checked<'_>, known: &[&str], out: &mut Vec<u8>) -> Option<()> {
         }
         out.push(b']');
     } else if value.starts_with('{') {
-        let (mut is_unknown, mut copied) = (false, Some(()));
+        let mut is_unknown = false;
+        let mut copied = Some(());
         let is_other = |kind: Checked<'_>| JsonStr::of(kind.get()).is_some_and(|kind| !known.contains(&&*kind.decode()));
         value.each_field(|name, field| is_unknown |= name == "type" && is_other(field)).ok()?;
         out.push(b'{');

@@ -75,7 +75,8 @@ impl RawUsage {
 /// Consumes the OpenAI-like usage object at the cursor, and stores its counts in `facts`. Returns its span, and the fields that we copy. An
 /// object without counts changes none.
 pub(crate) fn read_openai(cursor: &mut Cursor<'_>, facts: &mut Facts) -> Result<(Span, VendorFields), ScanError> {
-    let (mut counts, mut theirs) = (Raw::default(), VendorFields::default());
+    let mut counts = Raw::default();
+    let mut theirs = VendorFields::default();
     let span = parse(cursor, &mut counts, &mut theirs)?;
     if let Some(usage) = counts.reconcile(facts) {
         facts.report_usage(usage);

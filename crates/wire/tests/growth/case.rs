@@ -73,7 +73,8 @@ impl Case {
                 });
             }
             Kind::Validation => {
-                let (call, calls) = (call(), ToolCalls::of_response(api, &self.response));
+                let call = call();
+                let calls = ToolCalls::of_response(api, &self.response);
                 let tools = call.tools().unwrap();
                 step("validation", &|| ToolVerdict::of(&tools.as_chat().unwrap(), &calls).map(drop).ok_or_else(|| "no verdict".to_owned()));
             }
@@ -92,7 +93,8 @@ pub(crate) fn whole(call: &Call, dialect: Dialect, response: Bytes) -> Result<By
 /// Relays a stream that arrives in small chunks. Returns the number of bytes that the client gets.
 pub(crate) fn stream(call: &Call, dialect: Dialect, response: &Bytes) -> Result<usize, Failure> {
     let mut reader = StreamReader::for_call(call, form(call, dialect), stamp());
-    let (mut out, mut sent) = (BytesMut::new(), 0);
+    let mut out = BytesMut::new();
+    let mut sent = 0;
     for chunk in response.chunks(256) {
         reader.push(response.slice_ref(chunk), &mut out)?;
         sent += out.len();
@@ -137,10 +139,14 @@ impl Upstream {
         };
         let provider = ProviderCatalog::shipped().get(provider).unwrap();
         let mut quirks = provider.quirks_of(ModelName { slug: model, upstream: model });
-        (quirks.schema_choices, quirks.closed_schemas) = (false, true);
+        quirks.schema_choices = false;
+        quirks.closed_schemas = true;
         if dialect == Dialect::OpenaiChat {
-            (quirks.alternates, quirks.reads_arguments, quirks.needs_parameters) = (true, true, true);
-            (quirks.call_ids, quirks.result_media) = (CallIds::ExactlyNine, ResultMedia::None);
+            quirks.alternates = true;
+            quirks.reads_arguments = true;
+            quirks.needs_parameters = true;
+            quirks.call_ids = CallIds::ExactlyNine;
+            quirks.result_media = ResultMedia::None;
             quirks.thoughts = ReasoningField::ReasoningContentAlways;
         }
         Self { name: dialect.as_str(), dialect, provider, quirks }
@@ -156,7 +162,10 @@ impl Upstream {
 
     pub(crate) fn encode(&self, call: &Call) -> Result<UpstreamRequest, RequestError> {
         let Self { dialect, provider, quirks, .. } = self;
-        let (context_length, max_output, user, stream) = (None, None, None, false);
+        let context_length = None;
+        let max_output = None;
+        let user = None;
+        let stream = false;
         encode(
             call,
             &Target { dialect: *dialect, model: "m", provider, quirks, supports: &|_| true, context_length, max_output, user, stream },

@@ -15,7 +15,8 @@ fn long_chains_of_references_and_wide_choices_are_served_in_little_memory() {
     let requests =
         [Request { schema: Some(chain(10_000)), ..Request::default() }, Request { tools: vec![choice(1000)], ..Request::default() }];
     for (request, api) in requests.iter().flat_map(|request| APIS.map(|api| (request, api))) {
-        let (body, upstream) = (request.write(api).to_string(), Upstream::of(Dialect::AnthropicMessages));
+        let body = request.write(api).to_string();
+        let upstream = Upstream::of(Dialect::AnthropicMessages);
         let peak = allocation_counter::measure(|| drop(upstream.encode(&case::read(api, body.clone()).unwrap()).unwrap())).bytes_max;
         assert!(peak < 50 * body.len() as u64, "{api:?}: {peak} bytes for a request of {}", body.len());
     }
@@ -143,7 +144,8 @@ fn the_output_that_a_stream_buffers_is_limited() {
     let accepted = |api, event: Value| {
         let call = case::read(api, Request::default().write(api).to_string()).unwrap();
         let mut reader = StreamReader::for_call(&call, Dialect::AnthropicMessages, case::stamp());
-        let (event, mut out) = (Bytes::from(events([event])), BytesMut::new());
+        let event = Bytes::from(events([event]));
+        let mut out = BytesMut::new();
         (0..129).take_while(|_| reader.push(event.clone(), &mut out).is_ok()).count()
     };
     let text = "x".repeat(512 << 10);

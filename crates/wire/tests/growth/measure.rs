@@ -33,7 +33,8 @@ pub(crate) fn instructions(cases: fn(usize) -> Vec<Case>, n: usize) {
     if let Some(folder) = env::var_os(FOLDER) {
         return run_from(Path::new(&folder));
     }
-    let (mut small, mut large) = (profile(&cases(n)), profile(&cases(10 * n)));
+    let mut small = profile(&cases(n));
+    let mut large = profile(&cases(10 * n));
     assert!(large.keys().any(|function| function.contains("tidegate_wire")), "the test binary has no symbols");
     let totals = [&small, &large].map(|costs| costs.values().sum::<u64>());
     // Some code runs only on large inputs, such as the splitting of a tree's nodes. It stays below the cost of the cheapest loop over all pairs.
@@ -67,7 +68,9 @@ fn profile(cases: &[Case]) -> Costs {
     assert!(child.status.success(), "{}", String::from_utf8_lossy(&child.stderr));
 
     // `fn=NAME` is followed by lines of numbers: a source line, its instructions, and other events.
-    let (profile, mut costs, mut function) = (fs::read_to_string(file("profile")).unwrap(), Costs::new(), "");
+    let profile = fs::read_to_string(file("profile")).unwrap();
+    let mut costs = Costs::new();
+    let mut function = "";
     for line in profile.lines() {
         if let Some(name) = line.strip_prefix("fn=") {
             function = name;
@@ -82,7 +85,8 @@ fn run_from(folder: &Path) {
     let read = |name: &str| fs::read(folder.join(name)).unwrap();
     let upstreams = Upstream::all();
     for (index, mut case) in tidegate_json::from_slice::<Vec<Case>>(&read("cases")).unwrap().into_iter().enumerate() {
-        (case.request, case.response) = (read(&format!("request-{index}")).into(), read(&format!("response-{index}")).into());
+        case.request = read(&format!("request-{index}")).into();
+        case.response = read(&format!("response-{index}")).into();
         case.run(&upstreams, &mut |_, work| work());
     }
 }

@@ -147,7 +147,8 @@ fn requests_are_read_as_expected() {
 #[test]
 fn google_gets_a_history_without_what_its_model_refuses() {
     let call = json!({ "name": "tide", "args": {} });
-    let (signed, unsigned) = (json!({ "functionCall": call, "thoughtSignature": "c2ln" }), json!({ "functionCall": call }));
+    let signed = json!({ "functionCall": call, "thoughtSignature": "c2ln" });
+    let unsigned = json!({ "functionCall": call });
     let marked = json!({ "functionCall": call, "thoughtSignature": "skip_thought_signature_validator" });
     let with_id = json!({ "functionCall": { "id": "call_1", "name": "tide", "args": {} }, "thoughtSignature": "c2ln" });
     let sealed = json!({ "text": "Look.", "thoughtSignature": "dGlkZWdhdGUxfGV8eHx5fHo=" });
@@ -323,13 +324,15 @@ fn check_message(events: &[Value]) {
         return;
     }
     assert_eq!(kinds[0], "message_start");
-    let (mut open, mut next) = (None, 0);
+    let mut open = None;
+    let mut next = 0;
     for event in &events[1..] {
         let index = event["index"].as_u64();
         match event["type"].as_str().unwrap() {
             "content_block_start" => {
                 assert_eq!((open, index), (None, Some(next)), "{event}");
-                (open, next) = (index, next + 1);
+                open = index;
+                next = next + 1;
             }
             "content_block_delta" => assert_eq!((open, open.is_some()), (index, true), "{event}"),
             "content_block_stop" => assert_eq!((open.take(), index.is_some()), (index, true), "{event}"),
@@ -543,7 +546,8 @@ proptest! {
             prop_assert_eq!(tidegate_json::from_str::<Value>(&fragments).unwrap(), json!({ "input": text }));
 
             let form = ResponseForm { fits: false, ..dialect.into() };
-            let (mut reader, mut out) = (StreamReader::for_call(&for_chat, form, stamp()), BytesMut::new());
+            let mut reader = StreamReader::for_call(&for_chat, form, stamp());
+            let mut out = BytesMut::new();
             for chunk in stream.as_bytes().chunks(cut) {
                 reader.push(Bytes::copy_from_slice(chunk), &mut out).unwrap();
             }
@@ -575,7 +579,8 @@ proptest! {
         let text = String::from_utf8_lossy(stream).replace("\r\n", "\n");
         let mut blocks: Vec<String> = text.split_terminator("\n\n").map(|block| format!("{block}\n\n")).collect();
         for (one, other) in swaps {
-            let (one, other) = (one.index(blocks.len()), other.index(blocks.len()));
+            let one = one.index(blocks.len());
+            let other = other.index(blocks.len());
             blocks.swap(one, other);
         }
         blocks.truncate(kept.index(blocks.len()) + 1);

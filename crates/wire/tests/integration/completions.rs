@@ -54,7 +54,8 @@ fn prompts_become_conversations() {
             Ok(call) => tidegate_json::from_slice(call.body()).unwrap(),
             Err(error) => json!({ "refused": { "param": error.param, "message": error.message } }),
         };
-        let (path, actual) = (case.to_string_lossy().replace(".request.json", ".chat.json"), format!("{actual:#}\n"));
+        let path = case.to_string_lossy().replace(".request.json", ".chat.json");
+        let actual = format!("{actual:#}\n");
         match fs::read_to_string(&path) {
             Ok(expected) => assert_eq!(actual, expected, "{path}"),
             Err(_) => {

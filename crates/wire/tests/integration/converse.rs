@@ -47,9 +47,14 @@ fn tool_arguments_do_not_become_a_tree() {
 #[expect(clippy::unwrap_used, reason = "the requests are valid")]
 fn converted(request: String) -> bytes::Bytes {
     let shipped = ProviderCatalog::shipped().get("amazon-bedrock").unwrap();
-    let (provider, model) = (&ProviderInfo { cloud: Some(Cloud::Bedrock), ..shipped.clone() }, "us.amazon.nova-pro-v1:0");
+    let provider = &ProviderInfo { cloud: Some(Cloud::Bedrock), ..shipped.clone() };
+    let model = "us.amazon.nova-pro-v1:0";
     let quirks = provider.quirks_of(ModelName { slug: "amazon/nova-pro", upstream: model });
-    let (dialect, context_length, max_output, user, stream) = (Dialect::BedrockConverse, None, None, None, false);
+    let dialect = Dialect::BedrockConverse;
+    let context_length = None;
+    let max_output = None;
+    let user = None;
+    let stream = false;
     let target = Target { dialect, model, provider, quirks: &quirks, supports: &|_| true, context_length, max_output, user, stream };
     let call = Api::Messages.read(request.into(), &ReadLimits::default()).unwrap();
     let mut request = encode(&call, &target).unwrap();

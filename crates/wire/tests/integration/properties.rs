@@ -102,7 +102,8 @@ proptest! {
     fn a_chunk_of_a_known_form_gives_the_same_as_a_parsed_one(chunks in prop::collection::vec(chunks_of_one_form(), 1..8), gathers: bool) {
         // An event with a name is always parsed.
         let [known, parsed] = ["", "event: chunk\n"].map(|name| {
-            let (mut reader, mut out) = (StreamReader::new(Dialect::OpenaiChat, stamp(), false), BytesMut::new());
+            let mut reader = StreamReader::new(Dialect::OpenaiChat, stamp(), false);
+            let mut out = BytesMut::new();
             if gathers {
                 reader.gather_calls();
             }

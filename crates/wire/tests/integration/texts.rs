@@ -93,7 +93,8 @@ fn every_provider_is_asked_in_its_own_shape() {
                     all.into()
                 }
             };
-            let (path, actual) = (case.to_string_lossy().replace(".request.json", ".sent.json"), format!("{actual:#}\n"));
+            let path = case.to_string_lossy().replace(".request.json", ".sent.json");
+            let actual = format!("{actual:#}\n");
             match fs::read_to_string(&path) {
                 Ok(expected) => assert_eq!(actual, expected, "{path}"),
                 Err(_) => {
@@ -120,7 +121,8 @@ fn translate_response(api: Api, request: &Value, response: &Value) -> Result<Val
 
 #[test]
 fn vectors_come_in_the_form_that_was_asked_for() {
-    let (numbers, base64) = (json!([0.5, -1.0]), json!("AAAAPwAAgL8="));
+    let numbers = json!([0.5, -1.0]);
+    let base64 = json!("AAAAPwAAgL8=");
     let openai = |vector: &Value| {
         json!({ "object": "list", "model": "x", "data": [
             { "object": "embedding", "index": 1, "embedding": vector }, { "object": "embedding", "index": 0, "embedding": vector },

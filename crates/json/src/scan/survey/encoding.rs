@@ -66,7 +66,8 @@ const SECOND_HIGH: [u8; 16] = {
 /// Not all zero if a byte of the second of two `blocks` must not follow the bytes before it.
 #[inline(always)]
 pub(super) fn mistakes<S: Simd>(simd: S, blocks: &[[u8; BLOCK]; 2]) -> u8x64<S> {
-    let (first, second) = (earlier(simd, blocks, 1), earlier(simd, blocks, 0));
+    let first = earlier(simd, blocks, 1);
+    let second = earlier(simd, blocks, 0);
     let wrong = look_up(simd, &FIRST_HIGH, first >> 4) & look_up(simd, &FIRST_LOW, first & 0x0F) & look_up(simd, &SECOND_HIGH, second >> 4);
     // The top bit is set if the lead byte two or three bytes earlier needs this continuation byte: E0 and more, F0 and more.
     let third = earlier(simd, blocks, 2).saturating_sub(u8x64::splat(simd, 0xE0 - 0x80));

@@ -65,7 +65,8 @@ impl RecentResponses {
         }
         // Responses that are added together have no order: if one of them succeeded, we assume that it was the last.
         if responses.ok > 0 {
-            (self.failures_in_a_row, self.worked) = (0, now);
+            self.failures_in_a_row = 0;
+            self.worked = now;
         } else {
             self.failures_in_a_row = self.failures_in_a_row.saturating_add(responses.failed);
         }

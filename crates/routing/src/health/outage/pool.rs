@@ -33,7 +33,9 @@ impl Pools {
     /// Takes over the evidence of the pools that `previous` has too.
     pub(crate) fn new(snapshot: &Snapshot, previous: Option<&Pools>) -> Pools {
         let known: HashMap<u64, &Arc<Scope>> = previous.iter().flat_map(|pools| &pools.all).map(|pool| (pool.id, &pool.scope)).collect();
-        let (mut all, mut positions, mut groups) = (Vec::<Pool>::new(), HashMap::new(), HashSet::new());
+        let mut all = Vec::<Pool>::new();
+        let mut positions = HashMap::new();
+        let mut groups = HashSet::new();
         let mut members = Vec::with_capacity(snapshot.endpoints().len());
         for endpoint in snapshot.endpoints() {
             let id = pool_id(&endpoint.spec.provider, endpoint.region.as_deref());

@@ -79,7 +79,8 @@ impl RegionOutages {
         if report.is_shared || (report.tenant != 0 && ![0, report.tenant].contains(&std::mem::replace(&mut known.tenant, report.tenant))) {
             known.shared_at = Some(now);
         }
-        let (had_outage, tracker) = (known.tracker.outage.is_some(), &mut known.tracker);
+        let had_outage = known.tracker.outage.is_some();
+        let tracker = &mut known.tracker;
         if report.probes_sent > 0 {
             tracker.probe_sent(settings, now);
         }

@@ -177,7 +177,8 @@ impl Scope {
 
     /// Whether a tenant other than this one has used it lately.
     pub(crate) fn is_shared(&self, tenant: u64, now: Timestamp) -> bool {
-        let (last, changed) = (self.tenant.load(Relaxed), self.tenant_changed.load(Relaxed));
+        let last = self.tenant.load(Relaxed);
+        let changed = self.tenant_changed.load(Relaxed);
         (last != 0 && last != tenant) || (changed != 0 && now.since(Timestamp(changed)) <= TENANT_MEMORY)
     }
 

@@ -433,7 +433,9 @@ fn a_new_edge_takes_the_regions_baseline() {
 
 #[test]
 fn a_region_needs_a_quorum_of_edges_and_invites_more_of_them_to_probe_over_time() {
-    let (mut region, settings, now) = (RegionOutages::default(), Settings::default(), Timestamp(1_000_000));
+    let mut region = RegionOutages::default();
+    let settings = Settings::default();
+    let now = Timestamp(1_000_000);
     for edge in 0..14 {
         assert_eq!(region.outage(7), None, "{edge} of 40 edges may be faulty");
         let failure = |n| Evidence {
@@ -458,7 +460,9 @@ fn a_region_needs_a_quorum_of_edges_and_invites_more_of_them_to_probe_over_time(
 
 #[test]
 fn a_silent_replica_gets_only_probes_and_its_streams_end() {
-    let (replica, settings, last_chunk) = (crate::ReplicaHealth::default(), Settings::default(), Timestamp(1_000_000));
+    let replica = crate::ReplicaHealth::default();
+    let settings = Settings::default();
+    let last_chunk = Timestamp(1_000_000);
     let progress = Progress::Streaming { last_chunk, idle_timeout: settings.idle_timeout };
     let review = |attempt, now| replica.review(attempt, progress, Check::Overdue(Duration::ZERO), &settings, now);
     let now = last_chunk + Duration::from_secs(3);

@@ -50,7 +50,9 @@ impl Scenario {
         let mut offers: Vec<_> =
             (0..self.models).flat_map(|model| [("alpha", 1), ("beta", self.beta_price)].map(|at| offer(model, at))).collect();
         offers.push(endpoint("unused", 1));
-        let (mut world, mut slow, mut rng) = (World::new(offers), SlowEndpoints::default(), Rng::with_seed(seed));
+        let mut world = World::new(offers);
+        let mut slow = SlowEndpoints::default();
+        let mut rng = Rng::with_seed(seed);
         let mut run = Run { requests: Vec::new(), slow: Vec::new() };
         let mut running: Vec<(Plan, AttemptPlan, Outcome)> = Vec::new();
         for tick in -1_000..750_i64 {

@@ -100,7 +100,8 @@ fn an_open_breaker_of_few_edges_degrades_unless_another_edge_sees_otherwise() {
 
 #[test]
 fn few_edges_are_not_judged_by_a_moment() {
-    let (rules, second) = (VerdictRules::default(), Duration::from_secs);
+    let rules = VerdictRules::default();
+    let second = Duration::from_secs;
     let moment = Seen { length: second(1), reporters: vec![opened(5.0)] };
     let whole = Seen { length: second(10), reporters: vec![opened(5.0), saw(20.0, 0.0)] };
     assert_eq!(judge_windows(&[moment.clone(), whole.clone()], 2, &rules).verdict, RegionVerdict::Healthy);
@@ -111,7 +112,8 @@ fn few_edges_are_not_judged_by_a_moment() {
 fn a_short_window_sees_a_fault_behind_seconds_of_success() {
     let rules = VerdictRules::default();
     let window = |seconds, one| Seen { length: Duration::from_secs(seconds), reporters: vec![one; 8] };
-    let (recent, whole) = (window(2, saw(6.0, 6.0)), window(10, saw(30.0, 6.0)));
+    let recent = window(2, saw(6.0, 6.0));
+    let whole = window(10, saw(30.0, 6.0));
     assert_eq!(judge(&whole.reporters, 8, &rules).verdict, RegionVerdict::Healthy);
     let finding = judge_windows(&[recent, whole.clone()], 8, &rules);
     assert_eq!((finding.verdict, finding.failure_ratio, finding.samples), (RegionVerdict::Ejected, 1.0, 240.0));

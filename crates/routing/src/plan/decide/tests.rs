@@ -70,7 +70,8 @@ fn a_poor_endpoint_keeps_a_trickle_unless_nothing_better_is_as_wanted() {
     let settings = Settings::default();
     for (name, change, expected) in table {
         let hits = (0..2_000).filter(|seed| {
-            let (mut all, mut scene) = (gated(&[Gate::Open, Gate::Open]), scene(&settings, *seed));
+            let mut all = gated(&[Gate::Open, Gate::Open]);
+            let mut scene = scene(&settings, *seed);
             all[0].poor = 95;
             change(&mut all, &mut scene);
             decide(&scene, &mut all).pick.is_some_and(|(at, _)| at == 0)

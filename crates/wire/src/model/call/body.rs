@@ -69,7 +69,8 @@ impl Body {
 
     /// Where the objects in the array at `at` begin.
     pub(crate) fn objects(&self, at: usize) -> Result<SmallVec<[usize; 8]>, ScanError> {
-        let (mut cursor, mut objects) = (self.cursor(at), SmallVec::new());
+        let mut cursor = self.cursor(at);
+        let mut objects = SmallVec::new();
         let mut array = cursor.enter_array()?;
         while cursor.next_element(&mut array)? {
             let kind = cursor.kind()?;

@@ -69,7 +69,9 @@ impl RequestFacts {
 
     /// Adds what a request for images, audio or moderation has beyond the settings. Its output has no limit in tokens.
     pub(crate) fn of_media(mut self, stream: bool, inputs: Inputs, paid: PaidOptions) -> Self {
-        (self.settings.stream, self.settings.max_output, self.prompt.inputs) = (stream, None, inputs);
+        self.settings.stream = stream;
+        self.settings.max_output = None;
+        self.prompt.inputs = inputs;
         *self.settings.paid() = paid;
         self
     }

@@ -158,9 +158,11 @@ fn is_respelled(given: &str, known: &str) -> bool {
 /// Whether one letter is missing, added or wrong, or two letters are swapped. Every unknown name is compared with all known ones, so this reads
 /// each letter only once.
 fn is_one_letter_off(given: &str, known: &str) -> bool {
-    let (a, b) = (given.as_bytes(), known.as_bytes());
+    let a = given.as_bytes();
+    let b = known.as_bytes();
     let head = a.iter().zip(b).take_while(|(a, b)| a == b).count();
-    let (a, b) = (&a[head..], &b[head..]);
+    let a = &a[head..];
+    let b = &b[head..];
     let tail = a.iter().rev().zip(b.iter().rev()).take_while(|(a, b)| a == b).count();
     match (&a[..a.len() - tail], &b[..b.len() - tail]) {
         ([] | [_], [] | [_]) => true,

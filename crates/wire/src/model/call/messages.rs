@@ -88,10 +88,14 @@ impl Messages {
         }
         let mut role = None;
         let mut content = Span::default();
-        let (mut rich, mut calls, mut short_id, mut has_parts) = (false, false, false, false);
+        let mut rich = false;
+        let mut calls = false;
+        let mut short_id = false;
+        let mut has_parts = false;
         let media_before = self.media_parts;
         let marked_before = std::mem::take(&mut self.cache_marked);
-        let (bytes, start) = (cursor.bytes(), cursor.position());
+        let bytes = cursor.bytes();
+        let start = cursor.position();
         let mut object = cursor.enter_object().map_err(not_json)?;
         while let Some(key) = cursor.next_key(&mut object).map_err(not_json)? {
             let kind = cursor.kind().map_err(not_json)?;

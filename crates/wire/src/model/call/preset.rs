@@ -96,7 +96,8 @@ fn keep_policy(out: &mut Vec<u8>, ours: &[u8], theirs: &[u8]) -> Result<(), Requ
     let parse = |provider: &[u8]| -> Result<serde_json::Map<String, serde_json::Value>, RequestError> {
         tidegate_json::from_slice(provider).map_err(|_| RequestError::invalid("provider", "`provider` must be an object"))
     };
-    let (mut ours, theirs) = (parse(ours)?, parse(theirs)?);
+    let mut ours = parse(ours)?;
+    let theirs = parse(theirs)?;
     for (name, value) in theirs.into_iter().filter(|(name, _)| DATA_POLICY.contains(&name.as_str())) {
         if ours.get(&name).is_none_or(serde_json::Value::is_null) {
             ours.insert(name, value);

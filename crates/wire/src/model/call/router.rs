@@ -13,7 +13,8 @@ pub(super) fn plugins(plugins: Value<'_>) -> Result<Vec<String>, RequestError> {
     let mut found = Vec::new();
     plugins.each_element(|kind, span| {
         if kind == Kind::Object {
-            let (mut id, mut enabled) = (None, true);
+            let mut id = None;
+            let mut enabled = true;
             // This cannot fail, because the body is known to be well-formed.
             let _ = (Value { span, kind, ..plugins }).each_field(|key, kind, value| match key.inner.of(plugins.body) {
                 b"id" if kind == Kind::String => id = Some(text(plugins.body, value)),

@@ -66,7 +66,9 @@ impl<'a> Scanner<'a> {
         while let Some(key) = scanner.0.next_key(&mut object).ok()? {
             require(!key.is_escaped())?;
             check_field(key, fields.len(), body).ok()?;
-            let (name, kind, start) = (key.inner.of(body), scanner.kind()?, scanner.position());
+            let name = key.inner.of(body);
+            let kind = scanner.kind()?;
+            let start = scanner.position();
             if kind == Kind::Null { scanner.skip() } else { field(&mut scanner, name) }?;
             fields.push(JsonField { key, value: Span { start, end: scanner.position() }, kind, field: Field::from_name(name) });
         }

@@ -195,8 +195,8 @@ fn a_preset_lies_under_the_request() {
 fn tool() -> impl Strategy<Value = String> {
     let kind = prop_oneof![Just("function"), Just("openrouter:web"), Just("\\u006fpenrouter:web"), Just("open\\nrouter:"), Just("")];
     let object = (kind, "[a-zé\u{20ac}]{0,80}", any::<bool>()).prop_map(|(kind, text, first)| {
-        let (kind, rest) =
-            (format!(r#""type":"{kind}""#), format!(r#""function":{{"name":"{text}","parameters":{{"type":"openrouter:no"}}}}"#));
+        let kind = format!(r#""type":"{kind}""#);
+        let rest = format!(r#""function":{{"name":"{text}","parameters":{{"type":"openrouter:no"}}}}"#);
         if first { format!("{{{kind},{rest}}}") } else { format!("{{ {rest} , {kind} }}") }
     });
     prop_oneof![8 => object, 1 => Just("{}".to_owned()), 1 => Just("[{}]".to_owned()), 1 => Just(r#""openrouter:x""#.to_owned())]

@@ -24,7 +24,8 @@ impl Translation {
         // The size of the original request was already checked.
         let limits = ReadLimits { max_messages: limits.max_messages, max_models: limits.max_models, ..ReadLimits::NONE };
         let mut chat = ChatCall::read(chat, &limits)?;
-        let (is_lossy, has_custom_tools) = (!lost.is_empty(), !context.custom.is_empty());
+        let is_lossy = !lost.is_empty();
+        let has_custom_tools = !context.custom.is_empty();
         chat.facts.origin = Origin { api, is_changed: false, is_lossy, for_openai: lost.for_openai, has_custom_tools };
         if let Some(native) = &lost.paid {
             chat.facts.settings.paid().merge(native);

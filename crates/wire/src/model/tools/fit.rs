@@ -170,7 +170,8 @@ impl Walk<'_> {
     }
 
     fn one_of(&mut self, schemas: &[Value], value: &Value) -> Fit {
-        let (mut fitting, mut unknown) = (0, false);
+        let mut fitting = 0;
+        let mut unknown = false;
         for schema in schemas {
             match self.schema(schema, value) {
                 Fit::Yes => fitting += 1,

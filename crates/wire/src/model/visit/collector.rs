@@ -67,7 +67,9 @@ impl Collector {
             let json = [b"data:".as_slice(), b"[", b","].iter().find_map(|prefix| chunk[start..end].strip_prefix(*prefix));
             start = end + 1;
             let Some(json) = json.map(<[u8]>::trim_ascii_start).filter(|json| json.starts_with(b"{")) else { continue };
-            (collector.offset, collector.item, collector.block) = (end - json.len(), 0, 0);
+            collector.offset = end - json.len();
+            collector.item = 0;
+            collector.block = 0;
             collector.texts.roots.push(collector.offset);
             let body = Body::check(chunk.slice(collector.offset..end))?;
             visit(&Node::root(&body)?.object(), &mut collector);
@@ -118,7 +120,8 @@ impl Collector {
         }
         for entry in self.unsigned.remove(&self.item).into_iter().flatten() {
             let info = &mut self.texts.entries[entry].info;
-            (info.is_editable, info.signing) = (false, None);
+            info.is_editable = false;
+            info.signing = None;
         }
         if self.texts.signed_items.last() != Some(&self.item) {
             self.texts.signed_items.push(self.item);

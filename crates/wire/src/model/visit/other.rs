@@ -11,7 +11,9 @@ impl Texts {
         let plain = self.entries.iter().filter(|entry| entry.within.is_none()).map(|entry| entry.span);
         let mut listed: Vec<Span> = plain.chain(self.embedded.iter().map(|embedded| embedded.string)).collect();
         listed.sort_unstable_by_key(|span| span.start);
-        let (mut listed, document, roots) = (listed.into_iter().peekable(), self.document.clone(), self.roots.clone());
+        let mut listed = listed.into_iter().peekable();
+        let document = self.document.clone();
+        let roots = self.roots.clone();
         let info = TextInfo { role: TextRole::Other, form: TextForm::Whole, item: 0, block: 0, is_editable: true, signing: None };
         let outline = std::mem::take(&mut self.outline);
         let known = self.entries.len();

@@ -25,7 +25,8 @@ impl Texts {
 
     fn path_to(&self, target: usize) -> Option<String> {
         let root = self.roots.iter().rfind(|root| **root <= target)?;
-        let (mut cursor, mut path) = (Cursor::resume(&self.document, *root), String::new());
+        let mut cursor = Cursor::resume(&self.document, *root);
+        let mut path = String::new();
         for _ in 0..MAX_STEPS {
             if !descend(&mut cursor, target, &mut path).ok()? {
                 break;
@@ -37,7 +38,8 @@ impl Texts {
 
 /// Moves to the field or element that holds `target`. False if the value at the cursor is the target.
 fn descend(cursor: &mut Cursor<'_>, target: usize, path: &mut String) -> Result<bool, ScanError> {
-    let (document, kind) = (cursor.bytes(), cursor.kind()?);
+    let document = cursor.bytes();
+    let kind = cursor.kind()?;
     if cursor.position() == target {
         return Ok(false);
     }

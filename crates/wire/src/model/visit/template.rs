@@ -41,7 +41,8 @@ impl Texts {
     pub fn template(&self) -> Option<EventTemplate> {
         let mut texts =
             self.entries.iter().filter(|entry| entry.info.role != TextRole::Other && entry.span.of(self.json(entry)) != b"\"\"");
-        let (delta, event) = (texts.next()?, &self.document);
+        let delta = texts.next()?;
+        let event = &self.document;
         let is_delta = matches!(delta.info.form, TextForm::Delta | TextForm::JsonDelta) && delta.info.is_editable;
         if !is_delta || texts.next().is_some() || !self.signed_items.is_empty() || self.roots.len() != 1 || event.len() > MAX_EVENT_BYTES {
             return None;
@@ -68,7 +69,9 @@ impl EventTemplate {
 
     /// `None` if the event differs anywhere else, or is not well-formed.
     pub fn read<'a>(&self, event: &'a [u8]) -> Option<TemplateMatch<'a>> {
-        let (mut found, mut compared, mut end) = (TemplateMatch::default(), 0, 0);
+        let mut found = TemplateMatch::default();
+        let mut compared = 0;
+        let mut end = 0;
         for (span, slot) in &self.slots {
             let same = self.event.get(compared..span.start)?;
             let start = event[end..].starts_with(same).then_some(end + same.len())?;
@@ -116,7 +119,8 @@ mod tests {
     #[test]
     fn an_event_matches_only_if_parsing_it_gives_the_same_texts() {
         let first = br#"data: {"id":"a","sequence_number":19,"index":1,"delta":"x\ny\u00e9","obfuscation":"Zq"}"#;
-        let (template, mut matched) = (texts(first).unwrap().template().unwrap(), 0);
+        let template = texts(first).unwrap().template().unwrap();
+        let mut matched = 0;
         let insertions: [&[u8]; 9] = [b"", b"0", b"7", b"\"", b"\\", b"\n", b"\xff", "é".as_bytes(), br#"","refusal":"b"#];
         for (at, insertion) in (0..first.len()).flat_map(|at| insertions.map(|insertion| (at, insertion))) {
             for event in [at, at + 1].map(|rest| [&first[..at], insertion, &first[rest..]].concat()) {

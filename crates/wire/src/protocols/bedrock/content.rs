@@ -123,7 +123,8 @@ impl<'j, 'b, 'p, 'r, 'a> Conversation<'j, 'b, 'p, 'r, 'a> {
         } else if self.quirks.thoughts == ReasoningField::ReasoningContent && !message.tool_calls().is_empty() {
             self.unsigned_reasoning(message);
         }
-        let (mut name, calls) = (message.name, message.tool_calls());
+        let mut name = message.name;
+        let calls = message.tool_calls();
         let whole = if let Some(Content::Text(text)) = &message.content { Some((*text, None)) } else { None };
         let of_parts = parts(message).iter().filter_map(|part| Some((part.text.or(part.refusal)?, part.cache_control.as_ref())));
         let mut texts = whole.into_iter().chain(of_parts).filter(|(text, _)| !text.is_blank()).peekable();
@@ -219,7 +220,8 @@ impl<'j, 'b, 'p, 'r, 'a> Conversation<'j, 'b, 'p, 'r, 'a> {
         self.json.object_at("toolResult");
         self.json.string_at("toolUseId", &id);
         self.json.array_at("content");
-        let (start, held) = (self.json.buffer().len(), self.held.len());
+        let start = self.json.buffer().len();
+        let held = self.held.len();
         if let Some(Content::Text(text)) = &message.content {
             write_text(None, *text, self.json);
         }

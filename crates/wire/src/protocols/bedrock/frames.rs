@@ -45,7 +45,8 @@ impl Frames {
 
 /// Appends a frame whose headers are short texts.
 pub(crate) fn write_frame(headers: [(&str, &str); 3], payload: &[u8], out: &mut Vec<u8>) {
-    let (start, header_bytes) = (out.len(), headers.iter().map(|(name, value)| name.len() + value.len() + 4).sum::<usize>());
+    let start = out.len();
+    let header_bytes = headers.iter().map(|(name, value)| name.len() + value.len() + 4).sum::<usize>();
     let add_checksum = |out: &mut Vec<u8>| out.extend((checksum(CrcAlgorithm::Crc32IsoHdlc, &out[start..]) as u32).to_be_bytes());
     out.extend([PRELUDE + header_bytes + payload.len() + 4, header_bytes].into_iter().flat_map(|length| (length as u32).to_be_bytes()));
     add_checksum(out);
@@ -69,7 +70,8 @@ fn split(bytes: &[u8]) -> Result<Option<(Frame<'_>, &[u8])>, &'static str> {
     if bytes.len() < PRELUDE {
         return Ok(None);
     }
-    let (length, headers) = (number(0), number(4));
+    let length = number(0);
+    let headers = number(4);
     if !is_intact(8) || length > LARGEST || length.checked_sub(PRELUDE + 4).is_none_or(|room| headers > room) {
         return Err("has an invalid length");
     }
@@ -128,7 +130,8 @@ pub(super) mod tests {
     }
 
     fn read(chunks: &[&[u8]]) -> Result<Vec<String>, Failure> {
-        let (mut frames, mut seen) = (Frames::default(), Vec::new());
+        let mut frames = Frames::default();
+        let mut seen = Vec::new();
         for chunk in chunks {
             frames.push(chunk, |frame| {
                 seen.push(format!("{}|{}|{}", frame.event, frame.error, String::from_utf8_lossy(frame.payload)));

@@ -30,7 +30,9 @@ impl Reasoning {
         is_forced: bool,
         parameters: &mut Parameters<'_>,
     ) -> Result<Self, RequestError> {
-        let (thinking, quirks, is_able) = (request.thinking()?, target.quirks, parameters.supports("reasoning"));
+        let thinking = request.thinking()?;
+        let quirks = target.quirks;
+        let is_able = parameters.supports("reasoning");
         if quirks.reasoning == ReasoningStyle::Thinking {
             return Ok(Self::of_claude(Plan::new(request, thinking, quirks, Room::of(target, None), is_able, is_forced), parameters));
         }

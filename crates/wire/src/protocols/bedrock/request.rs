@@ -27,7 +27,8 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
     let mut body = call.outlined().room_for_translation();
     let mut encoder = Encoder::new(&request, target)?;
     let has_tools = encoder.write(&mut Json::new(&mut body))?;
-    let (streams, mut headers) = (target.stream && (target.quirks.streams_tools || !has_tools), SmallVec::new());
+    let streams = target.stream && (target.quirks.streams_tools || !has_tools);
+    let mut headers = SmallVec::new();
     if target.stream && !streams {
         encoder.parameters.change("stream", "the response comes in one piece, because this model streams no tool calls");
         headers.push((ACCEPT, HeaderValue::from_static("application/json")));
@@ -52,7 +53,8 @@ pub(super) struct Encoder<'r, 'a> {
 
 impl<'r, 'a> Encoder<'r, 'a> {
     fn new(request: &'r Request<'a>, target: &'r Target<'r>) -> Result<Self, RequestError> {
-        let (mut parameters, quirks) = (Parameters::new(target, request.thinking()?), target.quirks);
+        let mut parameters = Parameters::new(target, request.thinking()?);
+        let quirks = target.quirks;
         let tools = parameters.take("tools", request.tools.as_deref()).unwrap_or_default();
         let mut tool_choice = parameters.take("tool_choice", request.tool_choice()?.filter(|_| !tools.is_empty()));
         let demand = tool_choice.as_ref().and_then(ToolChoice::in_words).filter(|_| quirks.forced_tools == ForcedTools::Never);
@@ -92,7 +94,8 @@ impl<'r, 'a> Encoder<'r, 'a> {
         let caches = self.target.quirks.cache_points != CachePoints::None;
         json.array_at("system");
         for (index, message) in self.request.system() {
-            let (mut name, texts) = (message.name, message.system_texts(index)?);
+            let mut name = message.name;
+            let texts = message.system_texts(index)?;
             for (at, (text, own)) in texts.iter().enumerate() {
                 write_text(name.take(), *text, json);
                 write_cache_point(own.or(message.cache_control.as_ref().filter(|_| at + 1 == texts.len())).filter(|_| caches), json)?;
@@ -105,7 +108,8 @@ impl<'r, 'a> Encoder<'r, 'a> {
 
     /// The short objects at the end of the body.
     fn settings(&mut self) -> Result<[(&'static str, Value); 4], RequestError> {
-        let (inference, mut own) = (self.inference()?, std::mem::take(&mut self.reasoning.fields));
+        let inference = self.inference()?;
+        let mut own = std::mem::take(&mut self.reasoning.fields);
         let lacks_top_k = self.target.quirks.reasoning != ReasoningStyle::Thinking || self.reasoning.excludes_sampling;
         own.extend(self.parameters.take_unless(lacks_top_k, "top_k", self.request.top_k).map(|top_k| ("top_k".to_owned(), top_k.into())));
         let output = match &self.output {
@@ -123,7 +127,9 @@ impl<'r, 'a> Encoder<'r, 'a> {
     }
 
     fn inference(&mut self) -> Result<Map<String, Value>, RequestError> {
-        let (request, parameters, is_excluded) = (self.request, &mut self.parameters, self.reasoning.excludes_sampling);
+        let request = self.request;
+        let parameters = &mut self.parameters;
+        let is_excluded = self.reasoning.excludes_sampling;
         // Bedrock reserves quota for any limit that is sent, so none is sent unasked.
         let limit = request.max_output.map(|limit| parameters.output_limit(limit, self.target.max_output)).or(self.reasoning.max_tokens);
         let temperature = parameters.take_unless(is_excluded, "temperature", request.temperature);
@@ -143,7 +149,8 @@ impl<'r, 'a> Encoder<'r, 'a> {
     }
 
     fn note_unsupported(&mut self) {
-        let (request, parameters) = (self.request, &mut self.parameters);
+        let request = self.request;
+        let parameters = &mut self.parameters;
         let is_not_zero = |penalty: &f64| *penalty != 0.0;
         for (name, is_given) in [
             ("min_p", request.min_p.is_some()),

@@ -102,7 +102,8 @@ pub(super) fn usage(usage: Checked<'_>) -> Value {
     let Ok(input) = input.parse::<u64>() else { return Value::Null };
     let count = |number: Checked<'_>| number.parse::<u64>().unwrap_or_default();
     let for_an_hour = details.items().map(|detail| detail.pick(["ttl", "inputTokens"])).find(|[ttl, _]| *ttl == "\"1h\"");
-    let (written, for_an_hour) = (count(written), for_an_hour.map_or(0, |[_, tokens]| count(tokens)));
+    let written = count(written);
+    let for_an_hour = for_an_hour.map_or(0, |[_, tokens]| count(tokens));
     let rest = [input, count(output), count(read), written].into_iter().fold(count(total), u64::saturating_sub);
     json!({
         "input_tokens": input,

@@ -19,7 +19,8 @@ use crate::model::{
 impl<'a> Encoder<'_, 'a> {
     /// Returns whether there are tools.
     pub(super) fn write_tools(&mut self, json: &mut Json<'_>) -> Result<bool, RequestError> {
-        let (quirks, called) = (self.target.quirks, self.called_before());
+        let quirks = self.target.quirks;
+        let called = self.called_before();
         let is_forbidden = matches!(self.tool_choice, Some(ToolChoice::None));
         let output = if let Output::Tool(schema) = self.output { Some(schema) } else { None };
         // Converse has no choice `none`, and rejects earlier calls in a request without tools.

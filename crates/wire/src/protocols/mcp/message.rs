@@ -138,7 +138,8 @@ impl Message {
         if fields.get::<String>("jsonrpc").as_deref() != Some("2.0") {
             return invalid("`jsonrpc` must be \"2.0\"");
         }
-        let (method, id) = (fields.get::<String>("method").unwrap_or_default(), fields.id("id"));
+        let method = fields.get::<String>("method").unwrap_or_default();
+        let id = fields.id("id");
         if method.is_empty() != fields.is_response() || !method.is_empty() && (fields.has("result") || fields.has("error")) {
             return invalid("it needs either a `method`, or a `result` or an `error`");
         }

@@ -35,7 +35,8 @@ pub(super) fn encode(call: &MediaCall, target: &Target<'_>) -> Result<UpstreamRe
     if let Some((_, field, message)) = problems.into_iter().find(|(applies, ..)| *applies) {
         return Err(RequestError::invalid(field, message));
     }
-    let (mut config, mut changed) = (json!({ "responseModalities": ["IMAGE"] }), SmallVec::new());
+    let mut config = json!({ "responseModalities": ["IMAGE"] });
+    let mut changed = SmallVec::new();
     if call.work.size.is_some() {
         let size = call.work.dimensions().filter(|(width, height)| width * height > 0);
         config["imageConfig"] = image_config(size.ok_or_else(|| RequestError::invalid("size", "`size` must be `auto` or `WIDTHxHEIGHT`"))?);
@@ -169,7 +170,8 @@ fn without_image(response: &Response<'_>) -> Failure {
 fn usage(reported: &Value) -> Value {
     let count = |name: &str| reported[name].as_u64().unwrap_or(0);
     let images = |name: &str| reported[name].as_array()?.iter().find(|entry| entry["modality"] == "IMAGE")?["tokenCount"].as_u64();
-    let (input, output) = (count("promptTokenCount"), count("candidatesTokenCount").saturating_add(count("thoughtsTokenCount")));
+    let input = count("promptTokenCount");
+    let output = count("candidatesTokenCount").saturating_add(count("thoughtsTokenCount"));
     let details = |all: u64, images: u64| json!({ "image_tokens": images, "text_tokens": all.saturating_sub(images) });
     json!({
         "input_tokens": input,

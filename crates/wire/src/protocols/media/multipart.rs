@@ -31,10 +31,12 @@ impl Form {
     pub(super) fn read(content_type: &str, body: &Bytes, file_fields: &[&'static str]) -> Result<Self, RequestError> {
         let boundary = parameter(content_type, "boundary").filter(|boundary| (1..=MAX_BOUNDARY).contains(&boundary.len()));
         let delimiter = format!("\r\n--{}", boundary.ok_or_else(|| malformed("its `Content-Type` has no valid `boundary`"))?);
-        let (finder, opening) = (memmem::Finder::new(&delimiter), &delimiter.as_bytes()[2..]);
+        let finder = memmem::Finder::new(&delimiter);
+        let opening = &delimiter.as_bytes()[2..];
         let first = if body.starts_with(opening) { Some(opening.len()) } else { finder.find(body).map(|at| at + delimiter.len()) };
         let mut start = first.ok_or_else(|| malformed("the boundary of its `Content-Type` is not in it"))?;
-        let (mut form, mut text_bytes) = (Self::default(), 0);
+        let mut form = Self::default();
+        let mut text_bytes = 0;
         for _ in 0..=MAX_PARTS {
             if body[start..].starts_with(b"--") {
                 return Ok(form);
@@ -121,7 +123,8 @@ pub(super) fn base_name(name: &str) -> &str {
 
 /// A form as segments. The client must not be able to guess `boundary`, or a file could hold fields that nobody has checked.
 pub(super) fn write(fields: &Map<String, Value>, files: &[File], boundary: &str) -> SmallVec<[Bytes; 4]> {
-    let (mut segments, mut text) = (SmallVec::new(), String::new());
+    let mut segments = SmallVec::new();
+    let mut text = String::new();
     let head = |name: &str| format!("--{boundary}\r\nContent-Disposition: form-data; name=\"{name}\"");
     for (name, value) in fields {
         for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {

@@ -62,7 +62,9 @@ impl MediaCall {
     fn of_json(kind: Media, json: Bytes, files: Vec<File>, limits: &ReadLimits) -> Result<Self, RequestError> {
         // This applies the limits, and rejects a field that is given twice.
         Source::read(json.clone(), &ReadLimits { max_values: limits.max_values.min(MAX_VALUES), ..*limits })?;
-        let (root, mut fields, mut problem) = (root(&json), Map::new(), None);
+        let root = root(&json);
+        let mut fields = Map::new();
+        let mut problem = None;
         let _ = root.each_field(|name, value| {
             let outer = match value.as_bytes().first() {
                 Some(b'[') if files.is_empty() => "[]",
@@ -125,7 +127,8 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn measure(&self) -> Result<(MediaWork, InputSize), RequestError> {
-        let (mut work, mut size) = (MediaWork::default(), InputSize::default());
+        let mut work = MediaWork::default();
+        let mut size = InputSize::default();
         let mut count = |text: &str| size.add(InputSize::tokens_of(text.len()));
         match self.kind {
             Media::ImageGeneration | Media::ImageEdit => {
@@ -138,7 +141,8 @@ impl Reader<'_> {
                 if self.kind == Media::ImageEdit && work.input_images == 0 {
                     return Err(RequestError::invalid("image", "an image is required: upload it as `image`, or list it in `images`"));
                 }
-                (work.size, work.quality) = (self.option("size")?, self.option("quality")?);
+                work.size = self.option("size")?;
+                work.quality = self.option("quality")?;
             }
             Media::Speech => {
                 let input = self.required("input")?;
@@ -193,7 +197,8 @@ impl Reader<'_> {
 
     /// The fields that the gateway reads, and those that nobody knows, as a chat request would have them.
     fn settings(&self) -> Result<Vec<u8>, RequestError> {
-        let (mut settings, mut seen) = (Vec::new(), HashSet::new());
+        let mut settings = Vec::new();
+        let mut seen = HashSet::new();
         let mut json = Json::new(&mut settings);
         json.open_object();
         for name in self.fields.keys().map(|name| if self.files.is_empty() { name.as_str() } else { base_name(name) }) {

@@ -48,7 +48,8 @@ impl Document {
         }
         document.note_usage(task, facts);
         facts.output_bytes = document.raw("text").map_or(0, |text| text.len() as u64);
-        (facts.content_seen, facts.finish_reason) = (true, Some(FinishReason::Stop));
+        facts.content_seen = true;
+        facts.finish_reason = Some(FinishReason::Stop);
         Ok(document)
     }
 
@@ -109,7 +110,8 @@ impl Document {
 
 fn tokens(usage: &Value) -> Option<Usage> {
     let either = |one: &str, other: &str| whole(&usage[one]).or_else(|| whole(&usage[other]));
-    let (prompt_tokens, completion_tokens) = (either("input_tokens", "prompt_tokens")?, either("output_tokens", "completion_tokens"));
+    let prompt_tokens = either("input_tokens", "prompt_tokens")?;
+    let completion_tokens = either("output_tokens", "completion_tokens");
     Some(Usage { prompt_tokens, completion_tokens: completion_tokens.unwrap_or(0), ..Usage::default() })
 }
 
@@ -121,7 +123,8 @@ fn whole(number: &Value) -> Option<u64> {
 
 /// Reads a response that came with a success status.
 pub(crate) fn read_response(body: Bytes, call: &MediaCall, dialect: Dialect, stamp: &Stamp) -> Result<Completion, Failure> {
-    let (api, mut facts) = (Api::Media(call.kind), Facts::default());
+    let api = Api::Media(call.kind);
+    let mut facts = Facts::default();
     let document = Document::read_whole(body, dialect, api.task(), stamp, &mut facts)?;
     if let Some(format) = call.plain_format() {
         let text = document.get::<String>("text").unwrap_or_default();

@@ -69,7 +69,9 @@ impl MediaStream {
             Some("pcm") => "audio/pcm",
             Some(_) => "application/octet-stream",
         });
-        let (kind, audio_type, pending) = (call.kind, audio_type.map(str::to_owned), BytesMut::new());
+        let kind = call.kind;
+        let audio_type = audio_type.map(str::to_owned);
+        let pending = BytesMut::new();
         Self { kind, dialect, source, audio_type, pending, data: Vec::new(), limit, last: None, usage: None, finished: false }
     }
 
@@ -192,13 +194,16 @@ impl MediaStream {
             }
             _ => return Err(malformed("it is JSON instead of audio")),
         }
-        (self.last, self.usage) = (Some(last), whole.usage());
+        self.last = Some(last);
+        self.usage = whole.usage();
         self.end(facts);
         Ok(())
     }
 
     fn end(&mut self, facts: &mut Facts) {
-        (self.finished, facts.content_seen, facts.finish_reason) = (true, true, Some(FinishReason::Stop));
+        self.finished = true;
+        facts.content_seen = true;
+        facts.finish_reason = Some(FinishReason::Stop);
     }
 
     fn write_audio(&self, audio: &[u8], facts: &mut Facts, out: &mut BytesMut) {

@@ -14,7 +14,8 @@ pub(super) struct Segment {
 pub(super) fn write(format: &str, segments: &[Segment]) -> String {
     let is_vtt = format == "vtt";
     let time = |seconds: f64| {
-        let (ms, separator) = ((seconds * 1000.0).round() as u64, if is_vtt { '.' } else { ',' });
+        let ms = (seconds * 1000.0).round() as u64;
+        let separator = if is_vtt { '.' } else { ',' };
         format!("{:02}:{:02}:{:02}{separator}{:03}", ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60, ms % 1000)
     };
     let cues = segments.iter().zip(1..).map(|(Segment { start, end, text }, number): (_, u64)| {

@@ -58,7 +58,8 @@ impl MediaCall {
 
     /// Writes `fields`, with the client's lists and objects as it sent them.
     fn to_json(&self, fields: &Map<String, Value>) -> Vec<u8> {
-        let (mut sent, mut out) = (HashMap::new(), Vec::with_capacity(self.json.len() + 256));
+        let mut sent = HashMap::new();
+        let mut out = Vec::with_capacity(self.json.len() + 256);
         let _ = root(&self.json).each_field(|name, value| _ = sent.insert(name, value));
         let mut json = Json::new(&mut out);
         json.open_object();
@@ -73,7 +74,8 @@ impl MediaCall {
     }
 
     fn forwarded(&self, target: &Target<'_>) -> Result<(Map<String, Value>, Dropped), RequestError> {
-        let (mut fields, mut dropped) = (Map::from_iter([("model".to_owned(), target.model.into())]), SmallVec::new());
+        let mut fields = Map::from_iter([("model".to_owned(), target.model.into())]);
+        let mut dropped = SmallVec::new();
         for (name, value) in self.fields.iter().filter(|(name, _)| !OF_GATEWAY.contains(&base_name(name))) {
             match Field::from_name(base_name(name).as_bytes()).filter(|field| !own_fields(self.kind).contains(&field.name())) {
                 // Self-hosted servers take sampling parameters such as `seed`.

@@ -36,8 +36,10 @@ pub(crate) fn rewrite(
     path: String,
     mut action: impl FnMut(&str, &JsonField) -> Result<FieldAction, RequestError>,
 ) -> Result<UpstreamRequest, RequestError> {
-    let (body, fields) = (call.outlined(), call.json_fields());
-    let (mut edits, mut dropped) = (Edits::default(), SmallVec::new());
+    let body = call.outlined();
+    let fields = call.json_fields();
+    let mut edits = Edits::default();
+    let mut dropped = SmallVec::new();
     let mut removed: SmallVec<[bool; 16]> = SmallVec::with_capacity(fields.len());
     for json_field in fields {
         let action = match json_field.field {

@@ -8,7 +8,8 @@ use super::{Adapted, AdaptedExtras, Responder, Rewritten, Writer, copy, given, l
 use crate::model::{api::Api, call::Source, error::RequestError};
 
 pub(super) fn read(source: &Source) -> Result<Adapted, RequestError> {
-    let (mut input, mut kept) = (null(), Vec::new());
+    let mut input = null();
+    let mut kept = Vec::new();
     let body = request(source, |json| {
         for (name, _, value) in source.given() {
             match &*name {

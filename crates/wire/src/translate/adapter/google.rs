@@ -60,10 +60,12 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// One text with its options.
     fn entry(&mut self, entry: Checked<'a>, json: &mut Writer<'_>) -> Result<(), RequestError> {
-        let (before, mut content) = ((self.task, self.dimensions), None);
+        let before = (self.task, self.dimensions);
+        let mut content = None;
         // An entry without an option differs from one that has it.
         if self.texts > 0 {
-            (self.task, self.dimensions) = (None, None);
+            self.task = None;
+            self.dimensions = None;
         }
         each_field(entry, "requests", |name, value| match name {
             "content" => {

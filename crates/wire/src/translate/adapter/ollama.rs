@@ -15,7 +15,9 @@ use crate::model::{api::Api, call::Source, error::RequestError};
 
 /// `/api/chat`, or else `/api/generate`.
 pub(super) fn converse(source: &Source, envelope: &Envelope<'_>, is_chat: bool) -> Result<Adapted, RequestError> {
-    let (mut extras, mut stream, mut is_empty) = (AdaptedExtras::default(), true, false);
+    let mut extras = AdaptedExtras::default();
+    let mut stream = true;
+    let mut is_empty = false;
     let (asked, model) = model(source, envelope)?;
     let body = request(source, |json| {
         let [mut messages, mut prompt, mut system, mut images] = [null(); 4];
@@ -84,7 +86,8 @@ pub(super) fn converse(source: &Source, envelope: &Envelope<'_>, is_chat: bool) 
 
 /// `/api/embed`, or else `/api/embeddings`.
 pub(super) fn embed(source: &Source, envelope: &Envelope<'_>, is_list: bool) -> Result<Adapted, RequestError> {
-    let ((asked, model), mut extras) = (model(source, envelope)?, AdaptedExtras::default());
+    let (asked, model) = model(source, envelope)?;
+    let mut extras = AdaptedExtras::default();
     let body = request(source, |json| {
         json.string_at("model", &model);
         for (name, _, value) in source.given() {

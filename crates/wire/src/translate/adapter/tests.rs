@@ -29,7 +29,8 @@ fn user(blocks: Value) -> Value {
 
 #[test]
 fn every_adapter_keeps_what_restricts_routing() {
-    let (messages, content) = (json!([{ "role": "user", "content": "a" }]), json!({ "parts": [{ "text": "a" }] }));
+    let messages = json!([{ "role": "user", "content": "a" }]);
+    let content = json!({ "parts": [{ "text": "a" }] });
     for (adapter, mut request) in [
         (Adapter::Converse, user(json!([{ "text": "a" }]))),
         (Adapter::InvokeModel, json!({ "anthropic_version": "a", "max_tokens": 1, "messages": messages })),

@@ -183,7 +183,8 @@ impl NativeCall {
 
     /// Writes the client's own bytes for `target`; `None` if it needs the translation.
     pub(crate) fn forward(&self, target: &Target<'_>) -> Option<Result<UpstreamRequest, RequestError>> {
-        let (facts, source) = (self.facts(), &self.source);
+        let facts = self.facts();
+        let source = &self.source;
         if !facts.is_as_sent() || facts.may_need_tool_aliases(target.dialect) {
             return None;
         }

@@ -232,7 +232,8 @@ fn variants(value: &Value) -> Vec<String> {
 }
 
 fn check_variants(of: Api) {
-    let (mut scanned, mut invalid) = (0, 0);
+    let mut scanned = 0;
+    let mut invalid = 0;
     for (api, _, body) in golden()
         .into_iter()
         .chain(recorded())

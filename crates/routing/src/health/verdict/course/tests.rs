@@ -21,7 +21,9 @@ const FAILED: Probes = Probes { ok: 0, failed: 1 };
 
 #[test]
 fn silence_does_not_bring_an_ejected_endpoint_back_and_three_probes_do() {
-    let (mut course, bad, quiet) = (Course::default(), finding(RegionVerdict::Ejected, Rule::Quorum), Finding::default());
+    let mut course = Course::default();
+    let bad = finding(RegionVerdict::Ejected, Rule::Quorum);
+    let quiet = Finding::default();
     assert_eq!(step(&mut course, &bad, SILENCE, 0), RegionVerdict::Ejected);
     assert_eq!(step(&mut course, &quiet, SILENCE, 9), RegionVerdict::Ejected);
     for at in 10..40 {
@@ -36,7 +38,9 @@ fn silence_does_not_bring_an_ejected_endpoint_back_and_three_probes_do() {
 
 #[test]
 fn a_failed_probe_doubles_the_wait_and_healthy_minutes_forget() {
-    let (mut course, bad, quiet) = (Course::default(), finding(RegionVerdict::Ejected, Rule::Quorum), Finding::default());
+    let mut course = Course::default();
+    let bad = finding(RegionVerdict::Ejected, Rule::Quorum);
+    let quiet = Finding::default();
     step(&mut course, &bad, SILENCE, 0);
     step(&mut course, &quiet, SILENCE, 10);
     assert_eq!(step(&mut course, &quiet, FAILED, 11), RegionVerdict::Ejected);
@@ -69,7 +73,9 @@ fn heard(course: &Course, said: &Course, at: u64) -> Course {
 
 #[test]
 fn a_node_that_missed_the_reasons_goes_on_from_where_its_neighbour_is() {
-    let (mut near, bad, quiet) = (Course::default(), finding(RegionVerdict::Ejected, Rule::Quorum), Finding::default());
+    let mut near = Course::default();
+    let bad = finding(RegionVerdict::Ejected, Rule::Quorum);
+    let quiet = Finding::default();
     step(&mut near, &bad, SILENCE, 100);
     let mut late = heard(&Course::default(), &near, 104);
     assert_eq!(late.verdict(), RegionVerdict::Ejected);
@@ -122,7 +128,9 @@ fn a_degraded_endpoint_is_each_nodes_own_judgement() {
 
 #[test]
 fn probes_that_a_neighbour_counted_do_not_count_twice() {
-    let (mut near, bad, quiet) = (Course::default(), finding(RegionVerdict::Ejected, Rule::Quorum), Finding::default());
+    let mut near = Course::default();
+    let bad = finding(RegionVerdict::Ejected, Rule::Quorum);
+    let quiet = Finding::default();
     step(&mut near, &bad, SILENCE, 0);
     let waiting = near;
     step(&mut near, &quiet, SILENCE, 10);
@@ -177,7 +185,8 @@ proptest! {
     #[test]
     fn a_course_never_goes_back(events in prop::collection::vec(event(), 1..60)) {
         for length in 1..events.len() {
-            let (before, after) = (walked(&events[..length], 0), walked(&events[..=length], 0));
+            let before = walked(&events[..length], 0);
+            let after = walked(&events[..=length], 0);
             prop_assert!(!before.is_after(&after), "{:?} then {:?}", before, after);
         }
     }
@@ -189,7 +198,9 @@ proptest! {
         from in prop_oneof![Just(0_u32), Just(u32::MAX - 1)],
     ) {
         let courses: Vec<Course> = walks.iter().map(|walk| walked(walk, from)).collect();
-        let (a, b, c) = (&courses[0], &courses[1], &courses[2]);
+        let a = &courses[0];
+        let b = &courses[1];
+        let c = &courses[2];
         let join = |one: &Course, other: &Course| heard(one, other, NOW);
         prop_assert_eq!(join(a, b).progress(), join(b, a).progress());
         prop_assert_eq!(join(&join(a, b), c).progress(), join(a, &join(b, c)).progress());
@@ -203,10 +214,13 @@ proptest! {
     fn two_nodes_agree_as_soon_as_they_hear_each_other(
         events in prop::collection::vec((event(), any::<bool>(), 0_usize..4, any::<bool>()), 1..80),
     ) {
-        let (mut nodes, mut said, mut at) = ([Course::default(); 2], Vec::new(), 1);
+        let mut nodes = [Course::default(); 2];
+        let mut said = Vec::new();
+        let mut at = 1;
         for ((found, probes, after), which, back, lost) in events {
             at += after;
-            let (own, other) = (usize::from(which), usize::from(!which));
+            let own = usize::from(which);
+            let other = usize::from(!which);
             step(&mut nodes[own], &found, probes, at);
             said.extend(nodes[own].says(second(at)));
             if let (false, Some(word)) = (lost, said.iter().rev().nth(back)) {

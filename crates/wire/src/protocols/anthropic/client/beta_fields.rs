@@ -108,7 +108,8 @@ fn remove_below(body: &Body, fields: &[JsonField], path: &str, name: &str, edits
         remove(fields, &removed, edits);
         return Ok(removed.contains(&true));
     }
-    let ((first, rest), mut is_found) = (path.split_once('.').unwrap_or((path, "")), false);
+    let (first, rest) = path.split_once('.').unwrap_or((path, ""));
+    let mut is_found = false;
     for field in fields.iter().filter(|field| field.key.is(body, first)) {
         let objects = match field.kind {
             Kind::Array => body.objects(field.value.start)?,

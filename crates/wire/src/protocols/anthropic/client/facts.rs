@@ -133,7 +133,8 @@ impl<'a> Reader<'a> {
     }
 
     fn message(&mut self, scanner: &mut Scanner<'a>) -> Option<()> {
-        let (mut role, mut content) = (Slot::default(), Slot::default());
+        let mut role = Slot::default();
+        let mut content = Slot::default();
         scanner.object(|scanner, name| match name {
             b"role" => scanner.word(&mut role),
             b"content" => self.content.read(scanner, &mut content),

@@ -60,8 +60,11 @@ pub(crate) fn encode(
     history: History,
     target: &Target<'_>,
 ) -> Result<Option<UpstreamRequest>, RequestError> {
-    let (mut edits, mut dropped, mut changed) = (Edits::default(), SmallVec::new(), SmallVec::new());
-    let (body, quirks) = (&source.body, target.quirks);
+    let mut edits = Edits::default();
+    let mut dropped = SmallVec::new();
+    let mut changed = SmallVec::new();
+    let body = &source.body;
+    let quirks = target.quirks;
     let lowered = target.lowered(call.max_output());
     let needs_repair = history.may_have_foreign_signature
         || (history.may_have_foreign_blocks && quirks.strict_history)

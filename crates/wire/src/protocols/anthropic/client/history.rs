@@ -44,7 +44,8 @@ impl<'a> Repair<'a> {
     /// Removes the objects of a list for which `keep` returns false. Returns whether any is left.
     fn retain(&mut self, list: Span, keep: fn(&mut Self, usize) -> Result<bool, ScanError>) -> Result<bool, ScanError> {
         let starts = self.body.objects(list.start)?;
-        let (mut is_any_kept, mut previous) = (false, None);
+        let mut is_any_kept = false;
+        let mut previous = None;
         for (at, &start) in starts.iter().enumerate() {
             if keep(self, start)? {
                 is_any_kept = true;
@@ -86,7 +87,8 @@ impl<'a> Repair<'a> {
     }
 
     fn assistant_block(&mut self, at: usize) -> Result<bool, ScanError> {
-        let (block, is_strict) = (self.body.fields(at)?, self.quirks.strict_history);
+        let block = self.body.fields(at)?;
+        let is_strict = self.quirks.strict_history;
         Ok(match self.string(&block, "type").map(|(_, kind)| kind.inner()) {
             Some("thinking" | "redacted_thinking") => match self.string(&block, "signature").or_else(|| self.string(&block, "data")) {
                 Some((_, signature)) if !signature.is_empty() => !seal::is_marked(signature.inner()),

@@ -57,7 +57,8 @@ pub(crate) fn adapt(request: &mut UpstreamRequest, target: &Target<'_>, client_f
 /// Removes the encoder's flags from the headers, and returns those of them and of the client that the cloud accepts.
 fn take_flags(request: &mut UpstreamRequest, cloud_api: CloudApi, client_flags: Option<&HeaderValue>) -> Vec<&'static str> {
     let lists = request.headers.iter().filter(|(name, _)| name == BETA).map(|(_, value)| value).chain(client_flags);
-    let (mut flags, mut has_dropped) = (Vec::new(), false);
+    let mut flags = Vec::new();
+    let mut has_dropped = false;
     for flag in lists.flat_map(|list| list.to_str().unwrap_or_default().split(',')).map(str::trim).filter(|flag| !flag.is_empty()) {
         // The clouds have only this part of it, under another name.
         let flag = if flag == "advanced-tool-use-2025-11-20" { "tool-search-tool-2025-10-19" } else { flag };

@@ -104,7 +104,8 @@ impl<'r, 'a> Encoder<'r, 'a> {
         if forced && !can_be_forced {
             demand = tool_choice.as_ref().and_then(ToolChoice::in_words);
             parameters.change("tool_choice", "the model is asked in words to call a tool");
-            (tool_choice, forced) = (None, false);
+            tool_choice = None;
+            forced = false;
         }
 
         let able = parameters.supports("reasoning") && quirks.reasoning != ReasoningStyle::None;
@@ -292,7 +293,8 @@ impl<'r, 'a> Encoder<'r, 'a> {
     }
 
     fn note_what_has_no_word(&mut self) {
-        let (request, parameters) = (self.request, &mut self.parameters);
+        let request = self.request;
+        let parameters = &mut self.parameters;
         parameters.drop_given("min_p", &request.min_p);
         parameters.drop_given("top_a", &request.top_a);
         parameters.drop_given("frequency_penalty", &request.frequency_penalty);

@@ -27,7 +27,9 @@ pub(super) struct Response<'a> {
 
 /// Reads a call. `place` is the index of its content, and of the part within that content.
 pub(super) fn read<'a>(raw: Checked<'a>, place: (usize, usize), at: &At<'_>, lost: &mut Untranslatable) -> Result<Call<'a>, RequestError> {
-    let (mut id, mut name, mut arguments) = (None, None, "{}");
+    let mut id = None;
+    let mut name = None;
+    let mut arguments = "{}";
     for (field, value) in fields(raw, at)? {
         match &*field {
             "id" => id = Some(string(value, &At::JsonField(at, "id"))?.decode()),

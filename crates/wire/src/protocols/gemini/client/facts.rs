@@ -289,7 +289,8 @@ impl<'a> Reader<'a> {
     }
 
     fn response(&mut self, response: &Response<'_>) -> Option<()> {
-        let (id, name) = (response.id.string(), response.name.string());
+        let id = response.id.string();
+        let name = response.name.string();
         // Such an ID may be one that the translation makes up.
         let may_be_made_up = id.is_some_and(|id| id.starts_with(OWN_CALL_ID.as_bytes()));
         require(!may_be_made_up || self.open_calls.iter().all(|call| call.id.is_some()))?;
@@ -370,7 +371,8 @@ impl<'a> Reader<'a> {
     }
 
     fn tool(&mut self, scanner: &mut Scanner<'a>) -> Option<()> {
-        let (mut functions, mut others) = (Slot::default(), Vec::new());
+        let mut functions = Slot::default();
+        let mut others = Vec::new();
         scanner.object(|scanner, name| {
             let name = std::str::from_utf8(name).ok()?;
             if camel(name.into()) == "functionDeclarations" {
@@ -418,7 +420,8 @@ fn list<'a>(scanner: &mut Scanner<'a>, mut element: impl FnMut(&mut Scanner<'a>)
 
 /// Consumes the object that a function returned. `text` is set if its only field is the string `output`.
 fn read_output<'a>(scanner: &mut Scanner<'a>, text: &mut Option<&'a [u8]>) -> Option<()> {
-    let (mut names, mut last) = (SmallVec::<[&[u8]; 4]>::new(), None);
+    let mut names = SmallVec::<[&[u8]; 4]>::new();
+    let mut last = None;
     scanner.object(|scanner, name| {
         let mut value = Slot::default();
         scanner.any(&mut value)?;
@@ -451,7 +454,8 @@ impl<'a> Media<'a> {
     }
 
     fn count_inline(&self, prompt: &mut PromptCounter) -> Option<()> {
-        let (media_type, data) = (self.media_type.text()?, self.source.string()?);
+        let media_type = self.media_type.text()?;
+        let data = self.source.string()?;
         // The chat form has the standard base64 alphabet. Only both ends of a content are hashed, so the middle is left as it is.
         let (head, rest) = data.split_at(data.len().min(HASHED_HEAD));
         let (middle, tail) = rest.split_at(rest.len().saturating_sub(HASHED_TAIL));

@@ -113,9 +113,13 @@ impl Content {
 /// `signs` says whether the next call needs a signature.
 fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
     let mut kept = SmallVec::<[_; 4]>::new();
-    let (mut is_changed, mut says, mut is_call, mut is_signed) = (false, false, false, false);
+    let mut is_changed = false;
+    let mut says = false;
+    let mut is_call = false;
+    let mut is_signed = false;
     for field in given(body, at)? {
-        let (key, value) = (field.key.outer().of(body), field.value.of(body));
+        let key = field.key.outer().of(body);
+        let value = field.value.of(body);
         match &*camel(field.key.decode(body)) {
             "thoughtSignature" if signature::is_marked(field.value.text(body)) => {
                 is_changed = true;

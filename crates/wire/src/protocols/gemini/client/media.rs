@@ -23,7 +23,9 @@ pub(super) fn write_text(text: JsonStr<'_>, json: &mut Json<'_>) {
 
 /// Writes a medium that is sent with its data.
 pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
-    let (mut media_type, mut data, mut name) = (None, None, None);
+    let mut media_type = None;
+    let mut data = None;
+    let mut name = None;
     for (field, value) in fields(raw, at)? {
         let at = At::JsonField(at, &field);
         match &*field {
@@ -68,7 +70,9 @@ pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -
 
 /// Writes a medium that is sent as an address.
 pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
-    let (mut media_type, mut address, mut name) = (None, None, None);
+    let mut media_type = None;
+    let mut address = None;
+    let mut name = None;
     for (field, value) in fields(raw, at)? {
         let at = At::JsonField(at, &field);
         match &*field {

@@ -161,7 +161,8 @@ impl<'a> Writer<'_, 'a> {
     /// `generationConfig`.
     fn config(&mut self, raw: Checked<'_>) -> Result<(), RequestError> {
         let top = At::Top("generationConfig");
-        let (mut media_type, mut response_schema) = (None, None);
+        let mut media_type = None;
+        let mut response_schema = None;
         for (name, value) in fields(raw, &top)? {
             let at = At::JsonField(&top, &name);
             if let Some((_, chat)) = NUMBERS.iter().find(|(own, _)| *own == name) {
@@ -242,7 +243,8 @@ impl<'a> Writer<'_, 'a> {
 
     /// Writes whether and how hard the model thinks, and whether its reasoning is shown.
     fn thinking(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
-        let (mut budget, mut level) = (None, None);
+        let mut budget = None;
+        let mut level = None;
         for (name, value) in fields(raw, at)? {
             let at = At::JsonField(at, &name);
             match &*name {

@@ -54,7 +54,8 @@ fn close(schema: &mut Value) {
 
 fn translate(schema: Map<String, Value>) -> Map<String, Value> {
     let mut out = Map::with_capacity(schema.len());
-    let (mut nullable, mut ordering) = (false, None);
+    let mut nullable = false;
+    let mut ordering = None;
     for (name, value) in schema {
         if value.is_null() && name != "default" {
             continue;

@@ -200,7 +200,8 @@ impl StreamWriter {
     /// Appends the calls of a candidate, and the seals before them. The last seal that belongs to no call is kept for the end.
     fn calls(&mut self, stamp: &Stamp, choice: u32, out: &mut BytesMut) {
         let candidate = self.candidate(choice);
-        let (calls, mut seals) = (std::mem::take(&mut candidate.calls), std::mem::take(&mut candidate.seals));
+        let calls = std::mem::take(&mut candidate.calls);
+        let mut seals = std::mem::take(&mut candidate.seals);
         let ids: Vec<&str> = calls.values().map(|call| &*call.id).collect();
         let seals_of_calls = take_seals(&mut seals, &ids);
         let waiting = seals.pop();

@@ -124,7 +124,9 @@ fn write_function(
     json: &mut Json<'_>,
     lost: &mut Untranslatable,
 ) -> Result<(), RequestError> {
-    let (mut name, mut description, mut parameters) = (None, None, None);
+    let mut name = None;
+    let mut description = None;
+    let mut parameters = None;
     for (field, value) in fields(raw, at)? {
         let at = At::JsonField(at, &field);
         match &*field {

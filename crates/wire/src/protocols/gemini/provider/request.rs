@@ -270,7 +270,8 @@ impl<'r, 'a> Encoder<'r, 'a> {
     }
 
     fn note_what_has_no_word(&mut self) {
-        let (request, parameters) = (self.request, &mut self.parameters);
+        let request = self.request;
+        let parameters = &mut self.parameters;
         parameters.drop_given("min_p", &request.min_p);
         parameters.drop_given("top_a", &request.top_a);
         parameters.drop_given("repetition_penalty", &request.repetition_penalty);

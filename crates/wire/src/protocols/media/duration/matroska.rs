@@ -4,7 +4,9 @@ use super::{MAX_ITEMS, big_endian, split};
 
 pub(super) fn millis(file: &[u8]) -> Option<u64> {
     let mut rest = Some(file).filter(|file| file.starts_with(b"\x1a\x45\xdf\xa3"))?;
-    let (mut nanos_per_tick, mut cluster, mut ticks) = (1_000_000u64, 0u64, 0u64);
+    let mut nanos_per_tick = 1_000_000u64;
+    let mut cluster = 0u64;
+    let mut ticks = 0u64;
     for _ in 0..MAX_ITEMS {
         let Some(((id, _), (size, body))) = number(rest).and_then(|id| Some((id, number(id.1)?))) else { break };
         // These are entered, so that their sizes may be unknown.

@@ -9,9 +9,11 @@ pub(super) fn millis(file: &[u8]) -> Option<u64> {
         all(movie, b"trak").find(|track| find(track, &[b"mdia", b"hdlr"]).and_then(|handler| handler.get(8..12)) == Some(b"soun"))?;
     // Version 1 of a header has times of 8 bytes.
     let time = |header: &[u8]| if header.first() == Some(&1) { 8 } else { 4 };
-    let (header, media) = (find(track, &[b"tkhd"])?, find(track, &[b"mdia", b"mdhd"])?);
+    let header = find(track, &[b"tkhd"])?;
+    let media = find(track, &[b"mdia", b"mdhd"])?;
     let id = big_endian(header, 4 + 2 * time(header), 4);
-    let (scale, stated) = (big_endian(media, 4 + 2 * time(media), 4)?, big_endian(media, 8 + 2 * time(media), time(media))?);
+    let scale = big_endian(media, 4 + 2 * time(media), 4)?;
+    let stated = big_endian(media, 8 + 2 * time(media), time(media))?;
     let stated = if [u32::MAX.into(), u64::MAX].contains(&stated) { 0 } else { stated };
 
     let defaults = find(movie, &[b"mvex"]).and_then(|extends| all(extends, b"trex").find(|defaults| big_endian(defaults, 4, 4) == id));
@@ -30,7 +32,8 @@ pub(super) fn millis(file: &[u8]) -> Option<u64> {
 
 /// `usual` is the duration of a sample that states none.
 fn duration_of_run(run: &[u8], usual: Option<u64>) -> Option<u64> {
-    let (flags, count) = (big_endian(run, 0, 4)?, big_endian(run, 4, 4)?);
+    let flags = big_endian(run, 0, 4)?;
+    let count = big_endian(run, 4, 4)?;
     if flags & 0x100 == 0 {
         return Some(count * usual?);
     }

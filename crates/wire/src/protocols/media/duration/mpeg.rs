@@ -3,7 +3,9 @@
 use super::{MAX_ITEMS, big_endian, split};
 
 pub(super) fn millis(file: &[u8]) -> Option<u64> {
-    let (mut rest, mut nanos, mut skipped) = (file, 0, 0);
+    let mut rest = file;
+    let mut nanos = 0;
+    let mut skipped = 0;
     for _ in 0..MAX_ITEMS {
         // Any bytes can look like a header, so a frame must lead to another one, to a tag or to the end.
         let is_chained = |(length, _): &(u64, u64)| {
@@ -26,7 +28,8 @@ pub(super) fn millis(file: &[u8]) -> Option<u64> {
 fn frame(bytes: &[u8]) -> Option<(u64, u64)> {
     let header = big_endian(bytes, 0, HEADER).filter(|header| header >> 45 == 0x7ff)?;
     let bits = |from: u32, count: u32| (header >> (56 - from - count) & ((1 << count) - 1)) as usize;
-    let (version, layer) = (bits(11, 2), bits(13, 2));
+    let version = bits(11, 2);
+    let layer = bits(13, 2);
     let (length, samples, rate) = if layer == 0 {
         (bits(30, 13) as u64, 1_024 * (bits(54, 2) as u64 + 1), *AAC_RATES.get(bits(18, 4)).filter(|_| version >= 2)?)
     } else {

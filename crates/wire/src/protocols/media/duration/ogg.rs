@@ -3,7 +3,9 @@
 use super::{MAX_ITEMS, flac, little_endian, split, to_millis};
 
 pub(super) fn millis(file: &[u8]) -> Option<u64> {
-    let (mut rest, mut earlier, mut current) = (file, 0u64, None);
+    let mut rest = file;
+    let mut earlier = 0u64;
+    let mut current = None;
     // The serial number and the sample rate of the stream that is being read.
     let mut stream = None;
     for _ in 0..MAX_ITEMS {
@@ -11,10 +13,12 @@ pub(super) fn millis(file: &[u8]) -> Option<u64> {
         else {
             break;
         };
-        let (position, serial) = (little_endian(rest, 6, 8)?, little_endian(rest, 14, 4)?);
+        let position = little_endian(rest, 6, 8)?;
+        let serial = little_endian(rest, 14, 4)?;
         let (body, next) = split(&rest[27 + segments.len()..], segments.iter().copied().map(u64::from).sum());
         if let Some(rate) = sample_rate(body).filter(|_| rest[5] & BEGINS_STREAM != 0) {
-            (earlier, stream) = (earlier.saturating_add(current.take().unwrap_or(0)), Some((serial, rate)));
+            earlier = earlier.saturating_add(current.take().unwrap_or(0));
+            stream = Some((serial, rate));
         } else if let Some((_, rate)) = stream.filter(|(own, _)| *own == serial && position != u64::MAX) {
             current = current.max(to_millis(position, rate));
         }

@@ -6,7 +6,8 @@ pub(super) fn millis(file: &[u8]) -> Option<u64> {
     let mut rest = file.get(12..).filter(|_| matches!(&file[..4], b"RIFF" | b"RF64") && &file[8..12] == b"WAVE")?;
     let mut per_second = None;
     for _ in 0..MAX_ITEMS {
-        let (size, body) = (little_endian(rest, 4, 4)?, &rest[8..]);
+        let size = little_endian(rest, 4, 4)?;
+        let body = &rest[8..];
         let (chunk, next) = split(body, size + size % 2);
         match &rest[..4] {
             b"fmt " => per_second = bytes_per_second(chunk),
@@ -24,7 +25,9 @@ pub(super) fn millis(file: &[u8]) -> Option<u64> {
 
 /// Decoders ignore the stated rate, and encoders get it wrong, so it is computed where that is possible.
 fn bytes_per_second(format: &[u8]) -> Option<u64> {
-    let (channels, rate, bits) = (little_endian(format, 2, 2)?, little_endian(format, 4, 4)?, little_endian(format, 14, 2)?);
+    let channels = little_endian(format, 2, 2)?;
+    let rate = little_endian(format, 4, 4)?;
+    let bits = little_endian(format, 14, 2)?;
     let plain = channels * rate * bits.div_ceil(8).max(1);
     let per_second = match little_endian(format, 0, 2)? {
         tag if PLAIN.contains(&tag) => plain,

@@ -22,7 +22,8 @@ struct Alternative {
 
 /// The probabilities in the old shape. `offset` is where the text of these tokens begins, in characters; it is moved to the end of that text.
 pub(super) fn in_lists(chat: &[u8], offset: &mut usize) -> Option<String> {
-    let (mut lists, mut end): ([Vec<u8>; 4], _) = (Default::default(), *offset);
+    let mut lists: [Vec<u8>; 4] = Default::default();
+    let mut end = *offset;
     let [mut texts, mut logprobs, mut tops, mut offsets] = lists.each_mut().map(Json::new);
     for token in Checked::alone(str::from_utf8(chat).ok()?).pick(["content"])[0].elements().ok()? {
         let token: Token = tidegate_json::from_str(&token).ok()?;

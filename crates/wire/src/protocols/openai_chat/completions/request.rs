@@ -27,7 +27,10 @@ pub(crate) fn translate(source: &Source, limits: &ReadLimits) -> Result<Translat
     let mut chat = BytesMut::with_capacity(source.body.len() + 128);
     let mut json = Json::new(&mut chat);
     json.open_object();
-    let (mut prompt, mut choices, mut best_of, mut echoes) = (None, "1", None, false);
+    let mut prompt = None;
+    let mut choices = "1";
+    let mut best_of = None;
+    let mut echoes = false;
     for (name, kind, value) in source.given() {
         let value = value.get();
         match &*name {

@@ -91,7 +91,8 @@ impl StartedCalls {
     ) -> Result<Option<Span>, ScanError> {
         let bytes = cursor.bytes();
         let before = self.calls.len();
-        let (mut count, mut continued) = (0, None);
+        let mut count = 0;
+        let mut continued = None;
         let mut array = cursor.enter_array()?;
         while cursor.next_element(&mut array)? {
             if cursor.kind()? != Kind::Object {
@@ -110,7 +111,8 @@ impl StartedCalls {
             let at = at.unwrap_or_else(|| self.begin(choice, chunk.index.and_then(|index| index.text(bytes).parse().ok())));
             let number = self.calls[at].number;
             let own_id = || quoted(&own_call_id(stamp, choice, u32::try_from(number).unwrap_or(u32::MAX)));
-            let (id, name) = (string_in(chunk.id, bytes), string_in(chunk.name, bytes));
+            let id = string_in(chunk.id, bytes);
+            let name = string_in(chunk.name, bytes);
             let is_taken = !id.is_empty() && !self.calls[at].has_id && self.register_id(at, choice, id);
             let mut missing = Vec::new();
             let call = &mut self.calls[at];
@@ -140,7 +142,8 @@ impl StartedCalls {
                         if !call.has_type {
                             put(chunk.kind, "type", quoted(if chunk.is_custom { "custom" } else { "function" }), &mut missing, edits);
                         }
-                        (call.has_id, call.has_type) = (true, true);
+                        call.has_id = true;
+                        call.has_type = true;
                     }
                 }
                 call.has_name = true;
@@ -178,7 +181,8 @@ impl StartedCalls {
     /// The call that the delta continues, if any. Calls from index `before` on began in the same array.
     fn known(&self, chunk: &CallDelta, choice: u32, bytes: &[u8], before: usize) -> Option<usize> {
         let theirs: Option<u64> = chunk.index.and_then(|index| index.text(bytes).parse().ok());
-        let (id, is_named) = (string_in(chunk.id, bytes), !string_in(chunk.name, bytes).is_empty());
+        let id = string_in(chunk.id, bytes);
+        let is_named = !string_in(chunk.name, bytes).is_empty();
         let key = match theirs {
             Some(theirs) => Key::LastWithNumber { choice, theirs },
             None if id.is_empty() => Key::LastOfChoice(choice),
@@ -213,7 +217,8 @@ impl CallDelta {
                 (b"custom", Kind::Object) => {
                     let custom = cursor.skip()?;
                     if let Some(name) = fields(bytes, custom.start)?.iter().find(|field| field.key.is(bytes, "name")) {
-                        (chunk.is_custom, chunk.name) = (true, Some(name.value));
+                        chunk.is_custom = true;
+                        chunk.name = Some(name.value);
                     }
                     facts.output_bytes += custom.len() as u64;
                 }

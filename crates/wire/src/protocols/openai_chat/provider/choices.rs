@@ -110,7 +110,8 @@ impl Choices {
         let mut other_message = None;
         let mut object = cursor.enter_object()?;
         let first = cursor.position();
-        let (mut is_empty, mut has_message) = (true, false);
+        let mut is_empty = true;
+        let mut has_message = false;
         while let Some(key) = cursor.next_key(&mut object)? {
             is_empty = false;
             let kind = cursor.kind()?;
@@ -217,7 +218,9 @@ impl Choices {
         let mut details = false;
         let mut object = cursor.enter_object()?;
         // Where the previous field ends, and where a first field that is removed begins.
-        let (first, mut previous_end, mut removed_from) = (cursor.position(), cursor.position(), None);
+        let first = cursor.position();
+        let mut previous_end = cursor.position();
+        let mut removed_from = None;
         while let Some(key) = cursor.next_key(&mut object)? {
             let kind = cursor.kind()?;
             if let Some(start) = removed_from.take() {

@@ -271,7 +271,8 @@ impl<'a> UpstreamChoice<'a> {
     fn choice(&self) -> Choice<'a> {
         let mut choice = Choice { logprobs: self.logprobs(), ..Choice::default() };
         if let Some((reason, native)) = self.finish() {
-            (choice.finish, choice.native_finish) = (Some(reason), Some(native));
+            choice.finish = Some(reason);
+            choice.native_finish = Some(native);
         }
         choice.text.extend(self.completed_text());
         let Some(message) = &self.message else { return choice };

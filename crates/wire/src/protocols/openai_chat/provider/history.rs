@@ -103,10 +103,13 @@ pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bo
 /// For a vendor that accepts only one system message, and only as the first: merges the leading ones after our own `instruction`, and turns later
 /// ones into messages of the user. Returns whether there were later ones.
 pub(super) fn one_system(call: &ChatCall, instruction: Option<String>, edits: &mut Edits) -> Result<bool, ScanError> {
-    let (body, messages) = (call.outlined(), call.messages());
+    let body = call.outlined();
+    let messages = call.messages();
     // The leading system messages with their roles, and their texts.
-    let (mut leading, mut texts) = (Vec::new(), Vec::new());
-    let (mut has_turn, mut has_later) = (false, false);
+    let mut leading = Vec::new();
+    let mut texts = Vec::new();
+    let mut has_turn = false;
+    let mut has_later = false;
     for message in if messages.has_system() { body.objects(messages.span.start)? } else { SmallVec::new() } {
         match body.field(message, "role", Kind::String)?.filter(|role| matches!(role.of(body), b"\"system\"" | b"\"developer\"")) {
             None => has_turn = true,
@@ -196,7 +199,8 @@ pub(super) fn move_media(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) ->
     if quirks.result_media != ResultMedia::None || !call.prompt().media_in_results {
         return Ok(false);
     }
-    let (body, messages) = (call.outlined(), call.messages().span);
+    let body = call.outlined();
+    let messages = call.messages().span;
     let mut moved = Vec::new();
     for message in body.objects(messages.start)? {
         let fields = body.fields(message)?;
@@ -235,7 +239,8 @@ type Written = Vec<Vec<u8>>;
 
 /// The texts among the parts at `at`, and the other parts. Fields that the vendor refuses are removed.
 fn parts(body: &Body, at: usize, quirks: &Quirks) -> Result<(Written, Written), ScanError> {
-    let (mut texts, mut media) = (Written::new(), Written::new());
+    let mut texts = Written::new();
+    let mut media = Written::new();
     for part in body.objects(at)? {
         let fields = body.fields(part)?;
         let taken = fields.iter().filter(|field| !quirks.message_rejects.iter().any(|refused| field.key.is(body, refused)));

@@ -103,7 +103,8 @@ impl EventDecoder {
             return Err(failure::reported_in_body(data));
         }
         let Position { stamp, facts, writer, out, .. } = at;
-        let (was_finished, counted_before) = (facts.finish_reason.is_some(), facts.output_bytes);
+        let was_finished = facts.finish_reason.is_some();
+        let counted_before = facts.output_bytes;
         let mut reading = Reading {
             delivery: Delivery::Streamed,
             stamp,

@@ -25,7 +25,9 @@ pub(crate) fn find(body: &Bytes) -> Result<Found, RequestError> {
     let Some(body) = may_have.then(|| Body::check(body.clone()).ok()).flatten() else { return Ok(Found::default()) };
     let [input] = body.checked().pick(["input"]);
     // A conversation that the gateway has kept still has the trigger before its result, and all that the result replaces.
-    let (mut has_own, mut has_trigger, mut replaced) = (false, false, 0);
+    let mut has_own = false;
+    let mut has_trigger = false;
+    let mut replaced = 0;
     for (index, item) in input.items().enumerate() {
         let kind = kind_of(item);
         if has_trigger && kind != "compaction" {

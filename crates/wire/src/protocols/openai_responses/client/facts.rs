@@ -163,7 +163,8 @@ impl<'a> Reader<'a> {
     }
 
     fn item(&mut self, scanner: &mut Scanner<'a>) -> Option<()> {
-        let (mut item, mut other_tools) = (Item::default(), None);
+        let mut item = Item::default();
+        let mut other_tools = None;
         self.parts.clear();
         scanner.object(|scanner, name| match name {
             b"type" => scanner.word(&mut item.kind),
@@ -315,7 +316,9 @@ impl<'a> Reader<'a> {
 
     /// Consumes a list of tools and counts its plain functions. Returns the list without them, to be translated with the settings.
     fn tool_list(&mut self, scanner: &mut Scanner<'a>, list: &mut Slot<'a>) -> Option<String> {
-        let (mut others, mut inner, mut count) = (Vec::new(), Vec::new(), 0_usize);
+        let mut others = Vec::new();
+        let mut inner = Vec::new();
+        let mut count = 0_usize;
         scanner.record(list, |scanner| {
             scanner.array(|scanner| {
                 count += 1;

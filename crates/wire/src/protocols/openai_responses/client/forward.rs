@@ -80,7 +80,10 @@ impl Writer<'_> {
     fn write(&mut self) -> Result<(), RequestError> {
         let fields = &self.source.fields;
         let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(fields.len());
-        let (mut names_model, mut stores, mut names_user, mut includes) = (false, false, false, false);
+        let mut names_model = false;
+        let mut stores = false;
+        let mut names_user = false;
+        let mut includes = false;
         for field in fields {
             let name = field.key.decode(&self.source.body);
             let raw = || field.value.text(&self.source.body);

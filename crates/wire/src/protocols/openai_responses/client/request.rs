@@ -185,7 +185,8 @@ impl<'a> Writer<'_, 'a> {
     fn write_tools(&mut self) -> Result<(), RequestError> {
         if !self.tools.is_empty() {
             let Offered { namespaced, custom } = tools::write(&self.tools, &mut self.json, &mut self.lost)?;
-            (self.context.namespaced, self.context.custom) = (namespaced, custom);
+            self.context.namespaced = namespaced;
+            self.context.custom = custom;
         }
         Ok(())
     }

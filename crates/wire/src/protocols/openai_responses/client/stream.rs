@@ -260,7 +260,8 @@ impl StreamWriter {
                 json.close_array();
                 json.close_object();
             });
-            let (annotations, logprobs) = (BytesMut::new(), BytesMut::new());
+            let annotations = BytesMut::new();
+            let logprobs = BytesMut::new();
             self.open = Open::Message(Message { place, text: None, refusal: None, annotations, annotated: 0, logprobs });
         }
     }

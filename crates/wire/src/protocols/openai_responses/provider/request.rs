@@ -297,7 +297,8 @@ impl<'a> Encoder<'_, 'a> {
     }
 
     fn note_what_has_no_word(&mut self) -> Result<(), RequestError> {
-        let (request, parameters) = (self.request, &mut self.parameters);
+        let request = self.request;
+        let parameters = &mut self.parameters;
         let stop = request.stop()?;
         parameters.drop_given("stop", &stop.first());
         parameters.drop_given("top_k", &request.top_k);

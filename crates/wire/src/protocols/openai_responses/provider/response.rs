@@ -274,7 +274,8 @@ impl<'a> Response<'a> {
             }
         }
         if let Some((finish, native)) = self.finish(!choice.calls.is_empty()) {
-            (choice.finish, choice.native_finish) = (Some(finish), Some(native));
+            choice.finish = Some(finish);
+            choice.native_finish = Some(native);
         }
         choice
     }

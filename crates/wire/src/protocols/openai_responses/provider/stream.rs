@@ -77,7 +77,8 @@ impl DecodeEvents for EventDecoder {
         let mut reduced = Vec::new();
         let event: Event<'_> = unknown::parse(data, &mut reduced, KNOWN_TYPES)
             .ok_or_else(|| Failure::seen(FailureKind::Malformed, "a stream event is not of the Responses dialect"))?;
-        let (place, delta) = (event.output_index, event.delta.and_then(JsonStr::from_raw).filter(|delta| !delta.is_empty()));
+        let place = event.output_index;
+        let delta = event.delta.and_then(JsonStr::from_raw).filter(|delta| !delta.is_empty());
         match event.kind.as_deref().unwrap_or_default() {
             "response.output_text.delta" => {
                 if let Some(text) = delta {

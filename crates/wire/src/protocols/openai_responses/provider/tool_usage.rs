@@ -32,7 +32,8 @@ pub(super) fn read(tool_usage: &RawValue, facts: &mut Facts) {
         facts.report_metered(WEB_SEARCH, searches);
     }
     let count = |pointer| usage["image_gen"].pointer(pointer).and_then(Value::as_u64).unwrap_or(0);
-    let (input, output) = (count("/input_tokens"), count("/output_tokens"));
+    let input = count("/input_tokens");
+    let output = count("/output_tokens");
     if output == 0 {
         return;
     }

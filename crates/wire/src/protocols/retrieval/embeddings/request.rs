@@ -78,7 +78,10 @@ pub(super) enum Format {
 
 impl Options {
     fn of(body: &[u8], fields: &[JsonField]) -> Result<Self, RequestError> {
-        let (mut input, mut dimensions, mut format, mut input_type) = (None, None, Format::default(), None);
+        let mut input = None;
+        let mut dimensions = None;
+        let mut format = Format::default();
+        let mut input_type = None;
         for field in fields.iter().filter(|field| field.kind != Kind::Null && field.field.is_none()) {
             let value = field.value.text(body);
             match &*field.key.decode(body) {
@@ -132,14 +135,17 @@ impl Input {
 
     /// `None` if the list holds anything else.
     fn read_list(cursor: &mut Cursor<'_>) -> Result<Option<Self>, ScanError> {
-        let (mut texts, mut lists, mut bare) = (Vec::new(), Vec::new(), 0);
+        let mut texts = Vec::new();
+        let mut lists = Vec::new();
+        let mut bare = 0;
         let mut array = cursor.enter_array()?;
         while cursor.next_element(&mut array)? {
             match cursor.kind()? {
                 Kind::String => texts.push(cursor.string()?.outer()),
                 Kind::Number if is_token(cursor)? => bare += 1,
                 Kind::Array => {
-                    let (mut tokens, mut list) = (0, cursor.enter_array()?);
+                    let mut tokens = 0;
+                    let mut list = cursor.enter_array()?;
                     while cursor.next_element(&mut list)? {
                         if cursor.kind()? != Kind::Number || !is_token(cursor)? {
                             return Ok(None);

@@ -91,7 +91,8 @@ fn for_gemini(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
 
 /// Vertex AI's `predict`.
 fn for_vertex(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
-    let (task, mut body) = (google_task(call, target), BytesMut::with_capacity(capacity(call)));
+    let task = google_task(call, target);
+    let mut body = BytesMut::with_capacity(capacity(call));
     let mut json = Json::new(&mut body);
     json.open_object();
     json.array_at("instances");

@@ -79,7 +79,8 @@ mod tests {
     #[test]
     fn openais_own_example_reads_the_same_both_ways() {
         // The bytes of 0.0, -1.5 and 2.0 as Python's `struct.pack("<3f")` writes them.
-        let (numbers, base64) = ("0.0, -1.5 ,2e0", "AAAAAAAAwL8AAABA");
+        let numbers = "0.0, -1.5 ,2e0";
+        let base64 = "AAAAAAAAwL8AAABA";
         assert_eq!(written(Vector::Numbers(numbers), Format::Base64), format!("\"{base64}\""));
         assert_eq!(written(Vector::Base64(base64), Format::Numbers), "[0.0,-1.5,2.0]");
         assert_eq!((Vector::Numbers(numbers).dimensions(), Vector::Base64(base64).dimensions()), (3, 3));

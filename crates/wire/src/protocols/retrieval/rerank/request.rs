@@ -86,7 +86,10 @@ struct Object<'a> {
 
 impl<'a> Fields<'a> {
     fn of(body: &'a [u8], fields: &[JsonField]) -> Result<Self, RequestError> {
-        let (mut query, mut documents, mut top, mut returns_documents) = (None, None, None, true);
+        let mut query = None;
+        let mut documents = None;
+        let mut top = None;
+        let mut returns_documents = true;
         for field in fields.iter().filter(|field| field.kind != Kind::Null && field.field.is_none()) {
             let value = field.value.text(body);
             match &*field.key.decode(body) {

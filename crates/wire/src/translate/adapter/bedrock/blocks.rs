@@ -43,10 +43,12 @@ impl<'w, 'b> Blocks<'w, 'b> {
         blocks.json.array_at(name);
         for (index, block) in list.elements().map_err(|_| blocks.invalid("must be a list"))?.enumerate() {
             blocks.check_room(index)?;
-            let (mut only, mut count) = (None, 0);
+            let mut only = None;
+            let mut count = 0;
             let _ = block.each_field(|kind, value| {
                 if value != "null" {
-                    (only, count) = (Some((kind, value)), count + 1);
+                    only = Some((kind, value));
+                    count = count + 1;
                 }
             });
             let (kind, value) =

@@ -178,7 +178,8 @@ impl Responder for Message {
     fn event(&mut self, data: Option<Checked<'_>>, elapsed: Duration, out: &mut Vec<u8>) {
         let Some(event) = data else { return };
         let [kind, message, delta, usage, error] = event.pick(["type", "message", "delta", "usage", "error"]);
-        let (began, mut last) = (*self.began.get_or_insert(elapsed), None);
+        let began = *self.began.get_or_insert(elapsed);
+        let mut last = None;
         match &*word(kind) {
             "error" => return write_exception(error, out),
             "ping" => return write_keep_alive(out),

@@ -34,7 +34,8 @@ mod tests {
 
     #[test]
     fn ids_come_apart() {
-        let (claude, haiku) = ("anthropic.claude-haiku-4-5-20251001-v1:0", "claude-haiku-4-5-20251001");
+        let claude = "anthropic.claude-haiku-4-5-20251001-v1:0";
+        let haiku = "claude-haiku-4-5-20251001";
         for (text, data_region, id, name) in [
             (claude.to_owned(), None, claude, haiku),
             (format!("global.{claude}"), None, claude, haiku),

@@ -149,7 +149,8 @@ impl Generation {
 
 impl Responder for Generation {
     fn whole(&mut self, response: Checked<'_>, elapsed: Duration) -> Result<Rewritten, &'static str> {
-        let (output, calls) = (self.read(response, "message"), self.take_calls()?);
+        let output = self.read(response, "message");
+        let calls = self.take_calls()?;
         if word(response.pick(["choices"])[0].items().next().unwrap_or(null()).pick(["finish_reason"])[0]) == "error" {
             return Err("the model failed while it wrote the response");
         }

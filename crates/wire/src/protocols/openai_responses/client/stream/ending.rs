@@ -38,7 +38,8 @@ impl StreamWriter {
             });
         }
         if let Some(refusal) = refusal {
-            let (part, start) = (u32::from(text.is_some()), content.len());
+            let part = u32::from(text.is_some());
+            let start = content.len();
             let mut json = Json::new(&mut content);
             json.open_object();
             write_refusal(refusal, &mut json);
