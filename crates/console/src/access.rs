@@ -204,7 +204,8 @@ mod tests {
 
     #[test]
     fn rights_of_one_scope_do_not_leak_into_another() {
-        let (acme, search) = (Scope::of(Some("acme"), None), Scope::of(Some("acme"), Some("search")));
+        let acme = Scope::of(Some("acme"), None);
+        let search = Scope::of(Some("acme"), Some("search"));
         let ann = viewer(vec![(Role::Owner, search.clone()), (Role::Finance, acme.clone())]);
         assert_eq!(ann.default_scope(), Some(&acme));
         assert!(ann.rights(&search).has(Right::ChangeAllKeys));

@@ -285,13 +285,15 @@ impl<'a> Context<'a> {
         Ok(match (self.format()?, csv) {
             (Format::Html, _) => layout::framed(self, &page(), Some(csv.is_some())).into_response(),
             (Format::Json, _) => {
-                let (missing, demo) = (&*self.missing.lock(), self.data.is_demo());
+                let missing = &*self.missing.lock();
+                let demo = self.data.is_demo();
                 tidegate_admin::Json(Envelope { updated_at: UnixMillis(self.now_ms), scope: &self.scope, demo, missing, data })
                     .into_response()
             }
             (Format::Csv, Some(csv)) => {
                 let name = self.path.split('/').nth(1).unwrap_or_default();
-                let (text, missing) = (csv(data), self.missing.lock().first().cloned());
+                let text = csv(data);
+                let missing = self.missing.lock().first().cloned();
                 // A file cannot say what it lacks, and one without rows would look like no data.
                 match missing {
                     Some(missing) if text.lines().count() < 2 => return Err(AdminError::unavailable("incomplete", missing)),

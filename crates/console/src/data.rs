@@ -158,8 +158,8 @@ impl Data {
                 wanted.extend(catalog.offers().flat_map(|offer| regions.iter().map(move |region| (&*offer.endpoint.name, &**region))));
             }
             let mut uptime = Uptime { span, start_ms: span.start_ms(now_ms), series: HashMap::default() };
-            let (first, mut slots) =
-                (uptime.start_ms / span.resolution.millis(), vec![UptimeSlot::default(); span.bars * span.slots_per_bar]);
+            let first = uptime.start_ms / span.resolution.millis();
+            let mut slots = vec![UptimeSlot::default(); span.bars * span.slots_per_bar];
             for (endpoint, region) in wanted {
                 self.source.uptime(endpoint, region, span.resolution, first, &mut slots);
                 if let Some((demo, offer)) = self.demo.as_ref().zip(catalog.offer(endpoint)) {
@@ -180,7 +180,8 @@ impl Data {
             Some(_) => Demo::version(&*self.source, &self.regions().await?)?,
             None => 0,
         };
-        let (mut all, mut names) = (Vec::with_capacity(ranges.len()), HashSet::default());
+        let mut all = Vec::with_capacity(ranges.len());
+        let mut names = HashSet::default();
         for (range, version) in ranges.iter().zip(versions.into_iter().map(|version| version ^ of_demo)) {
             let key = (slice.clone(), range.clone());
             let groups = match self.usage.get(&key).filter(|(cached, _)| *cached == version) {

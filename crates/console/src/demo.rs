@@ -69,7 +69,9 @@ impl Demo {
 
     /// The fictional rows that a query would find.
     pub(crate) fn usage(&self, source: &dyn Source, regions: &[RegionProgress], query: &UsageQuery) -> Result<Vec<Row>> {
-        let (catalog, filter, mut rows) = (source.catalog()?, &query.filter, Vec::new());
+        let catalog = source.catalog()?;
+        let filter = &query.filter;
+        let mut rows = Vec::new();
         let unit_ms = if query.period == UsagePeriod::Hour { HOUR_MS } else { DAY_MS };
         let from_ms = (u64::from(filter.from) * unit_ms).max((self.today() - HISTORY_DAYS) * DAY_MS);
         let until_ms = (u64::from(filter.until) * unit_ms).min(self.until_ms);
@@ -83,14 +85,16 @@ impl Demo {
                 continue;
             }
             for (offer, share) in &offers {
-                let (mut totals, taste) = (UsageTotals::default(), 0.25 + 2.2 * noise(&[tenant.key, &offer.endpoint.model], 0).powi(2));
+                let mut totals = UsageTotals::default();
+                let taste = 0.25 + 2.2 * noise(&[tenant.key, &offer.endpoint.model], 0).powi(2);
                 for day in from_ms / DAY_MS..=(until_ms - 1) / DAY_MS {
                     let part =
                         part_of_day(until_ms.min((day + 1) * DAY_MS) - day * DAY_MS) - part_of_day(from_ms.saturating_sub(day * DAY_MS));
                     let tokens = self.tokens(&catalog, &offer.endpoint.model, day) * tenant.share * taste * share * part;
                     totals += self.totals(tenant, *offer, day, from_ms, tokens);
                 }
-                let (model, endpoint) = (offer.endpoint.model.clone(), offer.endpoint.name.clone());
+                let model = offer.endpoint.model.clone();
+                let endpoint = offer.endpoint.name.clone();
                 let facets = Facets { model, endpoint, provider: offer.provider_name.into(), ..owner.clone() };
                 rows.push(Row { period: Period::Total, facets, totals });
             }
@@ -140,7 +144,8 @@ impl Demo {
             // At most one outage an hour, within the hour.
             let hour = start_ms / HOUR_MS;
             if known.0 != hour {
-                let (begin, length) = (noise(&[region], hour) * 1_800.0, 20.0 + 1_500.0 * noise(&[provider], hour).powi(4));
+                let begin = noise(&[region], hour) * 1_800.0;
+                let length = 20.0 + 1_500.0 * noise(&[provider], hour).powi(4);
                 let length = if noise(&[provider, region], hour) < unreliability { length } else { 0.0 };
                 known = (hour, begin as u64..(begin + length) as u64);
             }
@@ -196,7 +201,8 @@ impl Demo {
         totals.cost = prices.cost(&totals);
         totals.cache_savings = prices.cost(&UsageTotals { cached_tokens: 0, ..totals }) - totals.cost;
         totals.fee = if tenant.organisation == "globex" { totals.cost.share_ppm(50_000) } else { Money::ZERO };
-        (totals.upstream, totals.charged) = (totals.cost, totals.cost + totals.fee);
+        totals.upstream = totals.cost;
+        totals.charged = totals.cost + totals.fee;
         let median = 1.6 + 1.4 * noise(&[offer.provider], 4) + 2.0 * disruption;
         for (count, bucket) in totals.first_token.iter_mut().zip(0..=FIRST_TOKEN_BOUNDS_MS.len()) {
             *count = (requests * 0.3 * (-(bucket as f64 - median).powi(2) / 3.5).exp()) as u64;

@@ -63,7 +63,8 @@ impl FailureLog {
 /// Asks the edges for what is new. It never returns.
 pub(crate) async fn follow(app: &App, log: &Arc<FailureLog>) {
     // What the edges have from before this process is stored too.
-    let (mut asked_ms, mut has_warned) = (app.clock.unix_millis().saturating_sub(files::HOUR_MS), false);
+    let mut asked_ms = app.clock.unix_millis().saturating_sub(files::HOUR_MS);
+    let mut has_warned = false;
     for round in (0..ROUNDS_PER_MINUTE).cycle() {
         tokio::time::sleep(ROUND).await;
         let since_ms = std::mem::replace(&mut asked_ms, app.clock.unix_millis());
@@ -87,7 +88,8 @@ async fn store(app: &App, log: &Arc<FailureLog>, within_ms: u64, with_detours: b
         false if failed.is_empty() => return Ok(()),
         false => Vec::new(),
     };
-    let (log, now_ms) = (Arc::clone(log), app.clock.unix_millis());
+    let log = Arc::clone(log);
+    let now_ms = app.clock.unix_millis();
     let write = move || {
         let result = log.add_requests(&failed).and(log.add_detours(&detours, now_ms));
         log.files.trim(now_ms);
@@ -116,7 +118,8 @@ mod tests {
     }
 
     fn all_ids(log: &FailureLog) -> Vec<String> {
-        let (mut ids, mut query) = (Vec::new(), RequestQuery { limit: Some(70), ..RequestQuery::default() });
+        let mut ids = Vec::new();
+        let mut query = RequestQuery { limit: Some(70), ..RequestQuery::default() };
         loop {
             let page = requests::list(&log.files, &query);
             ids.extend(page.requests.into_iter().map(|request| request.id));

@@ -118,7 +118,8 @@ fn add_pair(mut pairs: Map<String, Value>, line: &str) -> Result<Map<String, Val
 
 /// `spec` with the changes of the form. An empty field removes its setting. The error has one sentence for each field that cannot be read.
 pub(crate) fn apply(fields: &[Field], spec: &Value, form: &Params) -> Result<Value, Vec<String>> {
-    let (mut changed, mut problems) = (spec.clone(), Vec::new());
+    let mut changed = spec.clone();
+    let mut problems = Vec::new();
     for field in fields {
         let Some(sent) = field.sent(form).filter(|sent| !field.is_unchanged(sent, spec)) else { continue };
         let path: Vec<&str> = field.path.split('.').collect();
@@ -164,8 +165,9 @@ mod tests {
         assert_eq!(submitted(&fields, &spec, &[("inputs", "text\nimage")]), Ok(spec.clone()));
         let changes = [("prices.prompt", "0.075"), ("prior.first_token", ""), ("data_policy.trains", "false"), ("max_output", "4")];
         let mut expected = spec.clone();
-        (expected["prices"]["prompt"], expected["data_policy"], expected["max_output"]) =
-            (json!("0.075"), json!({ "trains": false }), json!(4));
+        expected["prices"]["prompt"] = json!("0.075");
+        expected["data_policy"] = json!({ "trains": false });
+        expected["max_output"] = json!(4);
         remove_at(&mut expected, &["prior"]);
         assert_eq!(submitted(&fields, &spec, &changes), Ok(expected));
     }

@@ -52,7 +52,8 @@ impl UptimeRecorder {
 
 impl History {
     fn sample(&mut self, is_up: bool, reason: Option<StateReason>, outage_ms: Option<u64>, now_ms: u64) {
-        let (seconds, every_ms) = (UptimeRecorder::EVERY.as_secs() as u32, UptimeRecorder::EVERY.as_millis() as u64);
+        let seconds = UptimeRecorder::EVERY.as_secs() as u32;
+        let every_ms = UptimeRecorder::EVERY.as_millis() as u64;
         // A degraded endpoint has a reason too, but no incident.
         let reason = reason.filter(|reason| !is_up || *reason == StateReason::Slow);
         self.change(now_ms, |slot| {
@@ -71,7 +72,9 @@ impl History {
         for at_ms in (since..counted).step_by(1_000) {
             let was_up = at_ms < self.up_until;
             self.change(at_ms, |slot| {
-                (slot.up, slot.down, slot.reason) = (slot.up.saturating_sub(was_up.into()), slot.down + 1, reason);
+                slot.up = slot.up.saturating_sub(was_up.into());
+                slot.down = slot.down + 1;
+                slot.reason = reason;
             });
         }
         self.down_from = Some(since.min(counted));

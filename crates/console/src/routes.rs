@@ -126,7 +126,8 @@ pub(crate) fn router(app: &Arc<App>) -> Router {
 async fn dispatch(app: Arc<App>, route: Option<&'static Route>, name: String, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let path = parts.uri.path().strip_prefix(app.config.url.prefix()).unwrap_or(parts.uri.path()).to_owned();
-    let (query, now_ms) = (Params::parse(parts.uri.query().unwrap_or_default().as_bytes()), app.clock.unix_millis());
+    let query = Params::parse(parts.uri.query().unwrap_or_default().as_bytes());
+    let now_ms = app.clock.unix_millis();
     let mut visit = Visit { app, headers: parts.headers, path, name, query, form: Params::default(), now_ms };
     let Some(route) = route else {
         return match visit.path.as_str() {

@@ -70,7 +70,8 @@ impl Console {
         let listener = listen::bind(config.listen).map_err(|error| error.with_setting("console.listen"))?;
         let address = listener.local_addr()?;
         config.url = config.url.with_bound_port(address.port());
-        let (url, tasks) = (config.url.clone(), Tasks::new());
+        let url = config.url.clone();
+        let tasks = Tasks::new();
         let app = Arc::new(App::new(config, tokens, source, Clock::start()).map_err(StartError::Setting)?);
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(THREADS).thread_name("tidegate-console").enable_all().build()?;

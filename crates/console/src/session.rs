@@ -120,7 +120,8 @@ pub(crate) struct SignInLink {
 
 /// A link that signs in with all roles, once. `now_ms` is Unix milliseconds.
 pub fn sign_in_link(url: &PublicUrl, session_key: &SecretString, now_ms: u64, valid_for: Duration) -> String {
-    let (link, expires_ms) = (SignInLink { id: random_id(), issued_ms: now_ms }, now_ms.saturating_add(valid_for.as_millis() as u64));
+    let link = SignInLink { id: random_id(), issued_ms: now_ms };
+    let expires_ms = now_ms.saturating_add(valid_for.as_millis() as u64);
     format!("{url}/sign-in/link?code={}", Sealer::new(session_key).seal(Purpose::Link, &link, expires_ms))
 }
 
@@ -148,7 +149,8 @@ pub(crate) fn set_cookie(url: &PublicUrl, purpose: Purpose, value: &str, lifetim
 
 /// Cookies ignore ports, and `__Host-` needs the path `/`. So the name tells apart the consoles of one host.
 pub(crate) fn cookie_name(url: &PublicUrl, purpose: Purpose) -> String {
-    let (host, port) = (if url.is_https() { "__Host-" } else { "" }, url.port().map(|port| format!("-{port}")).unwrap_or_default());
+    let host = if url.is_https() { "__Host-" } else { "" };
+    let port = url.port().map(|port| format!("-{port}")).unwrap_or_default();
     format!("{host}tidegate-{}{port}{}", purpose.as_str(), url.prefix().replace('/', "-"))
 }
 

@@ -65,7 +65,9 @@ impl Harness {
             binding("owner", Role::Owner, Some("acme"), None),
             binding("lead", Role::Owner, None, Some("search")),
         ]);
-        let (issuer, client_id, groups_claim) = ("https://idp.test".into(), "console".into(), "groups".into());
+        let issuer = "https://idp.test".into();
+        let client_id = "console".into();
+        let groups_claim = "groups".into();
         let mut config = ConsoleConfig {
             edge_url: Some(PublicUrl::parse("https://edge.test").unwrap()),
             oidc: Some(OidcConfig {
@@ -90,7 +92,8 @@ impl Harness {
 
     /// The cookie of a person, or of the holder of `own-key`.
     fn cookie_of(&self, who: &str) -> String {
-        let (app, issued_ms) = (&self.app, self.app.clock.unix_millis());
+        let app = &self.app;
+        let issued_ms = self.app.clock.unix_millis();
         let identity = match who {
             "holder" => app.identify("secret of own-key", issued_ms).unwrap(),
             _ => Identity::Person {
@@ -149,7 +152,8 @@ async fn signing_out_ends_every_earlier_session_of_that_person_only() {
 async fn a_link_signs_in_once_and_only_in_time() {
     let console = Harness::new();
     let link = || sign_in_link(&console.app.config.url, &"session key".into(), console.app.clock.unix_millis(), Duration::from_secs(60));
-    let (first, second) = (link(), link());
+    let first = link();
+    let second = link();
     let cookie = console.send(Request::get(&first), "").await.cookie();
     assert_eq!(console.get(&cookie, "/cluster").await.status, 200);
     assert_eq!(console.send(Request::get(&first), "").await.status, 401);
@@ -159,7 +163,8 @@ async fn a_link_signs_in_once_and_only_in_time() {
 
 #[tokio::test]
 async fn a_change_needs_a_session_and_a_page_of_the_console() {
-    let (console, form) = (Harness::new(), "provider=a&action=drain&reason=r&nonce=n");
+    let console = Harness::new();
+    let form = "provider=a&action=drain&reason=r&nonce=n";
     let cookie = console.cookie_of("operator");
     let post = || Request::post(format!("{URL}/overrides")).header("cookie", &cookie);
     for foreign in [

@@ -93,7 +93,9 @@ pub(crate) struct Outage {
 impl Series {
     /// `slots` begin at `start_ms`.
     pub(crate) fn of(span: Span, start_ms: u64, slots: &[UptimeSlot]) -> Series {
-        let (step, mut outages, mut slowdowns) = (span.resolution.millis(), Vec::<Outage>::new(), Vec::new());
+        let step = span.resolution.millis();
+        let mut outages = Vec::<Outage>::new();
+        let mut slowdowns = Vec::new();
         let mut bars = Vec::with_capacity(span.bars);
         for (chunk, bar_ms) in slots.chunks(span.slots_per_bar).zip((start_ms..).step_by(span.bar_ms() as usize)) {
             let (up, down) = chunk.iter().fold((0, 0), |(up, down), slot| (up + slot.up, down + slot.down));
@@ -180,7 +182,8 @@ mod tests {
     #[test]
     fn the_last_bar_contains_the_present_and_unknown_time_is_not_downtime() {
         assert_eq!(Span::QUARTER.start_ms(100 * 86_400_000 + 5), 11 * 86_400_000);
-        let (flaky, unknown) = (series([0, 0, 30, 0, 0, 0]), Series::of(SPAN, 0, &[UptimeSlot::default(); 6]));
+        let flaky = series([0, 0, 30, 0, 0, 0]);
+        let unknown = Series::of(SPAN, 0, &[UptimeSlot::default(); 6]);
         assert_eq!(overall(&unknown.bars), None);
         let bars: Vec<_> = pooled(SPAN, [&flaky, &unknown]).into_iter().map(Bar::uptime).collect();
         assert_eq!(bars, [Some(1.0), Some(0.75), Some(1.0)]);
@@ -189,7 +192,8 @@ mod tests {
     #[test]
     fn slowness_is_kept_apart_from_the_downtime_that_follows_it() {
         let slot = |down, reason| UptimeSlot { up: 60 - down, down, failed: 0, reason };
-        let (slow, down) = (slot(0, Some(StateReason::Slow)), slot(30, Some(StateReason::Errors)));
+        let slow = slot(0, Some(StateReason::Slow));
+        let down = slot(30, Some(StateReason::Errors));
         let series = Series::of(SPAN, 0, &[slot(0, None), slow, slow, down, slot(0, None), slot(0, None)]);
         let times = |list: &[Outage]| list.iter().map(|one| (one.start_ms, one.end_ms, one.down_seconds)).collect::<Vec<_>>();
         assert_eq!((times(&series.slowdowns), times(&series.outages)), (vec![(60_000, 180_000, 0)], vec![(180_000, 240_000, 30)]));
@@ -197,7 +201,8 @@ mod tests {
 
     #[test]
     fn outages_that_touch_are_one_incident_whose_downtime_is_not_added_up_over_endpoints() {
-        let (a, b) = (series([0, 20, 60, 0, 0, 10]), series([0, 0, 60, 10, 0, 0]));
+        let a = series([0, 20, 60, 0, 0, 10]);
+        let b = series([0, 0, 60, 10, 0, 0]);
         let found = incidents([("a", &*a.outages), ("b", &*b.outages)].into_iter());
         let outage = |from: u64, to: u64, down_seconds, failed_attempts| Outage {
             start_ms: from * 60_000,

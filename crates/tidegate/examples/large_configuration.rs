@@ -34,7 +34,8 @@ fn write(out: &mut impl Write, endpoints: usize, price: &str) -> io::Result<()> 
     }
     writeln!(out, "endpoints:")?;
     for endpoint in 0..endpoints {
-        let (model, provider) = (endpoint / PROVIDERS, endpoint % PROVIDERS);
+        let model = endpoint / PROVIDERS;
+        let provider = endpoint % PROVIDERS;
         writeln!(out, "  - provider: provider-{provider}\n    model: author/model-{model}\n    upstream_model: model-{model}-instruct")?;
         writeln!(out, "    context_length: 131072\n    max_output: 16384\n    quantization: fp8\n    region: eu-west-1")?;
         writeln!(out, "    prices:\n      prompt: {price}\n      completion: 1.25\n      cache_read: 0.025")?;

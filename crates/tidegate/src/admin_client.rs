@@ -58,7 +58,8 @@ impl ControlPlane {
 
     /// The URL to call, with the admin token of a local `tidegate serve` if that is what it reaches. Waits for a server that is starting.
     fn resolved(&self) -> anyhow::Result<(String, ControlPlane)> {
-        let (named, since) = (self.data_dir.as_deref(), Instant::now());
+        let named = self.data_dir.as_deref();
+        let since = Instant::now();
         let of_server = |server: LocalServer| {
             let token = self.token.clone().map_or_else(|| server.directory.secret(Secret::AdminToken), Ok)?;
             Ok((server.addresses.admin, ControlPlane { token: Some(token), ..self.clone() }))
@@ -226,7 +227,8 @@ impl AdminClient {
             }
             other => other?,
         };
-        let (status, body) = (response.status(), response.into_body());
+        let status = response.status();
+        let body = response.into_body();
         if status.is_success() {
             return Ok(body);
         }

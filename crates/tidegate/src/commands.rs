@@ -107,7 +107,8 @@ fn program() -> String {
 fn show_problems(report: &Report, output: &mut Output) {
     let colour = output.colour_err();
     output.note_text(report.render(colour));
-    let (errors, warnings) = (report.errors(), report.warnings());
+    let errors = report.errors();
+    let warnings = report.warnings();
     let count = |number: usize, what: &str| format!("{number} {what}{}", if number == 1 { "" } else { "s" });
     match (errors, warnings) {
         (0, 0) => {}

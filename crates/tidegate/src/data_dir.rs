@@ -195,7 +195,8 @@ impl LockedDataDir {
 
     /// Writes a secret, whole or not at all.
     pub(crate) fn write_secret(&self, secret: Secret, text: &SecretString) -> anyhow::Result<()> {
-        let (folder, path) = (self.subdirectory("secrets")?, self.secret_path(secret));
+        let folder = self.subdirectory("secrets")?;
+        let path = self.secret_path(secret);
         let write = || {
             let mut file = tempfile::NamedTempFile::new_in(&folder)?;
             writeln!(file, "{}", text.expose_secret().trim_end())?;

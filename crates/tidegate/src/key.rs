@@ -34,7 +34,8 @@ mod tests {
 
     #[test]
     fn no_two_keys_are_the_same() {
-        let (one, other) = (generate(KeyEnv::Test).unwrap(), generate(KeyEnv::Test).unwrap());
+        let one = generate(KeyEnv::Test).unwrap();
+        let other = generate(KeyEnv::Test).unwrap();
         assert_ne!(one.expose(), other.expose());
         assert_ne!(one.public_id(), other.public_id());
     }

@@ -164,7 +164,8 @@ mod tests {
             change(&mut edge);
             edge
         };
-        let (storing, masking) = (json!({ "rules": { "store_responses": true } }), json!({ "action": "mask" }));
+        let storing = json!({ "rules": { "store_responses": true } });
+        let masking = json!({ "action": "mask" });
         let content = json!({ "mappings": [{ "policy": { "store_content": "true" } }] });
         // The last value says whether the edge has the problem on its own too.
         let cases = [

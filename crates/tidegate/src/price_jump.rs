@@ -16,7 +16,8 @@ pub(crate) enum PriceJump {
 impl PriceJump {
     /// The jump between two prices in the same unit, if the step is that large.
     pub(crate) fn between(before: i128, after: i128) -> Option<PriceJump> {
-        let (less, more) = (before.min(after), before.max(after));
+        let less = before.min(after);
+        let more = before.max(after);
         let jumps = more > 0 && more >= less.saturating_mul(LARGE);
         jumps.then(|| match (before, after) {
             (0, _) => PriceJump::FromNothing,

@@ -87,7 +87,8 @@ impl Watched {
         let look = FileStamp::at(&self.path).ok();
         // A file that is gone for a moment is being replaced. One that stays away settles like any other change.
         if look != self.look {
-            (self.look, self.unsettled) = (look, STILL_LOOKS);
+            self.look = look;
+            self.unsettled = STILL_LOOKS;
             return false;
         }
         if self.unsettled == 0 {
@@ -138,7 +139,8 @@ mod tests {
     #[test]
     fn a_file_counts_when_it_has_stood_still() {
         let directory = tempfile::tempdir().unwrap();
-        let (path, secret) = (directory.path().join("tidegate.yaml"), directory.path().join("secret"));
+        let path = directory.path().join("tidegate.yaml");
+        let secret = directory.path().join("secret");
         fs::write(&path, "whole").unwrap();
         fs::write(&secret, "old").unwrap();
         let mut watch = Watch::new(&path);
@@ -203,7 +205,8 @@ mod tests {
     #[test]
     fn a_file_that_is_missing_for_a_moment_is_one_change() {
         let directory = tempfile::tempdir().unwrap();
-        let (config, secret) = (directory.path().join("a"), directory.path().join("b"));
+        let config = directory.path().join("a");
+        let secret = directory.path().join("b");
         fs::write(&config, "a").unwrap();
         fs::write(&secret, "old").unwrap();
         let mut watch = Watch::new(&config);
@@ -230,7 +233,8 @@ mod tests {
     #[test]
     fn a_file_that_appears_is_a_change() {
         let directory = tempfile::tempdir().unwrap();
-        let (config, secret) = (directory.path().join("a"), directory.path().join("b"));
+        let config = directory.path().join("a");
+        let secret = directory.path().join("b");
         fs::write(&config, "a").unwrap();
         let mut watch = Watch::new(&config);
         watch.follow(std::slice::from_ref(&secret));

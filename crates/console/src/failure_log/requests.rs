@@ -59,7 +59,8 @@ impl Hour {
 }
 
 pub(super) fn list(files: &Files, query: &RequestQuery) -> RequestList {
-    let (mut list, mut read) = (RequestList::default(), 0);
+    let mut list = RequestList::default();
+    let mut read = 0;
     if matches!(query.outcome, Some(Outcome::Completed | Outcome::Cached)) {
         return list;
     }

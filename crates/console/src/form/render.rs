@@ -9,8 +9,11 @@ use crate::ui;
 
 /// A field has what `form` has sent, or else what `spec` stores. `file` is the one that manages it, which makes it read-only.
 pub(crate) fn render(field: &Field, (spec, form): (&Value, &Params), file: Option<&str>, example: Option<&str>) -> Markup {
-    let (name, value) = (field.name(), field.sent(form).unwrap_or_else(|| field.stored(spec)));
-    let (placeholder, is_fixed, id) = (example.unwrap_or(&field.default), file.is_some(), format!("about-{}", field.path));
+    let name = field.name();
+    let value = field.sent(form).unwrap_or_else(|| field.stored(spec));
+    let placeholder = example.unwrap_or(&field.default);
+    let is_fixed = file.is_some();
+    let id = format!("about-{}", field.path);
     let options = |choices: &[&str]| {
         html! {
             select name=(name) required[field.is_required] disabled[is_fixed] aria-describedby=(id) {

@@ -14,7 +14,8 @@ pub(crate) fn fields(root: &Value) -> Vec<Field> {
 
 fn add(root: &Value, object: &Value, (prefix, is_required): (&str, bool), fields: &mut Vec<Field>) {
     for (name, property) in object["properties"].as_object().into_iter().flatten() {
-        let (path, own) = (format!("{prefix}{name}"), resolved(root, property));
+        let path = format!("{prefix}{name}");
+        let own = resolved(root, property);
         let is_required = is_required && items(&object["required"]).iter().any(|required| required == name);
         if own["properties"].as_object().is_some_and(|inner| inner.len() <= MOST_NESTED) && path.matches('.').count() < 2 {
             add(root, own, (&format!("{path}."), is_required), fields);

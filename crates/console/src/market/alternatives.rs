@@ -64,7 +64,8 @@ mod tests {
 
     /// The saving on a million prompt tokens at $10, in dollars.
     fn saving(cents: u64, change: impl Fn(&mut EndpointSpec), preferences: &str, healthy: bool) -> Option<String> {
-        let (used, mut other) = (EndpointSpec::new("used", "a", "x/m"), EndpointSpec::new("other", "b", "x/m"));
+        let used = EndpointSpec::new("used", "a", "x/m");
+        let mut other = EndpointSpec::new("other", "b", "x/m");
         change(&mut other);
         let catalog = catalog_of(vec![(used, 1_000), (other, cents)], Vec::new());
         let tokens = UsageTotals { prompt_tokens: 1_000_000, ..UsageTotals::default() };

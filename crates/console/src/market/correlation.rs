@@ -15,7 +15,8 @@ pub(crate) fn spearman(points: &[(f64, f64)]) -> Option<Correlation> {
     if points.len() < LEAST_POINTS {
         return None;
     }
-    let (xs, ys) = (centered_ranks(points.iter().map(|point| point.0)), centered_ranks(points.iter().map(|point| point.1)));
+    let xs = centered_ranks(points.iter().map(|point| point.0));
+    let ys = centered_ranks(points.iter().map(|point| point.1));
     let dot = |a: &[f64], b: &[f64]| a.iter().zip(b).map(|(a, b)| a * b).sum::<f64>();
     let rho = super::ratio(dot(&xs, &ys), (dot(&xs, &xs) * dot(&ys, &ys)).sqrt())?;
     Some(Correlation { rho, is_clear: rho.abs() >= 1.96 / (points.len() as f64 - 1.0).sqrt() })

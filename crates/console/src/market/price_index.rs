@@ -29,10 +29,12 @@ pub(crate) fn chain(weeks: &[Basket<'_>], prices: impl Fn(&str, usize) -> Option
     };
     // The cost of a basket at the prices of `week`, divided by its cost at those of the week before.
     let relative = |basket: &Basket<'_>, week: usize| {
-        let (mut before, mut after) = (Money::ZERO, Money::ZERO);
+        let mut before = Money::ZERO;
+        let mut after = Money::ZERO;
         for (endpoint, used) in basket {
             if let Some((old, new)) = prices(endpoint, week - 1).zip(prices(endpoint, week)) {
-                (before, after) = (before + old.cost(used), after + new.cost(used));
+                before = before + old.cost(used);
+                after = after + new.cost(used);
             }
         }
         ratio(after.picodollars() as f64, before.picodollars() as f64)

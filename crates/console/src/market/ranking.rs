@@ -109,7 +109,8 @@ pub fn rank(windows: &[Window], measure: Measure) -> Vec<Ranked> {
     let row = |(name, totals): (&String, &MarketTotals)| {
         let before = |age: usize| windows[age].get(name).copied().unwrap_or_default();
         let share = |measure: Measure| ratio(measure.of(totals), measure.of(&total));
-        let (token_share, spend_share) = (share(Measure::Tokens), share(Measure::Spend));
+        let token_share = share(Measure::Tokens);
+        let spend_share = share(Measure::Spend);
         let mean = || (1..=3).map(|age| measure.of(&before(age))).sum::<f64>() / 3.0;
         Ranked {
             name: name.clone(),

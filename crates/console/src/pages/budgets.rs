@@ -68,7 +68,8 @@ struct User {
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let (owners, catalog) = (owners(cx)?, cx.catalog()?);
+    let owners = owners(cx)?;
+    let catalog = cx.catalog()?;
     let paging = Paging::new(cx.query.number("page")?, 100, owners.len());
     let names: BTreeMap<Owner, String> = paging.of(&owners).iter().cloned().collect();
     let list = cx.data.budgets(names.keys().cloned().collect()).await?;
@@ -78,11 +79,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if list.budgets.is_empty() && list.missing.is_empty() && !names.is_empty() {
         cx.lacks("No edge has reported the counts of budgets.".to_owned());
     }
-    let (mut rows, mut users) = (Vec::new(), combined(list.users));
+    let mut rows = Vec::new();
+    let mut users = combined(list.users);
     users.sort_by_key(|user| Reverse(user.used_micro_usd));
     for budget in combined(list.budgets) {
         let daily = if budget.since_ms.is_none() { cx.optional("Usage", daily_spend(cx, &budget).await).flatten() } else { None };
-        let (limit, user) = (limit_of(&budget), |one: &Budget| User { name: user_name(cx, one), used_micro_usd: one.used_micro_usd });
+        let limit = limit_of(&budget);
+        let user = |one: &Budget| User { name: user_name(cx, one), used_micro_usd: one.used_micro_usd };
         rows.push(Row {
             name: names.get(&budget.owner).cloned().unwrap_or_default(),
             period: period(&budget).to_owned(),
@@ -255,7 +258,8 @@ fn as_csv(rows: &[Row]) -> String {
         let [limit, used] = [row.limit_micro_usd, row.used_micro_usd].map(|amount| usd(amount).to_string());
         let used = if row.per_user { String::new() } else { used };
         let [resets, runs_out] = [row.resets_at, row.runs_out_at].map(csv::optional);
-        let (kind, per_user) = (kind(&row.owner).to_owned(), row.per_user.to_string());
+        let kind = kind(&row.owner).to_owned();
+        let per_user = row.per_user.to_string();
         [kind, row.name.clone(), row.period.clone(), model, provider, place, limit, used, resets, runs_out, per_user]
     };
     csv::table(

@@ -56,7 +56,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     audit["entries"] = found.into();
     let history: Value = cx.read(Link::new("/history".to_owned()).with("limit", 10)).await?;
     let data = json!({ "revisions": history["revisions"], "audit": audit });
-    let (revisions, entries) = (items(&data["revisions"]), items(&data["audit"]["entries"]));
+    let revisions = items(&data["revisions"]);
+    let entries = items(&data["audit"]["entries"]);
     let archived = data["audit"]["archived"].as_u64().filter(|count| *count > 0);
     let note =
         archived.map(|count| format!("{} older entries are in each node's `audit_archive`.", format::grouped(count))).unwrap_or_default();
@@ -140,7 +141,8 @@ fn as_csv(data: &Value) -> String {
         let name = |change: &Value| format!("{}/{}", text(&change["kind"]), text(&change["name"]));
         let changes = items(&entry["changes"]).iter().map(name).collect::<Vec<_>>().join(" ");
         let [actor, action, reason] = ["actor", "action", "reason"].map(|field| text(&entry[field]).to_owned());
-        let (time, unlisted) = (csv::optional(entry["time_ms"].as_u64().map(UnixMillis)), csv::optional(entry["more"].as_u64()));
+        let time = csv::optional(entry["time_ms"].as_u64().map(UnixMillis));
+        let unlisted = csv::optional(entry["more"].as_u64());
         [entry["index"].to_string(), time, actor, action, changes, unlisted, reason]
     };
     csv::table(
@@ -182,7 +184,8 @@ pub(super) fn action(entry: &Value) -> String {
 
 /// Such as `key search-prod`. `names` has those of keys and people, by their ids.
 fn resource(change: &Value, names: &BTreeMap<String, String>) -> String {
-    let (kind, name) = (text(&change["kind"]), text(&change["name"]));
+    let kind = text(&change["kind"]);
+    let name = text(&change["name"]);
     match names.get(name).filter(|_| ["key", "person"].contains(&kind)) {
         Some(name) => format!("{kind} {name}"),
         None if kind == "person" => format!("person {}", name.split_once('#').map_or(name, |(_, subject)| subject)),
@@ -192,7 +195,8 @@ fn resource(change: &Value, names: &BTreeMap<String, String>) -> String {
 }
 
 pub(super) fn changed(entry: &Value, names: &BTreeMap<String, String>) -> String {
-    let (changes, unlisted) = (items(&entry["changes"]), entry["more"].as_u64().unwrap_or_default() as usize);
+    let changes = items(&entry["changes"]);
+    let unlisted = entry["more"].as_u64().unwrap_or_default() as usize;
     let Some(first) = changes.first() else { return format::DASH.to_owned() };
     let more = if changes.len() + unlisted > 1 { format!(" and {} more", changes.len() + unlisted - 1) } else { String::new() };
     format!("{}{more}", resource(first, names))

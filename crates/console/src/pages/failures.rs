@@ -87,7 +87,8 @@ pub(super) fn cards(cx: &Context<'_>, list: &FailureList, marks: &[Mark]) -> Mar
     ];
     let latency = [("p50", 0.5), ("p95", 0.95)]
         .map(|(name, share)| series(name, &|minute| quantile(share, &minute.first_token, &list.first_token_bounds_ms)));
-    let (axis, has_all) = (Axis::of(&starts_ms).with_marks(marks), list.minutes.iter().any(|minute| minute.requests.is_some()));
+    let axis = Axis::of(&starts_ms).with_marks(marks);
+    let has_all = list.minutes.iter().any(|minute| minute.requests.is_some());
     let note = cx.say("Since the start of the server.", "From the memory of the edges, since their start.");
     html! {
         div.columns {

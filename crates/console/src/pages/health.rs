@@ -44,7 +44,9 @@ struct Row {
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let span = cx.query.choice("range", &SPANS)?.unwrap_or(SPANS[1]);
     let traffic = cx.optional("Usage", Traffic::load(cx).await);
-    let (catalog, regions, health) = (cx.catalog()?, cx.region_names(), cx.data.health()?);
+    let catalog = cx.catalog()?;
+    let regions = cx.region_names();
+    let health = cx.data.health()?;
     let tiles = match &traffic {
         Some(traffic) if span.value == Span::DAY => Some(traffic.tiles()),
         _ => cx.optional("Usage", traffic::tiles_of(cx, span).await),

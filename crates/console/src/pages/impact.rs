@@ -92,7 +92,9 @@ mod tests {
 
     fn minute(number: u64, provider: &str, response: &str, failed: u64, diverted: u64) -> Detour {
         let responses = (failed > 0).then(|| (response.to_owned(), failed)).into_iter().collect();
-        let (start_ms, provider, region) = (number * MINUTE_MS, provider.into(), "eu".into());
+        let start_ms = number * MINUTE_MS;
+        let provider = provider.into();
+        let region = "eu".into();
         Detour { start_ms, provider, region, responses, saved: failed, diverted, lost: 0, extra_picodollars: 5, edges: number as u32 }
     }
 

@@ -56,9 +56,12 @@ fn teams_in_scope<'c>(cx: &Context<'_>, catalog: &'c Catalog) -> Vec<&'c Team> {
 
 /// One page of the keys that pass the search, and the cursor of the next. A download has all keys.
 fn list(cx: &Context<'_>, used: Option<&KeyUse>) -> Result<(Vec<KeyInfo>, Option<String>)> {
-    let (format, search, cursor) = (cx.format()?, cx.query.get("q").map(str::to_lowercase), cx.query.get("cursor"));
+    let format = cx.format()?;
+    let search = cx.query.get("q").map(str::to_lowercase);
+    let cursor = cx.query.get("cursor");
     let order = cx.query.choice("sort", &ORDERS)?.map_or(if format == Format::Html { Order::Name } else { Order::Id }, |order| order.value);
-    let (size, mut keys) = (if format == Format::Csv { usize::MAX } else { PAGE }, Vec::new());
+    let size = if format == Format::Csv { usize::MAX } else { PAGE };
+    let mut keys = Vec::new();
     // The source has them in the order of their ids, so that order needs only one page of them.
     cx.data.source.keys(cursor.filter(|_| order == Order::Id), &mut |key| {
         let is_found = |search: &String| [&key.name, &key.id, &key.creator].iter().any(|text| text.to_lowercase().contains(search));
@@ -89,7 +92,8 @@ fn list(cx: &Context<'_>, used: Option<&KeyUse>) -> Result<(Vec<KeyInfo>, Option
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let (catalog, used) = (cx.catalog()?, KeyUse::load(cx, cx.scope.usage_filter()).await);
+    let catalog = cx.catalog()?;
+    let used = KeyUse::load(cx, cx.scope.usage_filter()).await;
     let (keys, next_cursor) = list(cx, used.as_ref())?;
     let data = Keys { keys, next_cursor, teams: teams_in_scope(cx, &catalog) };
     let is_all = cx.rights.has(Right::AllDetails);
@@ -140,7 +144,9 @@ fn as_csv(keys: &[KeyInfo]) -> String {
         let [organisation, workspace] = [&key.organisation, &key.workspace].map(|name| name.clone().unwrap_or_default());
         let [created, expires] =
             [key.created_at, key.expires_at].map(|at| csv::optional(at.map(|at| UnixMillis(at.saturating_mul(1_000)))));
-        let (id, name, creator) = (key.id.clone(), key.name.clone(), key.creator.clone());
+        let id = key.id.clone();
+        let name = key.name.clone();
+        let creator = key.creator.clone();
         [id, name, organisation, workspace, key.disabled.to_string(), creator, created, expires, key.policy().to_string()]
     };
     csv::table(

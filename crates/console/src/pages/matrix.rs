@@ -193,7 +193,8 @@ impl Cell {
 
 /// The heads of the columns of regions, each with the time axis of its bars.
 pub(super) fn heads(regions: &[String], history: &Uptime) -> Markup {
-    let (span, pattern) = (history.span, if history.span.resolution == Resolution::Minute { "%H:%M" } else { "%b %-d" });
+    let span = history.span;
+    let pattern = if history.span.resolution == Resolution::Minute { "%H:%M" } else { "%b %-d" };
     let ticks = [0, span.bars / 2].map(|bar| format::utc(history.start_ms + bar as u64 * span.bar_ms(), pattern));
     html! { @for region in regions { th.cell { (heading(region, "Uptime")) p aria-hidden="true" { @for tick in &ticks { span { (tick) } } span { "now" } } } } }
 }

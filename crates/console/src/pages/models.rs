@@ -64,7 +64,9 @@ const POLICIES: [Choice<Policy>; 2] = [
 ];
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let (catalog, regions, region) = (cx.catalog()?, cx.region_names(), cx.query.get("region"));
+    let catalog = cx.catalog()?;
+    let regions = cx.region_names();
+    let region = cx.query.get("region");
     if region.is_some_and(|region| !regions.iter().any(|known| known == region)) {
         return Err(AdminError::bad_request(format!("There is no such region. Use one of: {}.", regions.join(", "))));
     }
@@ -108,8 +110,9 @@ fn tabs(cx: &Context<'_>) -> Markup {
 fn filter(cx: &Context<'_>) -> Result<impl Fn(&ModelInfo, Offer<'_>) -> bool + use<>> {
     let words: Vec<String> = cx.query.get("q").unwrap_or_default().split_whitespace().take(8).map(str::to_lowercase).collect();
     let capability = cx.query.choice("capability", &CAPABILITIES.map(|name| choice(name, name, ())))?;
-    let (context, price, policy) =
-        (cx.query.choice("context", &CONTEXTS)?, cx.query.choice("price", &PRICES)?, cx.query.choice("policy", &POLICIES)?);
+    let context = cx.query.choice("context", &CONTEXTS)?;
+    let price = cx.query.choice("price", &PRICES)?;
+    let policy = cx.query.choice("policy", &POLICIES)?;
     let provider = cx.query.text("provider");
     Ok(move |model: &ModelInfo, offer: Offer<'_>| {
         capability.is_none_or(|capability| shelf::has_capability(model.market, offer.endpoint, capability.name))
@@ -213,7 +216,9 @@ fn as_csv(data: &Shelf<'_>) -> String {
     ];
     let row = |item: &Item| {
         let [first_token, speed, uptime] = [item.first_token_p50_ms, item.tokens_per_second_p50, item.uptime].map(csv::optional);
-        let (prompt, completion, valid) = (item.prompt.usd_per_million(), item.completion.usd_per_million(), item.valid_responses);
+        let prompt = item.prompt.usd_per_million();
+        let completion = item.completion.usd_per_million();
+        let valid = item.valid_responses;
         [
             item.slug.clone(),
             item.context_length.to_string(),

@@ -46,14 +46,16 @@ struct Overview {
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let (catalog, regions) = (cx.catalog()?, cx.region_names());
+    let catalog = cx.catalog()?;
+    let regions = cx.region_names();
     let traffic = cx.optional("Usage", Traffic::load(cx).await);
     let mut gateway_problems = if cx.may(Right::ReadMesh) {
         cx.optional("The cluster's status", cluster::problems(cx).await).unwrap_or_default()
     } else {
         Vec::new()
     };
-    let (health, history) = (cx.data.health()?, cx.uptime(Span::DAY, &catalog)?);
+    let health = cx.data.health()?;
+    let history = cx.uptime(Span::DAY, &catalog)?;
     if cx.rights.has(Right::ReadMesh) {
         gateway_problems.extend(health.table.credentials_out.iter().map(rejected_credential));
     }
@@ -117,7 +119,8 @@ fn rejected_credential(row: &CredentialRow) -> String {
 /// Requests per hour of the busiest providers, and the models with the most tokens.
 fn busiest(traffic: &Traffic, catalog: &Catalog) -> (Vec<Series>, Vec<Ranked>) {
     let provider = |group: &crate::data::Group| Some(catalog.offer(&group.names[0]).map_or(charts::OTHERS, |offer| offer.provider_name));
-    let (mut providers, mut models) = (market::Window::new(), market::Window::new());
+    let mut providers = market::Window::new();
+    let mut models = market::Window::new();
     for groups in &traffic.hours {
         breakdown::window(groups, provider)
             .into_iter()

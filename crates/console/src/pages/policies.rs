@@ -34,7 +34,8 @@ struct CachedModel {
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let (catalog, days) = (cx.catalog()?, cx.last_30_days());
+    let catalog = cx.catalog()?;
+    let days = cx.last_30_days();
     let used = cx.optional("Usage", cx.data.usage(&Slice::days(cx.scope.usage_filter(), &[Facet::Model, Facet::Provider]), &days).await);
     let activity = if cx.rights.has(Right::ReadMesh) && cx.scope.is_mesh() { Some(cx.data.source.activity().await) } else { None };
     match &activity {

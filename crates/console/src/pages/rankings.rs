@@ -94,7 +94,8 @@ impl<'a> View<'a> {
 
 /// Reads what the page reads by default, so that it is cached.
 pub(crate) async fn warm_up(data: &Data, now_ms: u64) -> Result<()> {
-    let (today, slice) = (Period::day_of(now_ms).number(), shelf::market_slice(Filter::default()));
+    let today = Period::day_of(now_ms).number();
+    let slice = shelf::market_slice(Filter::default());
     data.usage(&slice, &[breakdown::weeks(today, WEEKS), breakdown::windows(today, 7)].concat()).await.map(drop)
 }
 
@@ -107,11 +108,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         days: cx.query.choice("days", &WINDOWS)?.unwrap_or(WINDOWS[1]),
         market: cx.query.choice("market", &MARKETS)?.unwrap_or(MARKETS[0]),
     };
-    let (weeks, windows) = (breakdown::weeks(cx.today(), WEEKS), breakdown::windows(cx.today(), view.days.value));
+    let weeks = breakdown::weeks(cx.today(), WEEKS);
+    let windows = breakdown::windows(cx.today(), view.days.value);
     let by_endpoint = shelf::market_slice(cx.scope.usage_filter());
     let by_app = Slice::days(cx.scope.usage_filter(), &[Facet::Model, Facet::App]).of_clients();
     let slice = if view.by.value == By::App { &by_app } else { &by_endpoint };
-    let (weekly, windowed) = (cx.data.usage(slice, &weeks).await?, cx.data.usage(slice, &windows).await?);
+    let weekly = cx.data.usage(slice, &weeks).await?;
+    let windowed = cx.data.usage(slice, &windows).await?;
     let baskets = cx.data.usage(&by_endpoint, &weeks).await?;
     let savings = savings::load(cx, &catalog, &windows[0], view.market.value).await;
 
@@ -174,7 +177,8 @@ fn name(cx: &Context<'_>, view: &View<'_>, name: &str) -> Markup {
 }
 
 fn leaders(cx: &Context<'_>, view: &View<'_>, data: &Rankings) -> Markup {
-    let (text, measure) = (view.text(), view.measure.value);
+    let text = view.text();
+    let measure = view.measure.value;
     let rest = data.ranking.get(9..).unwrap_or_default();
     let rows = html! {
         (ui::head(&["(Rank)", &view.window(), &format!("#{}", view.measure.label), "#Share", "#Change"]))

@@ -35,7 +35,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if let Some(id) = cx.query.get("q").filter(|text| RequestSummary::arrival_ms(text).is_some()) {
         return Ok(cx.redirect(&cx.link_to("/requests", id).with("format", cx.query.get("format").unwrap_or_default())));
     }
-    let (source, catalog) = (cx.query.choice("source", &SOURCES)?.unwrap_or(SOURCES[0]), cx.catalog()?);
+    let source = cx.query.choice("source", &SOURCES)?.unwrap_or(SOURCES[0]);
+    let catalog = cx.catalog()?;
     let mut query = search::query(cx, &catalog).await?;
     let is_download = cx.format()? == Format::Csv && cx.query.get("limit").is_none();
     if is_download {
@@ -99,7 +100,8 @@ async fn load(cx: &Context<'_>, is_archived: bool, query: &mut RequestQuery) -> 
 /// Those in the memory of the edges together with the stored failures, and whether every edge has responded.
 async fn recent(cx: &Context<'_>, query: &RequestQuery) -> Result<(RequestList, bool)> {
     let live = cx.data.source.requests(query.clone()).await?;
-    let (missing, has_no_edge) = (live.missing.clone(), live.oldest_ms.is_none() && cx.recent().await.edges == 0);
+    let missing = live.missing.clone();
+    let has_no_edge = live.oldest_ms.is_none() && cx.recent().await.edges == 0;
     if !missing.is_empty() {
         cx.lacks(format!("No response from {}. Their requests are missing.", format::list(&missing, 5)));
     } else if has_no_edge {

@@ -95,8 +95,8 @@ pub(crate) async fn create_key(cx: &Context<'_>) -> Result<Response> {
 }
 
 async fn load(cx: &Context<'_>) -> Result<Setup> {
-    let (offers, providers): (Value, Value) =
-        (cx.read(Link::new("/offers".to_owned())).await?, cx.read(Link::new("/resources/provider".to_owned())).await?);
+    let offers: Value = cx.read(Link::new("/offers".to_owned())).await?;
+    let providers: Value = cx.read(Link::new("/resources/provider".to_owned())).await?;
     let offers: Vec<Offer> = items(&offers["offers"]).iter().filter_map(|offer| Offer::deserialize(offer).ok()).collect();
     let providers = items(&providers["resources"])
         .iter()

@@ -81,7 +81,8 @@ pub(super) async fn load(
     wanted: impl Fn(&ModelInfo, Offer<'_>) -> bool,
 ) -> Result<Vec<Item>> {
     let mut used = cx.optional("Usage", load_use(cx, region).await).unwrap_or_default();
-    let (health, history) = (cx.data.health()?, cx.uptime(Span::DAY, catalog)?);
+    let health = cx.data.health()?;
+    let history = cx.uptime(Span::DAY, catalog)?;
     let present = Present::for_viewer(cx, &health);
     let mut regions = cx.region_names();
     regions.retain(|one| region.is_none_or(|region| region == one));
@@ -124,7 +125,8 @@ pub(super) async fn load(
 
 /// The slugs that the key of a key holder may use.
 pub(super) fn allowed_models(cx: &Context<'_>, catalog: &Catalog) -> Option<BTreeSet<String>> {
-    let (access, snapshot) = (cx.data.source.key_access(cx.scope.key.as_ref()?)?, &catalog.snapshot);
+    let access = cx.data.source.key_access(cx.scope.key.as_ref()?)?;
+    let snapshot = &catalog.snapshot;
     Some(catalog.models.keys().filter(|slug| snapshot.model(slug).is_some_and(|model| (access.allows)(snapshot, model))).cloned().collect())
 }
 

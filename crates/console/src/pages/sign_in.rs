@@ -75,7 +75,8 @@ pub(crate) async fn begin_oidc(visit: &Visit) -> Result<Response> {
 }
 
 pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
-    let (oidc, config) = (oidc(visit)?, &visit.app.config);
+    let oidc = oidc(visit)?;
+    let config = &visit.app.config;
     let sealed = session::cookie(&visit.headers, &session::cookie_name(&config.url, Purpose::SignIn));
     let attempt = sealed.and_then(|sealed| visit.app.sealer.open::<Attempt>(Purpose::SignIn, sealed, visit.now_ms));
     let attempt = attempt.filter(|attempt| visit.query.get("state") == Some(&attempt.flow.state));
@@ -85,7 +86,8 @@ pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
         let description = visit.query.get("error_description").unwrap_or_default();
         return Err(unauthorized(format!("The identity provider did not sign you in: {error}. {description}")));
     }
-    let (groups_claim, catalog) = (&oidc.config.groups_claim, visit.app.source.catalog());
+    let groups_claim = &oidc.config.groups_claim;
+    let catalog = visit.app.source.catalog();
     let issuers = Issuers::of(oidc.issuer(), catalog.as_ref().map_or(&[], |catalog| &catalog.issuers));
     let wanted: Vec<&str> = issuers.claims().chain([&**groups_claim]).collect();
     let mut claims = oidc.finish(&attempt, visit.query.required("code")?, &wanted, visit.now_ms).await?;
@@ -102,7 +104,8 @@ pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
             "You are in too many groups that have a binding to fit them into a cookie. An operator can bind your subject instead.",
         ));
     }
-    let (subject, name) = (claims.get("sub").as_str().unwrap_or_default(), claims.display_name());
+    let subject = claims.get("sub").as_str().unwrap_or_default();
+    let name = claims.display_name();
     let person =
         issuers.identify(&claims).inspect_err(|(claim, error)| tracing::warn!(claim, %error, "a sign-in has no subject for the API"));
     let person = person.ok().filter(|person| {

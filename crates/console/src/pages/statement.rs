@@ -78,11 +78,13 @@ const FACETS: [Choice<Facet>; 9] = [
 ];
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let (month, by) = (Month::of(cx)?, dimensions(cx)?);
+    let month = Month::of(cx)?;
+    let by = dimensions(cx)?;
     let mut facets: Vec<Facet> = by.iter().map(|dimension| dimension.facet).collect();
     facets.sort_by_key(|facet| facet.as_str());
     facets.dedup();
-    let (used, before) = (usage(cx, month, &facets).await?, usage(cx, month.before(), &facets).await?);
+    let used = usage(cx, month, &facets).await?;
+    let before = usage(cx, month.before(), &facets).await?;
     let of_keys = facets.iter().position(|facet| *facet == Facet::Key);
     let people = of_keys.map(|at| Spenders::of_groups(cx, used.iter().chain(&before), at)).unwrap_or_default();
     let (total, mut rows) = lines(&by, &facets, &people, [&used, &before]);
@@ -198,7 +200,8 @@ fn dimensions(cx: &Context<'_>) -> Result<Vec<Dimension>> {
 
 /// The total and the lines. The names of the groups are those of `facets`.
 fn lines(by: &[Dimension], facets: &[Facet], people: &Spenders, [used, before]: [&[Groups]; 2]) -> (Line, Vec<Line>) {
-    let (mut total, mut lines) = (Line::default(), BTreeMap::<Vec<&str>, Line>::new());
+    let mut total = Line::default();
+    let mut lines = BTreeMap::<Vec<&str>, Line>::new();
     for (groups, is_before) in used.iter().map(|groups| (groups, false)).chain(before.iter().map(|groups| (groups, true))) {
         for group in groups.iter().filter(|group| group.totals.requests > 0) {
             let name = |dimension: &Dimension| {

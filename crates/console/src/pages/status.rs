@@ -70,7 +70,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
 async fn load(visit: &Visit) -> Result<Response> {
     let data = visit.app.demo().unwrap_or(&visit.app.recorded);
     let regions = data.region_names(&data.regions().await.unwrap_or_default());
-    let (catalog, health) = (data.source.catalog()?, data.health()?);
+    let catalog = data.source.catalog()?;
+    let health = data.health()?;
     let history = data.uptime(Span::QUARTER, &catalog, &regions, visit.now_ms)?;
     let recent = data.failures(FailureQuery::default()).await?;
     let present = Present::of(&health).with(&recent);
@@ -80,8 +81,8 @@ async fn load(visit: &Visit) -> Result<Response> {
     providers.retain(|row| public.contains_key(&*row.slug) && row.regions.iter().any(|cell| cell.uptime.is_some() || cell.in_use > 0));
     providers.sort_by_key(ProviderRow::urgency);
     // The last day is known by the minute.
-    let (day, week) =
-        (data.uptime(Span::DAY, &catalog, &regions, visit.now_ms)?, data.uptime(Span::WEEK, &catalog, &regions, visit.now_ms)?);
+    let day = data.uptime(Span::DAY, &catalog, &regions, visit.now_ms)?;
+    let week = data.uptime(Span::WEEK, &catalog, &regions, visit.now_ms)?;
     let of = |history: &Uptime| -> Vec<IncidentRow> {
         public.values().flat_map(|offers| matrix::incidents(offers, &regions, &present, history, visit.now_ms)).collect()
     };
@@ -108,7 +109,9 @@ async fn load(visit: &Visit) -> Result<Response> {
                 down_seconds: row.incident.outage.down_seconds,
                 ongoing: row.ongoing,
             });
-            let (updated_at, providers, incidents) = (UnixMillis(visit.now_ms), rows.collect(), incidents.collect());
+            let updated_at = UnixMillis(visit.now_ms);
+            let providers = rows.collect();
+            let incidents = incidents.collect();
             return Ok(Json(Status { updated_at, demo: data.is_demo(), verdict, providers, incidents }).into_response());
         }
     }

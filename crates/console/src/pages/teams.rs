@@ -49,7 +49,8 @@ pub(super) fn new_form(cx: &Context<'_>) -> Markup {
 }
 
 async fn target(cx: &Context<'_>) -> Result<Target> {
-    let (organisation, workspace) = (cx.query.required("organisation")?, cx.query.get("workspace"));
+    let organisation = cx.query.required("organisation")?;
+    let workspace = cx.query.get("workspace");
     if !may_edit(cx, organisation, workspace) {
         return Err(forbidden("An owner changes the workspaces of their organization. Anything else needs `operator`."));
     }

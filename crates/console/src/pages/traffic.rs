@@ -72,7 +72,8 @@ impl Traffic {
 
 /// The tiles of another time range than the last 24 hours. Usage has no minutes, so the shortest is this hour with the one before.
 pub(super) async fn tiles_of(cx: &Context<'_>, span: Choice<Span>) -> Result<Markup> {
-    let (filter, hour) = (cx.scope.usage_filter(), Period::hour_of(cx.now_ms).number());
+    let filter = cx.scope.usage_filter();
+    let hour = Period::hour_of(cx.now_ms).number();
     let days = (span.value.bar_ms() * span.value.bars as u64 / 86_400_000) as u32;
     let (slice, periods, label) = match days {
         0 => (Slice::hours(filter, &[]), hour - 1..hour + 1, format!("since {}", format::utc(Period::Hour(hour - 1).begins_ms(), "%H:%M"))),
@@ -135,7 +136,8 @@ mod tests {
     fn the_p95_is_interpolated_within_its_bucket() {
         let mut totals = UsageTotals::default();
         assert_eq!(first_token_p95(&totals), None);
-        (totals.first_token[0], totals.first_token[5]) = (90, 10);
+        totals.first_token[0] = 90;
+        totals.first_token[5] = 10;
         assert_eq!(first_token_p95(&totals), Some(875.0));
     }
 }

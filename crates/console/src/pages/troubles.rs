@@ -43,7 +43,8 @@ pub(super) struct Trouble {
 
 /// The worst first. `history` must be in minutes.
 pub(super) fn all(cx: &Context<'_>, catalog: &Catalog, present: &Present<'_>, history: &Uptime, recent: &FailureList) -> Vec<Trouble> {
-    let (mut all, regions) = (Vec::new(), cx.region_names());
+    let mut all = Vec::new();
+    let regions = cx.region_names();
     for ((slug, offers), region) in matrix::by_provider(catalog).iter().flat_map(|one| regions.iter().map(move |region| (one, region))) {
         let worst = offers.iter().map(|offer| present.shown(*offer, region)).min();
         let Some(state) = worst.filter(|state| *state < ProviderState::Up) else { continue };
@@ -57,7 +58,8 @@ pub(super) fn all(cx: &Context<'_>, catalog: &Catalog, present: &Present<'_>, hi
         let rows = || affected.iter().filter_map(|offer| present.row(&offer.endpoint.name, region));
         let unusable = recent.unusable.iter().find(|one| (&*one.provider, &one.region, one.state) == (*slug, region, state));
         let observed = || rows().find_map(|row| row.reason).map(|reason| StateReason::label(Some(reason)).to_owned());
-        let (name, reason) = (affected[0].provider_name.to_owned(), unusable.map(|one| one.reason.clone()).or_else(observed));
+        let name = affected[0].provider_name.to_owned();
+        let reason = unusable.map(|one| one.reason.clone()).or_else(observed);
         let witnesses = rows().map(|row| row.reporters).chain(impact.as_ref().map(|impact| impact.edges));
         all.push(Trouble {
             provider: (*slug).to_owned(),
@@ -81,7 +83,8 @@ pub(super) fn all(cx: &Context<'_>, catalog: &Catalog, present: &Present<'_>, hi
 /// The other providers that serve the models of these endpoints, and the models that nobody can serve.
 fn alternatives(catalog: &Catalog, affected: &[Offer<'_>], region: &str, present: &Present<'_>) -> (Vec<String>, Vec<String>) {
     use ProviderState::{Degraded, Unknown, Up};
-    let (mut served_by, mut unserved) = (BTreeSet::new(), BTreeSet::new());
+    let mut served_by = BTreeSet::new();
+    let mut unserved = BTreeSet::new();
     for offer in affected {
         let states = || catalog.offers_of(&offer.endpoint.model).map(|other| (other, present.shown(other, region)));
         let serving = states().filter(|(other, state)| other.provider != offer.provider && [Up, Degraded].contains(state));
@@ -144,7 +147,8 @@ pub(super) struct Drain {
 
 pub(super) fn drains(catalog: &Catalog, regions: &[String], present: &Present<'_>) -> Vec<Drain> {
     let of_provider = |(slug, offers): (&str, Vec<Offer<'_>>)| {
-        let (mut drained_in, mut unserved) = (BTreeSet::new(), BTreeSet::new());
+        let mut drained_in = BTreeSet::new();
+        let mut unserved = BTreeSet::new();
         for region in regions {
             for offer in offers.iter().filter(|offer| present.is_taken_out(**offer, region)) {
                 drained_in.insert(region.clone());

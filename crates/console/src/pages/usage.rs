@@ -67,7 +67,9 @@ const RANGES: [Choice<u32>; 5] =
     [choice("1", "Today", 1), choice("7", "7 d", 7), choice("30", "30 d", 30), choice("90", "90 d", 90), choice("365", "1 y", 365)];
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let (by, days, filter) = (cx.query.choice("by", &BY)?.unwrap_or(BY[0]), days(cx)?, filter(cx)?);
+    let by = cx.query.choice("by", &BY)?.unwrap_or(BY[0]);
+    let days = days(cx)?;
+    let filter = filter(cx)?;
     let periods = periods(&days, by.value.is_none());
     let (mut used, cached) = load(cx, filter, by.value, &periods).await?;
     let mut people = Spenders::default();
@@ -143,7 +145,8 @@ async fn load(cx: &Context<'_>, filter: Filter, by: Option<Facet>, periods: &[Ra
 }
 
 fn months(cx: &Context<'_>, shown: &Range<u32>) -> Markup {
-    let (this, date) = (Month::containing(cx.now_ms), |day| format::date(Period::Day(day).begins_ms()));
+    let this = Month::containing(cx.now_ms);
+    let date = |day| format::date(Period::Day(day).begins_ms());
     html! {
         nav.tabs aria-label="Month" {
             @for (label, days) in [("This month", this.days().start..cx.today() + 1), ("Last month", this.before().days())] {

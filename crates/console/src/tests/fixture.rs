@@ -103,7 +103,9 @@ impl Fixture {
             team("globex", None),
             team("globex", Some("globex-claims")),
         ];
-        let (groups, subjects, workspace) = (Vec::new(), vec!["member".into()], Some("search".into()));
+        let groups = Vec::new();
+        let subjects = vec!["member".into()];
+        let workspace = Some("search".into());
         let member = crate::Binding { role: crate::Role::Member, groups, subjects, organisation: None, workspace };
         let changes = Arc::default();
         Self {
@@ -163,7 +165,8 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
         changes.lock().push((caller.path, body));
         Json(json!({ "id": "new", "key": "secret" }))
     }
-    let (keys, operator) = (Needs(Role::KeyAdmin).to("", ""), Needs(Role::Operator).to("", ""));
+    let keys = Needs(Role::KeyAdmin).to("", "");
+    let operator = Needs(Role::Operator).to("", "");
     let reads =
         ["/status", "/cluster", "/edges", "/rollouts", "/audit", "/history", "/overrides", "/revisions/{n}", "/resources/{kind}/{name}"];
     let routes = reads.into_iter().fold(Routes::new(), |routes, path| routes.get(path, read, Read.to("", "")));

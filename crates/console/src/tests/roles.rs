@@ -163,7 +163,8 @@ async fn no_page_shows_anything_outside_of_the_viewers_scope() {
         ("holder", &["globex", "support", "other-key"]),
     ];
     for (who, names) in hidden {
-        let (cookie, mut seen) = (console.cookie_of(who), String::new());
+        let cookie = console.cookie_of(who);
+        let mut seen = String::new();
         // Errors repeat nothing of the request, but links to the same view do.
         let pages = TABLE.iter().filter(|(_, path, form, _)| form.is_none() && !names.iter().any(|name| path.contains(name)));
         for (path, format) in pages.flat_map(|(_, path, ..)| ["html", "json", "csv"].map(|format| (path, format))) {
@@ -223,7 +224,8 @@ async fn a_message_is_for_administrators_and_the_keys_owner() {
 
 #[tokio::test]
 async fn a_reviewed_change_is_applied_as_it_was_and_no_page_has_its_secret() {
-    let (console, form) = (Harness::new(), "name=b&secret=sk-typed&spec.base_url=https://b.test");
+    let console = Harness::new();
+    let form = "name=b&secret=sk-typed&spec.base_url=https://b.test";
     let operator = console.cookie_of("operator");
     let rejected = console.post(&operator, "/settings/providers/plan", &format!("{form}&spec.idle_connections=many")).await;
     assert!(rejected.status == 400 && rejected.text.contains(r#"value="https://b.test""#) && !rejected.text.contains("sk-typed"));
@@ -241,7 +243,8 @@ async fn a_reviewed_change_is_applied_as_it_was_and_no_page_has_its_secret() {
 #[tokio::test]
 async fn not_even_the_session_key_sends_a_stored_secret_to_a_new_address() {
     let console = Harness::new();
-    let (app, now_ms) = (&console.app, console.app.clock.unix_millis());
+    let app = &console.app;
+    let now_ms = console.app.clock.unix_millis();
     let link = crate::sign_in_link(&app.config.url, &app.config.session_key, now_ms, std::time::Duration::from_secs(60));
     let all_roles = console.get("", link.strip_prefix(super::URL).unwrap()).await.cookie();
     let spec = json!({ "base_url": "https://b.test", "credentials": [{ "name": "main", "secret": "sealed" }] });

@@ -123,7 +123,8 @@ pub(crate) fn scatter(title: &str, points: &[(&str, f64, f64)], x_text: fn(f64) 
         let low = logarithms().fold(f64::INFINITY, f64::min).floor() as i32;
         (low, (logarithms().fold(f64::NEG_INFINITY, f64::max).ceil() as i32).max(low.saturating_add(1)))
     };
-    let (xs, ys) = (decades(|point| point.1), decades(|point| point.2));
+    let xs = decades(|point| point.1);
+    let ys = decades(|point| point.2);
     let at = |(low, high): (i32, i32), logarithm: f64| 100.0 * (logarithm - f64::from(low)) / f64::from(high - low);
     let ticks = |(low, high): (i32, i32)| (low..=high).step_by(1 + (high - low) as usize / 5);
     html! {
@@ -147,7 +148,8 @@ pub(crate) fn scatter(title: &str, points: &[(&str, f64, f64)], x_text: fn(f64) 
 
 /// The highest points that leave each other room for a label. Coordinates are in percent.
 fn labelled<'a>(points: impl Iterator<Item = (&'a str, f64, f64)>) -> Vec<(&'a str, f64, f64)> {
-    let (mut all, mut chosen) = (Vec::from_iter(points), Vec::<(&str, f64, f64)>::new());
+    let mut all = Vec::from_iter(points);
+    let mut chosen = Vec::<(&str, f64, f64)>::new();
     all.sort_by(|a, b| a.2.total_cmp(&b.2));
     for (name, x, y) in all {
         if chosen.len() < 10 && chosen.iter().all(|(_, other_x, other_y)| (y - other_y).abs() > 7.0 || (x - other_x).abs() > 70.0) {

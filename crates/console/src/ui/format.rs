@@ -48,7 +48,8 @@ pub(crate) fn context(tokens: u32) -> String {
 
 /// `$41,200.40`, `$3.10`, `$0.0012`, `<$0.0001`: amounts below ten cents get two significant digits.
 pub fn dollars(amount: f64) -> String {
-    let (sign, size) = (if amount < 0.0 { "−" } else { "" }, amount.abs());
+    let sign = if amount < 0.0 { "−" } else { "" };
+    let size = amount.abs();
     match size {
         0.0 => "$0".to_owned(),
         0.1.. => {

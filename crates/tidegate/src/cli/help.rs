@@ -22,7 +22,8 @@ const GROUPS: &[(&str, &[&str])] = &[
 pub(crate) fn command() -> Command {
     let command = Cli::command();
     let style = *command.get_styles().get_header();
-    let (bold, reset) = (style.render(), style.render_reset());
+    let bold = style.render();
+    let reset = style.render_reset();
     let width = command.get_subcommands().map(|subcommand| subcommand.get_name().len()).max().unwrap_or(0);
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n");
     for (heading, names) in GROUPS {

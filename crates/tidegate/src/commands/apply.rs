@@ -350,7 +350,9 @@ pub(super) fn nothing(plan: &Value) -> bool {
 pub(super) fn show(plan: &Value, longest: usize, output: &mut Output) {
     for owner in plan["kept"].as_array().into_iter().flatten() {
         let text = |key: &str| owner[key].as_str().unwrap_or_default();
-        let (kind, name, keys) = (text("kind"), visible(text("name")), &owner["keys"]);
+        let kind = text("kind");
+        let name = visible(text("name"));
+        let keys = &owner["keys"];
         output.line(format_args!("= {kind} {name} stays, as keys belong to it: {keys}"));
     }
     ownership::show(plan, output);
@@ -495,7 +497,8 @@ pub(super) fn edges(args: &EdgesArgs, output: &mut Output) -> anyhow::Result<Exi
     });
     output.text(table(&["EDGE", "REGION", "BUILD", "APPLIED", "BEHIND", "REFUSES"], rows));
     for edge in response["lost"].as_array().into_iter().flatten() {
-        let (name, seconds) = (edge["name"].as_str().unwrap_or("-"), edge["silent_ms"].as_u64().unwrap_or_default() / 1_000);
+        let name = edge["name"].as_str().unwrap_or("-");
+        let seconds = edge["silent_ms"].as_u64().unwrap_or_default() / 1_000;
         let since = moment(Clock::start().unix_seconds().saturating_sub(seconds));
         output.note(format_args!("edge {name} follows no node since {since} ({seconds} s) and did not say that it stops"));
     }

@@ -54,7 +54,8 @@ fn render(pool: &PoolUse) -> String {
         let counts = [one.waiting, one.sent, one.spilled, one.rejected].map(format::grouped);
         [one.priority.as_str().to_owned()].into_iter().chain(counts).chain([format::or_dash(one.mean_wait_ms(), format::latency)]).collect()
     });
-    let (used, spillover) = (format::percent(pool.used()), format::dollars(pool.spillover_micro_usd as f64 / 1e6));
+    let used = format::percent(pool.used());
+    let spillover = format::dollars(pool.spillover_micro_usd as f64 / 1e6);
     let tables = [
         table(&["region", "used", "leased", "left by the vendor", "edges without lease"], regions),
         table(&["workspace", "region", "used", "guaranteed"], workspaces),

@@ -196,7 +196,8 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
     let build = BuildInfo { version: env!("CARGO_PKG_VERSION"), commit: "unknown", rustc: "unknown" };
     register_build_info(&registry, &build).context("register metrics")?;
     let address = control.node.consensus.address.clone();
-    let (tokens, pepper) = (control.node.access.tokens.clone(), control.node.pepper.clone());
+    let tokens = control.node.access.tokens.clone();
+    let pepper = control.node.pepper.clone();
     let directory = control.node.consensus.directory.clone();
     let started = Node::start_with_dialer(control.node, services(registry), |dial| PodDialer::wrap(dial, &address));
     let node = started.await.context("start the control node")?;

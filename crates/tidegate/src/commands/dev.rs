@@ -174,7 +174,8 @@ async fn serve(args: &DevArgs, board: LiveView, output: &mut Output) -> anyhow::
 
 /// Ends only if the terminal cannot be written to.
 async fn show_events(mut board: LiveView, registry: &prometheus::Registry, simulated: &[Simulated]) -> anyhow::Result<()> {
-    let (began, mut events) = (Instant::now(), EventLog::default());
+    let began = Instant::now();
+    let mut events = EventLog::default();
     let mut ticks = tokio::time::interval(TICK);
     loop {
         ticks.tick().await;

@@ -73,12 +73,15 @@ async fn serve(mut config: Config, environment: Environment, watch: Watch, log: 
     };
     let mut services = Services { registry, telemetry, ..Services::default() };
     let running = Outline::of(&config);
-    let (endpoints, models, keys) = (config.mesh.endpoints.len(), config.mesh.models.len(), config.mesh.keys.len());
+    let endpoints = config.mesh.endpoints.len();
+    let models = config.mesh.models.len();
+    let keys = config.mesh.keys.len();
     let mut identity = None;
     let mut mesh = config.mesh;
     if let Some(files) = &config.process.control {
         let followed = follow::services(files, &mut config.edge, mesh.keys_pepper.clone(), &services, &exports)?;
-        (services.control, identity) = (Some(followed.services), followed.identity);
+        services.control = Some(followed.services);
+        identity = followed.identity;
         services.identity.clone_from(&identity);
         mesh = MeshConfig { keys_pepper: mesh.keys_pepper, ..nothing() };
     }

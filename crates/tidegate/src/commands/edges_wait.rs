@@ -10,16 +10,20 @@ use crate::output::Output;
 
 /// Fails if the rollout of `revision`, or one that runs meanwhile, is reverted.
 pub(super) fn wait(client: &AdminClient, mut revision: Option<u64>, timeout: Duration, output: &mut Output) -> anyhow::Result<()> {
-    let (began, mut index, mut shown) = (Instant::now(), None, String::new());
+    let began = Instant::now();
+    let mut index = None;
+    let mut shown = String::new();
     loop {
         let rollouts = client.get("/rollouts")?;
         if let Some(reverted) = items(&rollouts["rollouts"]).find(|one| one["stage"] == "reverted" && one["revision"].as_u64() == revision)
         {
-            let (revision, note) = (&reverted["revision"], text(&reverted["note"]));
+            let revision = &reverted["revision"];
+            let note = text(&reverted["note"]);
             bail!("revision {revision} was reverted: {note}; correct the cause, and apply the configuration again");
         }
         let pending = if let Some(running) = rollouts["running"].as_u64() {
-            (revision, index) = (Some(running), None);
+            revision = Some(running);
+            index = None;
             vec![format!("revision {running} is being rolled out")]
         } else {
             let edges = client.get("/edges")?;

@@ -38,8 +38,8 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
     let mut specs = Specs::new();
     for resource in listed["resources"].as_array_mut().into_iter().flatten() {
         let text = |key: &str| resource[key].as_str().unwrap_or_default().to_owned();
-        let (kind, name) =
-            (text("kind").parse::<Kind>().context("this version cannot export the configuration: upgrade it")?, text("name"));
+        let kind = text("kind").parse::<Kind>().context("this version cannot export the configuration: upgrade it")?;
+        let name = text("name");
         // A node before 0.3.0 lists all kinds.
         if kind.is_configuration() {
             specs.insert((kind, name), resource["spec"].take());

@@ -187,7 +187,12 @@ fn render(table: &Value) -> String {
     for refusal in table["refusals"].as_array().into_iter().flatten() {
         let text = |field: &str| refusal[field].as_str().unwrap_or("-");
         let what = super::status::avoided(refusal["left_out"] == true);
-        head.push_str(&format!("\n{} rejects `{}`{}: {what} (docs/reference/models.md)", text("endpoint"), text("field"), to_edges(refusal)));
+        head.push_str(&format!(
+            "\n{} rejects `{}`{}: {what} (docs/reference/models.md)",
+            text("endpoint"),
+            text("field"),
+            to_edges(refusal)
+        ));
     }
     for finding in open_findings(table) {
         head.push_str(&format!("\n{}", finding_line(finding)));

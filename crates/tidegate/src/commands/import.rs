@@ -69,7 +69,9 @@ pub(super) fn run(ImportCommand::Litellm(args): &ImportCommand, output: &mut Out
     }
     findings.iter().for_each(|finding| output.note(finding));
     let count = |outcome| findings.iter().filter(|finding| finding.outcome == outcome).count();
-    let (todo, changed, dropped) = (count(Outcome::Todo), count(Outcome::Changed), count(Outcome::Dropped));
+    let todo = count(Outcome::Todo);
+    let changed = count(Outcome::Changed);
+    let dropped = count(Outcome::Dropped);
     output.note(format_args!("wrote {}: {summary}; {todo} todo, {changed} changed, {dropped} dropped", args.output.display()));
     Ok(ExitCode::SUCCESS)
 }

@@ -56,7 +56,8 @@ pub(crate) struct SessionArgs {
 }
 
 pub(super) fn login(args: &LoginArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let (gateway, store) = (oauth::gateway_url(&args.gateway)?, Store::of_user()?);
+    let gateway = oauth::gateway_url(&args.gateway)?;
+    let store = Store::of_user()?;
     let ca = args.ca.as_deref().map(std::path::absolute).transpose().context("find the file of `--ca`")?;
     let client = Client::new(ca.as_deref())?;
     let mut login = choose(client.logins(&gateway)?, args.issuer.as_deref())?;
@@ -127,7 +128,8 @@ pub(super) fn logout(args: &SessionArgs, output: &mut Output) -> anyhow::Result<
 
 /// The authorization code flow. `show` gets the address to open.
 fn in_browser(client: &Client, session: &Session, port: u16, show: impl FnOnce(&str)) -> anyhow::Result<Tokens> {
-    let (callback, flow) = (Callback::listen(port)?, Authorization::new([random()?, random()?, random()?]));
+    let callback = Callback::listen(port)?;
+    let flow = Authorization::new([random()?, random()?, random()?]);
     show(&Client::authorization_url(&session.login, &session.endpoints, &flow, &callback.uri)?);
     client.exchange(session, &flow, &callback.uri, &callback.code(&flow.state)?)
 }

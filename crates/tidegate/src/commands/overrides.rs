@@ -183,7 +183,9 @@ pub(super) fn sentence(spec: &Value) -> String {
     let place = spec["region"].as_str().map(|region| format!(" in {region}")).unwrap_or_default();
     let since = time("started_at").map(|since| format!(" since {since}")).unwrap_or_default();
     let until = time("expires_at").unwrap_or_else(|| "it is lifted".to_owned());
-    let (kind, target, done) = (text("kind"), text("target"), done(text("action")));
+    let kind = text("kind");
+    let target = text("target");
+    let done = done(text("action"));
     format!("{kind} {target} is {done}{place}{since} until {until}, by {}: {}", text("actor"), tidegate_config::visible(text("reason")))
 }
 

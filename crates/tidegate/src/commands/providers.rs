@@ -106,7 +106,8 @@ pub(super) fn run(command: &ProvidersCommand, output: &mut Output) -> anyhow::Re
 
 fn list(all: bool, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
     let client = AdminClient::new(plane)?;
-    let (configured, at_server) = (client.get("/resources/provider")?, set_at_server(&client)?);
+    let configured = client.get("/resources/provider")?;
+    let at_server = set_at_server(&client)?;
     let configured = items(&configured["resources"]);
     let row = |slug: &str, state: &str, credentials: Vec<&str>| json!({ "provider": slug, "state": state, "credentials": credentials });
     let mut rows: Vec<Value> =

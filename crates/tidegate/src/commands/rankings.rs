@@ -65,7 +65,8 @@ enum MarketName {
 }
 
 pub(super) fn run(args: &RankingsArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let (client, today) = (AdminClient::for_reads(&args.plane)?, Period::day_of(Clock::start().unix_millis()).number());
+    let client = AdminClient::for_reads(&args.plane)?;
+    let today = Period::day_of(Clock::start().unix_millis()).number();
     let markets = markets(&client.get("/models")?);
     let mut windows = Vec::new();
     // A new installation has no whole day yet.
@@ -138,7 +139,8 @@ fn window(args: &RankingsArgs, markets: &HashMap<String, Market>, report: &Value
         }
         Some(totals)
     };
-    let (mut all, probes) = (add_up(report)?, add_up(probes)?);
+    let mut all = add_up(report)?;
+    let probes = add_up(probes)?;
     all.retain(|name, totals| {
         let MarketTotals { tokens, spend, requests } = probes.get(name).copied().unwrap_or_default();
         *totals = MarketTotals {

@@ -113,7 +113,8 @@ pub(super) fn run(args: &ServeArgs, global: &Global, output: &mut Output) -> any
     server::runtime()?.block_on(async {
         let mut stops = StopSignals::install().context("listen for stop signals")?;
         let is_first_start = !setup.directory.has_served();
-        let (is_console_fixed, force_conflicts) = (args.console.is_some(), args.force_conflicts);
+        let is_console_fixed = args.console.is_some();
+        let force_conflicts = args.force_conflicts;
         let options = Options { admin: args.admin, is_console_fixed, force_conflicts, restore, ..Options::default() };
         let mut server = Box::pin(Server::start(setup, options)).await?;
         server.serve().await?;
@@ -146,7 +147,9 @@ fn without_nulls(mut fields: Value) -> Value {
 
 /// Says where the server is and what to do next. Only the first start prints a sign-in link, because this output is often kept in a log.
 fn welcome(server: &Server, is_first_start: bool, args: &ServeArgs, output: &mut Output) {
-    let (addresses, directory, tidegate) = (server.addresses(), server.directory(), program());
+    let addresses = server.addresses();
+    let directory = server.directory();
+    let tidegate = program();
     match &server.problem {
         None => output.line("\n  Tidegate is ready.\n"),
         Some(problem) => output.line(format_args!("\n  Tidegate has started. {problem}\n")),

@@ -65,7 +65,8 @@ pub(super) fn behind(report: &Value) -> impl Iterator<Item = String> {
 }
 
 fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Rows> {
-    let (mut rows, mut regions) = (Rows::default(), HashSet::new());
+    let mut rows = Rows::default();
+    let mut regions = HashSet::new();
     for url in urls {
         let (status, text) = operations::get(url, path)?;
         if status != http::StatusCode::OK {
@@ -97,7 +98,8 @@ fn path(args: &UsageArgs, now: u64) -> anyhow::Result<String> {
         },
     };
     let usual = if args.period == UsagePeriod::Hour { 1 } else { 30 };
-    let (from, until) = (day(&args.since, today.saturating_sub(usual))?, day(&args.until, today)? + 1);
+    let from = day(&args.since, today.saturating_sub(usual))?;
+    let until = day(&args.until, today)? + 1;
     if from >= until {
         bail!("the last day is before the first one");
     }

@@ -67,7 +67,8 @@ impl ControlSource {
     }
 
     fn compiled(&self) -> Arc<Compiled> {
-        let (mut known, state) = (self.compiled.lock(), self.published.load());
+        let mut known = self.compiled.lock();
+        let state = self.published.load();
         let revision = state.history().revisions().next_back().map_or(state.history().floor(), |revision| revision.index);
         let discovered = self.admin.discovered().version();
         let current = known.take().filter(|known| (known.revision, known.discovered) == (revision, discovered));
@@ -98,7 +99,8 @@ impl ControlSource {
 
 fn key_info(resource: &Resource, organisations: &HashMap<String, String>) -> Option<KeyInfo> {
     let key = Key::decode(resource.body.clone()).ok()?;
-    let (text, time) = (|text: &str| (!text.is_empty()).then(|| text.to_owned()), |seconds: u64| (seconds != 0).then_some(seconds));
+    let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+    let time = |seconds: u64| (seconds != 0).then_some(seconds);
     Some(KeyInfo {
         organisation: text(organisation_of(organisations, &key)),
         workspace: text(&key.workspace),
@@ -205,7 +207,9 @@ impl Source for ControlSource {
     }
 
     fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>) {
-        let (state, compiled, after) = (self.published.load(), self.compiled(), Id::new(Kind::Key, after.unwrap_or_default()));
+        let state = self.published.load();
+        let compiled = self.compiled();
+        let after = Id::new(Kind::Key, after.unwrap_or_default());
         let keys = state.newest().after(Some(&after)).take_while(|(id, _)| id.kind() == Some(Kind::Key));
         let _ = keys.filter_map(|(_, resource)| key_info(resource, &compiled.organisations)).try_for_each(visit);
     }
@@ -219,7 +223,8 @@ impl Source for ControlSource {
     }
 
     fn key_access(&self, id: &str) -> Option<KeyAccess> {
-        let (key, compiled) = (self.key(id)?, self.compiled());
+        let key = self.key(id)?;
+        let compiled = self.compiled();
         let mapping = key.person.as_deref().and_then(PersonId::parse).and_then(|person| {
             let claims = Claims::parse(&self.published.load().person(person.as_str())?.claims)?;
             Some(IssuerConfig::for_key(&compiled.owners.issuers, person.issuer(), &claims).ok()??.1.policy.clone())
@@ -256,7 +261,8 @@ impl Source for ControlSource {
 
     async fn record_sign_in(&self, actor: &str, sign_in: SignIn) -> Result<()> {
         let SignIn { person, name, claims, workspaces, keys, other_ids, has_issuer } = sign_in;
-        let (person, other_ids) = (person.to_string(), other_ids.iter().map(PersonId::to_string).collect());
+        let person = person.to_string();
+        let other_ids = other_ids.iter().map(PersonId::to_string).collect();
         self.admin
             .record_sign_in(actor, RecordSignIn { person, name, claims: claims.into(), workspaces, keys, other_ids, has_issuer })
             .await

@@ -63,7 +63,8 @@ impl StandaloneSource {
             started_ms: clock.unix_millis(),
             clock,
         });
-        let (recording, stop) = (Arc::clone(&source), tasks.shutdown().clone());
+        let recording = Arc::clone(&source);
+        let stop = tasks.shutdown().clone();
         tasks.spawn("console-uptime", async move {
             // A timeout only means that the stop was not requested yet.
             while tokio::time::timeout(UptimeRecorder::EVERY, stop.requested()).await.is_err() {
@@ -145,7 +146,8 @@ impl Source for StandaloneSource {
 
     /// Nothing says when totals in Redis change. So a range is read again the less often, the longer ago it ended.
     async fn usage_versions(&self, query: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>> {
-        let (now_ms, period) = (self.clock.unix_millis(), if query.period == UsagePeriod::Hour { Period::Hour } else { Period::Day });
+        let now_ms = self.clock.unix_millis();
+        let period = if query.period == UsagePeriod::Hour { Period::Hour } else { Period::Day };
         let version = |range: Range<u32>| {
             let lifetime_ms = match now_ms.saturating_sub(period(range.end).begins_ms()) / 60_000 {
                 0..15 => 1,

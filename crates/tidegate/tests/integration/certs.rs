@@ -85,7 +85,8 @@ fn running_it_again_keeps_the_ca_and_renews_the_rest() {
     let folder = tempfile::tempdir().unwrap();
     let read = |path: &str| fs::read(folder.path().join(path)).unwrap();
     good(folder.path(), &["certs", "dev", "--out", "certs", "--regions", "eu", "--control", "1"]);
-    let (ca, leaf) = (read("certs/ca.crt"), read("certs/control-1/tls.crt"));
+    let ca = read("certs/ca.crt");
+    let leaf = read("certs/control-1/tls.crt");
     let identity = identity(&folder.path().join("certs/control-1"));
     good(folder.path(), &["certs", "dev", "--out", "certs", "--regions", "eu", "--control", "1"]);
     assert_eq!(read("certs/ca.crt"), ca);

@@ -44,7 +44,9 @@ impl Node {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
-        let (mut raft, mut sync, mut admin) = (None, None, None);
+        let mut raft = None;
+        let mut sync = None;
+        let mut admin = None;
         while raft.is_none() || sync.is_none() || admin.is_none() {
             let line = lines.next().expect("the node ended before it said where it listens").unwrap();
             let Ok(line) = serde_json::from_str::<Value>(&line) else { continue };
@@ -77,7 +79,8 @@ impl Node {
     #[track_caller]
     fn good(&self, arguments: &[&str]) -> String {
         let output = self.run(arguments);
-        let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let out = String::from_utf8_lossy(&output.stdout);
+        let err = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{arguments:?}: {out}{err}");
         out.into_owned()
     }
@@ -247,7 +250,8 @@ fn what_operators_force_is_listed_with_who_why_since_when_and_until_when() {
     assert!(listed.contains("provider openai  eu") && listed.contains("their status page"), "{listed}");
     let spec = |command: &str| node.json(&[command, "--list"])["overrides"][0]["spec"].clone();
     let first = spec("drain");
-    let (began, ends) = (first["started_at"].as_u64().unwrap(), first["expires_at"].as_u64().unwrap());
+    let began = first["started_at"].as_u64().unwrap();
+    let ends = first["expires_at"].as_u64().unwrap();
     assert!((began + 299..=began + 301).contains(&ends), "{first}");
 
     // An order that prolongs it does not make it younger.

@@ -21,7 +21,8 @@ fn the_program_alone_serves_and_tells_when_a_provider_goes_down() {
             .env_clear()
             .env("HOME", elsewhere.path()),
     );
-    let (api, operations) = (port_of(&dev.until("  API ")), port_of(&dev.until("  Operations ")));
+    let api = port_of(&dev.until("  API "));
+    let operations = port_of(&dev.until("  Operations "));
     let key = dev.until("export TIDEGATE_KEY=").split_once('=').unwrap().1.to_owned();
     assert!(complete(&(api, key)).starts_with("HTTP/1.1 200"));
 

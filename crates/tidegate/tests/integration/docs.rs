@@ -108,7 +108,8 @@ fn no_example_names_a_retired_model() {
 
 #[test]
 fn user_pages_have_no_test_commands_and_no_commit_hashes() {
-    let for_users = manual().map(|page| page.path).filter(|path| !path.ends_with("CONTRIBUTING.md") && !path.ends_with("docs/internals/testing.md"));
+    let for_users =
+        manual().map(|page| page.path).filter(|path| !path.ends_with("CONTRIBUTING.md") && !path.ends_with("docs/internals/testing.md"));
     let mut found = Vec::new();
     for path in for_users.chain([root().join("CHANGELOG.md"), root().join("helm/tidegate/README.md")]) {
         let text = fs::read_to_string(&path).unwrap();
@@ -143,7 +144,9 @@ fn provider_table() -> String {
     providers.sort_by_key(|provider| provider.name.to_lowercase());
     let mut table = "| Provider | Slug | API key variable | Catalog models | Base URL |\n|---|---|---|---|---|\n".to_owned();
     for provider in providers {
-        let (name, slug, url) = (&provider.name, &provider.slug, &provider.base_url);
+        let name = &provider.name;
+        let slug = &provider.slug;
+        let url = &provider.base_url;
         let variables: Vec<String> = provider.key_env.iter().map(|variable| format!("`{variable}`")).collect();
         let variables = if variables.is_empty() { "none".to_owned() } else { variables.join(", ") };
         let generated = Listings::shipped().lines.iter().map(|line| (line.provider.as_str(), line.model.as_str()));

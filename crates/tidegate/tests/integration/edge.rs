@@ -37,7 +37,9 @@ impl Edge {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
-        let (mut operations, mut listener, log) = (None, None, Arc::<Mutex<String>>::default());
+        let mut operations = None;
+        let mut listener = None;
+        let log = Arc::<Mutex<String>>::default();
         while operations.is_none() || listener.is_none() {
             let line = lines.next().expect("the edge ended before it said where it listens").unwrap();
             log.lock().unwrap().push_str(&line);

@@ -58,7 +58,8 @@ impl Edge {
             .unwrap();
         let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
         let process = Process(process);
-        let (mut operations, mut listener) = (None, None);
+        let mut operations = None;
+        let mut listener = None;
         let mut said = String::new();
         while operations.is_none() || listener.is_none() {
             let line = lines.next().unwrap_or_else(|| panic!("the edge ended before it said where it listens:\n{said}")).unwrap();
@@ -127,7 +128,8 @@ fn get(address: SocketAddr, path: &str, key: &str) -> String {
 
 /// The JSON of a response, whether it came at once or in chunks.
 fn json(response: &str) -> Value {
-    let (from, until) = (response.find("{").unwrap_or(0), response.rfind('}').unwrap_or(0));
+    let from = response.find("{").unwrap_or(0);
+    let until = response.rfind('}').unwrap_or(0);
     serde_json::from_str(&response[from..=until]).unwrap_or_else(|error| panic!("{error}: {response}"))
 }
 
@@ -153,7 +155,8 @@ fn send(edge: &Edge, key: &str, streamed: bool, max_tokens: u32) -> TcpStream {
 /// Reads until so many words of the response have come.
 fn read_words(stream: &mut TcpStream, words: u64) {
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let (mut text, mut buffer) = (String::new(), [0; 4096]);
+    let mut text = String::new();
+    let mut buffer = [0; 4096];
     while (text.matches("aaa").count() as u64) < words {
         let read = stream.read(&mut buffer).unwrap();
         assert!(read > 0, "the stream ended early: {text}");
@@ -197,7 +200,8 @@ fn killed_in_mid_stream(redis: Option<u16>) {
     std::fs::write(&path, config(directory.path(), &sim, redis, "")).unwrap();
     let mut random = fastrand::Rng::with_seed(11);
     let rate = Rate::per_million_usd("1").unwrap();
-    let (kills, mut requests) = (kills(), 0);
+    let kills = kills();
+    let mut requests = 0;
     for kill in 0..kills {
         let mut edge = Edge::start(&path);
         if kill > 0 {

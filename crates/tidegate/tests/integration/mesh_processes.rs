@@ -65,7 +65,8 @@ fn a_killed_leader_costs_callers_nothing_and_writes_a_few_seconds() {
     assert!(gap < WRITE_GAP, "{gap:?}");
 
     // Whoever leads now says once that it is gone, and once that it is back.
-    let (name, successor) = (format!("control-{killed}"), format!("control-{}", leader(&mesh)));
+    let name = format!("control-{killed}");
+    let successor = format!("control-{}", leader(&mesh));
     let logged = |what: &str| mesh.said(&successor).lines().filter(|line| line.contains(what) && line.contains(&name)).count();
     until("the loss to be told", || logged("a control node does not respond") > 0);
     assert_eq!((logged("a control node does not respond"), logged("the control node responds again")), (1, 0), "{}", mesh.said(&successor));
@@ -234,7 +235,8 @@ fn known_everywhere(near: &[&str], far: &[&str], verdict: &str, rule: &str) {
         }
 
         sim.set_fault(None);
-        let (mended, before) = (Instant::now(), sim.stats().requests);
+        let mended = Instant::now();
+        let before = sim.stats().requests;
         for edge in near {
             until(format_args!("{edge} to hear that it is back"), || up(edge) == Some(1.0));
         }
@@ -319,7 +321,8 @@ fn certificates_and_their_ca_are_replaced_while_everything_runs() {
     mesh.command("eu", "", &["certs", "dev", "--out", &new, "--regions", "eu,us", "--control", "3", "--edges", "4"]);
     // As a mounted secret changes: each file at once.
     let put = |member: &str, file: &str, bytes: &[u8]| {
-        let (next, at) = (mesh.file(&format!("certs/{member}/{file}.next")), mesh.file(&format!("certs/{member}/{file}")));
+        let next = mesh.file(&format!("certs/{member}/{file}.next"));
+        let at = mesh.file(&format!("certs/{member}/{file}"));
         std::fs::write(&next, bytes).unwrap();
         std::fs::rename(&next, &at).unwrap();
     };
@@ -336,7 +339,8 @@ fn certificates_and_their_ca_are_replaced_while_everything_runs() {
     };
     let counted = |what: &str| members.map(|member| mesh.said(member).matches(what).count());
     let processes = members.map(|member| mesh.id(member));
-    let (was, old) = (counted("authorities of the mesh changed"), read(mesh.file("certs/control-1/ca.crt")));
+    let was = counted("authorities of the mesh changed");
+    let old = read(mesh.file("certs/control-1/ca.crt"));
     let fresh = read(format!("{new}/control-1/ca.crt"));
     assert_ne!(old, fresh);
     let (during, served) = SteadyLoad::during(&mesh, &edges, PAUSE, || {

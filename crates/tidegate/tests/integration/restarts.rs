@@ -59,7 +59,9 @@ impl Balancer {
             drop(stop);
             result
         });
-        let (served, streams, failed) = (balancer.served.into_inner(), balancer.streams.into_inner(), balancer.failed.into_inner());
+        let served = balancer.served.into_inner();
+        let streams = balancer.streams.into_inner();
+        let failed = balancer.failed.into_inner();
         assert!(failed.is_empty(), "{} failed of {}, such as {}", failed.len(), served + streams + failed.len(), failed[0]);
         (result, served, streams)
     }
@@ -176,12 +178,14 @@ fn a_rolling_restart_of_every_control_node_and_every_edge_fails_no_request_and_b
 
 /// The longest time between two writes, and the longest that a leader took to stop.
 fn restart_control_nodes(mesh: &Mesh) -> (Duration, Duration) {
-    let (done, written) = (AtomicBool::new(false), Mutex::new((Instant::now(), Duration::ZERO)));
+    let done = AtomicBool::new(false);
+    let written = Mutex::new((Instant::now(), Duration::ZERO));
     let mut handed_over = Duration::ZERO;
     std::thread::scope(|scope| {
         // Through each node, from its region: a writer whose node is away waits for nobody else.
         for (node, region) in [(1, "eu"), (2, "us"), (3, "eu")] {
-            let (done, written) = (&done, &written);
+            let done = &done;
+            let written = &written;
             scope.spawn(move || {
                 for number in 0.. {
                     if done.load(Ordering::Relaxed) {

@@ -76,7 +76,9 @@ fn listening_sockets(server: &Server) -> BTreeSet<String> {
 fn the_first_link_leads_through_the_setup_page_and_works_once() {
     let machine = Machine::new();
     let server = machine.serve("");
-    let (link, console, cookies) = (server.printed("/sign-in/link"), server.url("console"), machine.path("cookies").display().to_string());
+    let link = server.printed("/sign-in/link");
+    let console = server.url("console");
+    let cookies = machine.path("cookies").display().to_string();
     let browse = |arguments: &[&str]| {
         curl(&[&["--location", "-b", &cookies, "-c", &cookies, "-H", "sec-fetch-site: same-origin"], arguments].concat()).expect(200)
     };
@@ -89,7 +91,8 @@ fn the_first_link_leads_through_the_setup_page_and_works_once() {
     assert!(succeeded(&machine.command("sh").args(["-c", &command]).output().unwrap()).contains("\"choices\""), "{command}");
 
     curl(&[&link]).expect(401);
-    let (address, unused) = (console.trim_start_matches("http://").to_owned(), machine.run("console link"));
+    let address = console.trim_start_matches("http://").to_owned();
+    let unused = machine.run("console link");
     drop(server);
     let server = machine.serve(&format!("--console {address}"));
     assert!(!server.log().contains("/sign-in/link"));
@@ -223,14 +226,17 @@ fn a_conflict_with_the_file_does_not_keep_a_restarted_server_from_serving() {
 
 #[test]
 fn the_console_uses_the_certificate_of_the_api() {
-    let (machine, ca) = (Machine::new(), TestCa::new());
-    let (files, pem) = (ca.issue("server", &["localhost"]), ca.pem().display().to_string());
+    let machine = Machine::new();
+    let ca = TestCa::new();
+    let files = ca.issue("server", &["localhost"]);
+    let pem = ca.pem().display().to_string();
     let server = machine.serve(&format!("--tls-cert {} --tls-key {}", files.cert.display(), files.key.display()));
     let link = server.printed("/sign-in/link");
     assert!(link.starts_with("https://localhost:"), "{link}");
     let signed_in = curl(&[&link, "--cacert", &pem, "--location", "--cookie", ""]).expect(200);
     assert!(signed_in.text.contains("; Secure") && signed_in.text.contains("Add OpenAI"), "{}", signed_in.text);
     machine.add_provider();
-    let (url, body) = (format!("{}/v1/responses", server.url("api")), json!({ "model": MODEL, "input": "Hello" }));
+    let url = format!("{}/v1/responses", server.url("api"));
+    let body = json!({ "model": MODEL, "input": "Hello" });
     curl(&[&url, "--cacert", &pem, "--oauth2-bearer", &machine.create_key(""), "--json", &body.to_string()]).expect(200);
 }

@@ -27,7 +27,8 @@ fn the_commands_of_the_control_plane_page_run_as_pasted() {
     // `timeout` ends what the shell has started too.
     let output =
         Command::new("timeout").args(["100", "bash", "-c", &script]).current_dir(folder.path()).env("PATH", path).output().unwrap();
-    let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let said = String::from_utf8_lossy(&output.stdout);
+    let complained = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{}\n{said}\n{complained}\n{script}", output.status);
     // The last command lists the keys of the restored cluster, among them the one that was created over HTTP.
     assert!(said.lines().rev().take(2).any(|line| line.split_whitespace().any(|word| word == "ci")), "{said}\n{complained}");

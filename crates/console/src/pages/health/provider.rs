@@ -44,7 +44,9 @@ struct EndpointRow {
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let span = cx.query.choice("range", &SPANS)?.unwrap_or(SPANS[1]);
-    let (catalog, regions, health) = (cx.catalog()?, cx.region_names(), cx.data.health()?);
+    let catalog = cx.catalog()?;
+    let regions = cx.region_names();
+    let health = cx.data.health()?;
     let mut offers: Vec<Offer<'_>> = catalog.offers().filter(|offer| offer.provider == cx.name).collect();
     let name =
         offers.first().ok_or_else(|| AdminError::not_found("No endpoint has this provider. Provider health lists all."))?.provider_name;
@@ -165,17 +167,16 @@ pub(crate) async fn put_override(cx: &Context<'_>) -> Result<Response> {
     let provider = cx.form.required("provider")?;
     let (kind, target) = cx.form.get("endpoint").map_or(("provider", provider), |endpoint| ("endpoint", endpoint));
     let seconds = cx.form.choice("for", &DURATIONS)?.and_then(|duration| duration.value);
-    let (action, region) = (cx.form.required("action")?, cx.form.get("region").unwrap_or_default());
+    let action = cx.form.required("action")?;
+    let region = cx.form.get("region").unwrap_or_default();
     let body = json!({ "kind": kind, "target": target, "action": action, "region": region, "expires_in_seconds": seconds });
     cx.change(Role::Operator, Method::PUT, "/overrides", body).await?;
     Ok(cx.redirect(&cx.link_to("/health", provider)))
 }
 
 pub(crate) async fn lift_override(cx: &Context<'_>) -> Result<Response> {
-    let (back, path) = (
-        cx.link_to("/health", cx.form.required("provider")?),
-        format!("/overrides?{}", query_string([("name", cx.form.required("name")?)])),
-    );
+    let back = cx.link_to("/health", cx.form.required("provider")?);
+    let path = format!("/overrides?{}", query_string([("name", cx.form.required("name")?)]));
     cx.change(Role::Operator, Method::DELETE, &path, json!({})).await?;
     Ok(cx.redirect(&back))
 }

@@ -75,7 +75,8 @@ async fn create_key(cx: &Context<'_>) -> Result<Response> {
         return Err(forbidden(format!("A member can have {MOST_OWN_KEYS} keys in a workspace. Revoke one first.")));
     }
     let days = cx.form.choice("expires", expiries(is_member))?.unwrap_or(EXPIRIES[0]).value;
-    let (catalog, mut policy) = (cx.catalog()?, json!({}));
+    let catalog = cx.catalog()?;
+    let mut policy = json!({});
     let models: Vec<&str> = cx.form.get("models").unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
     // The admin API warns of a class or pattern that matches nothing.
     let is_unknown = |name: &&&str| !name.starts_with("auto/") && !name.contains('*') && catalog.snapshot.model(name).is_none();
@@ -172,7 +173,8 @@ fn issued(cx: &Context<'_>, title: &str, response: &Value) -> Response {
 
 /// The newest chat model that the key may use.
 fn example_model(cx: &Context<'_>, id: &str) -> Option<String> {
-    let (catalog, access) = (cx.catalog().ok()?, cx.data.source.key_access(id));
+    let catalog = cx.catalog().ok()?;
+    let access = cx.data.source.key_access(id);
     let is_usable = |model: &&ModelInfo| {
         let index =
             catalog.snapshot.model(&model.slug).filter(|_| model.market == Market::Chat && catalog.offers_of(&model.slug).next().is_some());

@@ -67,7 +67,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let mut weeks = breakdown::weeks(cx.today(), 51);
     weeks.push(breakdown::monday(cx.today())..breakdown::monday(cx.today()) + 7);
     let used = cx.optional("Usage", cx.data.usage(&shelf::market_slice(cx.scope.usage_filter()), &weeks).await).unwrap_or_default();
-    let (health, history, regions) = (cx.data.health()?, cx.uptime(Span::DAY, &catalog)?, cx.region_names());
+    let health = cx.data.health()?;
+    let history = cx.uptime(Span::DAY, &catalog)?;
+    let regions = cx.region_names();
     let recent = cx.recent().await;
     let endpoints =
         endpoints(&catalog, &model.slug, &regions, (&Present::for_viewer(cx, &health).with(&recent), &health.table.quality), &history);

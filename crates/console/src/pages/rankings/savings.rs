@@ -51,7 +51,8 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     let used = cx.data.usage(&slice, std::slice::from_ref(window)).await?;
     let mut groups: Vec<&Group> = used[0].iter().filter(|group| *group.names[2] != *PROBES_KEY).collect();
     groups.sort_unstable_by_key(|group| std::cmp::Reverse(group.totals.cost));
-    let (health, history) = (cx.data.health()?, cx.uptime(Span::DAY, catalog)?);
+    let health = cx.data.health()?;
+    let history = cx.uptime(Span::DAY, catalog)?;
     let present = Present::for_viewer(cx, &health);
     let mut policies: HashMap<&str, Option<Arc<Preferences>>> = HashMap::default();
     let mut found: BTreeMap<(&str, &str), Found> = BTreeMap::new();
@@ -78,7 +79,8 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     found.truncate(6);
     let names = cx.key_names(found.iter().flat_map(|(_, (.., keys))| keys.iter().cloned()).collect()).await;
     let row = |((endpoint, alternative), (saving, cost, keys)): ((&str, &str), Found)| {
-        let (used_at, cheaper) = (catalog.offer(endpoint)?, catalog.offer(alternative)?);
+        let used_at = catalog.offer(endpoint)?;
+        let cheaper = catalog.offer(alternative)?;
         let workspaces: BTreeSet<String> = keys.iter().filter_map(|id| cx.data.source.key(id)?.workspace).collect();
         Some(Saving {
             alternative_slug: cheaper.provider.to_owned(),

@@ -107,7 +107,8 @@ async fn find(cx: &Context<'_>) -> Result<Option<Request>> {
 
 impl From<Explanation> for Request {
     fn from(Explanation { request, generation, record, text: explanation, policies, summary: routing, error, .. }: Explanation) -> Self {
-        let (responses, choices) = (items(&generation["provider_responses"]), items(&record["attempts"]));
+        let responses = items(&generation["provider_responses"]);
+        let choices = items(&record["attempts"]);
         let sent_us = |number: &Value| choices.iter().find(|choice| choice["number"] == *number).and_then(|choice| choice["at"].as_f64());
         let first_us = responses.first().and_then(|first| sent_us(&first["attempt"])).unwrap_or_default();
         let attempt = |response: &Value| {
@@ -116,7 +117,8 @@ impl From<Explanation> for Request {
             let has_served = response["endpoint_id"] == *request.endpoint && response["status"] == 200;
             let end_ms =
                 generation["generation_time"].as_f64().filter(|_| has_served).map_or(response_ms, |time| response_ms.max(start_ms + time));
-            let (endpoint, outcome) = (text(&response["endpoint_id"]).to_owned(), text(&response["outcome"]).to_owned());
+            let endpoint = text(&response["endpoint_id"]).to_owned();
+            let outcome = text(&response["outcome"]).to_owned();
             Attempt { endpoint, status: response["status"].as_u64(), outcome, start_ms, response_ms, end_ms }
         };
         let line_item = |item: &Value| LineItem {
@@ -124,8 +126,8 @@ impl From<Explanation> for Request {
             quantity: item["quantity"].as_u64().unwrap_or_default(),
             amount_usd: item["amount"].as_f64().unwrap_or_default(),
         };
-        let (attempts, line_items) =
-            (responses.iter().map(attempt).collect(), items(&generation["tidegate"]["line_items"]).iter().map(line_item).collect());
+        let attempts = responses.iter().map(attempt).collect();
+        let line_items = items(&generation["tidegate"]["line_items"]).iter().map(line_item).collect();
         Request { attempts, line_items, explanation: Some(explanation), routing, error, policies, request, generation }
     }
 }

@@ -27,7 +27,8 @@ pub(super) async fn query(cx: &Context<'_>, catalog: &Catalog) -> Result<Request
     if scope.key.is_some() && key.is_some() && key != scope.key {
         return Err(forbidden("A key shows only its own requests."));
     }
-    let (since_ms, until_ms) = (time(cx, "from")?.map(|(at, _)| at), time(cx, "to")?.map(|(at, length)| at + length));
+    let since_ms = time(cx, "from")?.map(|(at, _)| at);
+    let until_ms = time(cx, "to")?.map(|(at, length)| at + length);
     if since_ms.zip(until_ms).is_some_and(|(since, until)| since >= until) {
         return Err(AdminError::bad_request("`from` is after `to`. Swap them."));
     }

@@ -74,7 +74,8 @@ pub(crate) async fn apply(cx: &Context<'_>) -> Result<Response> {
 impl Plan {
     /// The error has one sentence for each problem of the form.
     fn of(cx: &Context<'_>, target: &Target) -> std::result::Result<Self, Vec<String>> {
-        let (section, mut secrets) = (target.section, BTreeMap::new());
+        let section = target.section;
+        let mut secrets = BTreeMap::new();
         let mut spec = cx.form.get("delete").is_none().then(|| form::apply(&section.fields(), &target.spec(), &cx.form)).transpose()?;
         if let Some(spec) = spec.as_mut().filter(|_| section.provider.is_some()) {
             section.mark(spec);

@@ -29,7 +29,8 @@ fn sealed(spec: &Value) -> Vec<&str> {
 
 /// The fields within the provider's form.
 pub(super) fn fields(cx: &Context<'_>, target: &Target) -> Markup {
-    let (name, is_first) = (cx.form.get("credential"), target.resource.is_null());
+    let name = cx.form.get("credential");
+    let is_first = target.resource.is_null();
     let about = match target.section.provider {
         Some(ProviderKind::Vendor) => "The API key of your account. It is stored encrypted, and storing it needs `secret-admin`.",
         _ => "Leave it empty if none is needed. It is stored encrypted, and storing it needs `secret-admin`.",
@@ -63,7 +64,8 @@ pub(super) fn fields(cx: &Context<'_>, target: &Target) -> Markup {
 
 /// Changes the credentials of `spec` as the form asks, and returns the secret to store under its credential's name.
 pub(super) fn apply(cx: &Context<'_>, target: &Target, spec: &mut Value) -> std::result::Result<BTreeMap<String, String>, String> {
-    let (before, mut secrets) = (items(&spec["credentials"]).to_vec(), BTreeMap::new());
+    let before = items(&spec["credentials"]).to_vec();
+    let mut secrets = BTreeMap::new();
     let mut all = before.clone();
     all.retain(|one| !cx.form.all("remove").any(|name| one["name"] == name));
     match (cx.form.get("secret"), cx.form.get("credential")) {
@@ -119,7 +121,8 @@ pub(super) fn cards(cx: &Context<'_>, target: &Target) -> Markup {
 }
 
 pub(crate) async fn replace(cx: &Context<'_>) -> Result<Response> {
-    let (target, name) = (Target::load(cx).await?, cx.form.required("replaced")?);
+    let target = Target::load(cx).await?;
+    let name = cx.form.required("replaced")?;
     if !sealed(&target.resource["spec"]).contains(&name) {
         return Err(AdminError::not_found("The provider has no such credential. Go back and reload the page."));
     }

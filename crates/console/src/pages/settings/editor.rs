@@ -29,7 +29,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 
 /// The form has what was just sent, if anything was. `outcome` is what came of that.
 pub(super) fn view(cx: &Context<'_>, target: &Target, outcome: Markup) -> Page {
-    let (section, managers, spec) = (target.section, Managers::of(&target.resource), target.spec());
+    let section = target.section;
+    let managers = Managers::of(&target.resource);
+    let spec = target.spec();
     let exists = !target.resource.is_null();
     let body = html! {
         (outcome)
@@ -60,7 +62,9 @@ pub(super) fn rejected(cx: &Context<'_>, target: &Target, status: StatusCode, pr
 }
 
 fn form(cx: &Context<'_>, target: &Target, spec: &Value) -> Markup {
-    let (section, managers, fields) = (target.section, Managers::of(&target.resource), target.section.fields());
+    let section = target.section;
+    let managers = Managers::of(&target.resource);
+    let fields = target.section.fields();
     let (first, more) = fields.split_at(section.first.len());
     let field = |field: &Field| {
         let example = section.examples.1.iter().find(|(path, _)| *path == field.path).map(|(_, example)| *example);

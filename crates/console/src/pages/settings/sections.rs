@@ -318,7 +318,8 @@ mod tests {
     #[test]
     fn every_path_that_a_section_names_is_in_its_schema() {
         for section in SECTIONS {
-            let (fields, examples) = (section.fields(), section.examples.1.iter().map(|(path, _)| path));
+            let fields = section.fields();
+            let examples = section.examples.1.iter().map(|(path, _)| path);
             for path in section.first.iter().chain(examples) {
                 assert!(fields.iter().any(|field| field.path == *path), "{}: {path}", section.name);
             }

@@ -46,7 +46,8 @@ impl Month {
 
     /// Today is read apart, so that the days before it stay cached.
     pub(in crate::pages) async fn usage(self, cx: &Context<'_>, slice: &Slice) -> Result<Vec<Groups>> {
-        let (Range { start, end }, today) = (self.days(), cx.today());
+        let Range { start, end } = self.days();
+        let today = cx.today();
         let mut ranges = vec![start..today.min(end), today..end.min(today + 1)];
         ranges.retain(|range| !range.is_empty());
         cx.data.usage(slice, &ranges).await

@@ -20,7 +20,8 @@ pub(crate) fn check(done: &Value, client: &AdminClient, output: &mut Output) -> 
     if items(&done["rejecting_edges"]).next().is_none() {
         return Ok(());
     }
-    let (revision, deadline) = (done["revision"].as_u64(), Instant::now() + LONGEST_WAIT);
+    let revision = done["revision"].as_u64();
+    let deadline = Instant::now() + LONGEST_WAIT;
     let get = |path| client.get(path).context("the change is stored, but it is not known whether edges accept it");
     loop {
         let edges = get("/edges")?;

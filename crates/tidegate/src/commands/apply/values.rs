@@ -66,7 +66,8 @@ impl ChangedValue<'_> {
             Value::Number(number) => Money::parse_usd(&number.to_string()).ok(),
             _ => None,
         };
-        let (before, after) = (money(self.before)?.picodollars(), money(self.after)?.picodollars());
+        let before = money(self.before)?.picodollars();
+        let after = money(self.after)?.picodollars();
         let is_price = is_price && !self.path.ends_with("min_prompt_tokens");
         is_price.then(|| PriceJump::between(before, after)).flatten()
     }
@@ -101,7 +102,8 @@ mod tests {
     #[test]
     fn prices_of_another_order_of_magnitude_are_noticed() {
         let jump = |before: Value, after: Value| {
-            let (before, after) = (json!({ "prices": { "prompt": before } }), json!({ "prices": { "prompt": after } }));
+            let before = json!({ "prices": { "prompt": before } });
+            let after = json!({ "prices": { "prompt": after } });
             between(&before, &after)[0].jump()
         };
         assert_eq!(jump(json!("1.25"), json!("12.5")), Some(PriceJump::Times(10)));

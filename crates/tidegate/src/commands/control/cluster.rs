@@ -84,7 +84,8 @@ fn done(output: &mut Output, plane: &ControlPlane, response: &Value, text: impl 
 
 fn status(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
     let client = AdminClient::new(plane)?;
-    let (node, cluster) = (client.get("/status")?, client.get("/cluster?disks=true")?);
+    let node = client.get("/status")?;
+    let cluster = client.get("/cluster?disks=true")?;
     let problems = problems(&node, &cluster);
     if plane.json {
         output.line(json!({ "node": node, "cluster": cluster, "problems": problems }));
@@ -119,7 +120,8 @@ fn print_status(node: &Value, cluster: &Value, output: &mut Output) {
         return;
     }
     if node["role"] == "removed" {
-        let (cluster, id) = (text(node, "cluster_id"), &node["node_id"]);
+        let cluster = text(node, "cluster_id");
+        let id = &node["node_id"];
         output.line(format_args!("node {id} was removed from cluster {cluster}: ask another control node for its members"));
         output.line("stop the process of this one, or let it in again: `tidegate control join`");
         return;

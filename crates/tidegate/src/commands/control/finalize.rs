@@ -46,7 +46,8 @@ pub(super) fn run(args: &FinalizeArgs, output: &mut Output) -> anyhow::Result<Ex
         client.send_json(Method::POST, "/cluster/finalize", &body)
     };
     let mut response = request(args.level.into(), true)?;
-    let (from, to) = (response["from"].clone(), response["to"].clone());
+    let from = response["from"].clone();
+    let to = response["to"].clone();
     let summary = if from == to {
         format!("the cluster is at feature level {to} already")
     } else if args.dry_run {
@@ -66,7 +67,8 @@ pub(super) fn run(args: &FinalizeArgs, output: &mut Output) -> anyhow::Result<Ex
 
 /// The reminder for the `feature_level` object in the status of a control node or an edge; `None` when no upgrade is waiting.
 pub(crate) fn reminder(feature_level: &Value) -> Option<String> {
-    let (current, supported) = (feature_level["current"].as_u64()?, feature_level["supported"].as_u64()?);
+    let current = feature_level["current"].as_u64()?;
+    let supported = feature_level["supported"].as_u64()?;
     (current < supported).then(|| {
         format!(
             "the upgrade is not finalized: the cluster is at feature level {current}, this version supports {supported}. You can still roll \

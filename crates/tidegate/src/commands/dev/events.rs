@@ -38,7 +38,8 @@ impl EventLog {
             lines.push("a request that fails there fails over".to_owned());
         }
         for provider in &self.down - &down {
-            let (requests, failed) = (pulse.requests - self.at_beginning.requests, pulse.failed - self.at_beginning.failed);
+            let requests = pulse.requests - self.at_beginning.requests;
+            let failed = pulse.failed - self.at_beginning.failed;
             lines.push(format!("{provider} works again: of {requests} requests meanwhile {failed} failed"));
         }
         for (provider, standing) in &pulse.providers {

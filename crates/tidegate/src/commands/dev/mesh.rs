@@ -186,7 +186,8 @@ impl Mesh<'_> {
             Ok(before) if before != port => bail!("the mesh in {} has the ports from {before} on", self.plan.folder.display()),
             _ => self.plan.file("port", &port)?,
         };
-        let (certs, kek) = (self.plan.path("certs").display().to_string(), self.plan.path("kek").display().to_string());
+        let certs = self.plan.path("certs").display().to_string();
+        let kek = self.plan.path("kek").display().to_string();
         let edges = self.plan.edges.to_string();
         self.processes
             .run(&["certs", "dev", "--out", &certs, "--regions", &REGIONS.join(","), "--control", "3", "--edges", &edges], &[])?;
@@ -320,7 +321,8 @@ impl Mesh<'_> {
         output.line(format_args!("\n  A mesh of two regions is up after {:.1} s.\n", took.as_secs_f64()));
         output.line("  region  process       listens at                  operations port");
         for (node, region) in self.plan.nodes() {
-            let (name, operations) = (format!("control-{node}"), self.plan.node_operations(node));
+            let name = format!("control-{node}");
+            let operations = self.plan.node_operations(node);
             output.line(format_args!("  {region:<6}  {name:<12}  {:<26}  http://127.0.0.1:{operations}", self.plan.admin(node)));
         }
         for PlannedEdge { region, name, port, operations } in self.plan.edges() {

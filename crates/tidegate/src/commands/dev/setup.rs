@@ -72,7 +72,8 @@ pub(super) fn write_file(directory: &LockedDataDir, simulated: &[Simulated], rea
 /// Creates the user's API key and those of the demo traffic. Returns the traffic's own key, and that of each tenant.
 pub(super) async fn add_keys(admin: &Admin, own: &ApiKey) -> anyhow::Result<(String, Vec<String>)> {
     let add = async |known: KnownKey<'_>| {
-        let (name, text) = (known.name, known.key.expose().to_owned());
+        let name = known.name;
+        let text = known.key.expose().to_owned();
         admin.add_key("tidegate dev", known).await.map(|()| text).map_err(|error| anyhow!("create the API key `{name}`: {}", error.message))
     };
     let new_key = || key::generate(KeyEnv::Test).context("make a key from the system's randomness");

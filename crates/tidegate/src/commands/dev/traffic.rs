@@ -13,7 +13,8 @@ pub(super) struct Traffic(Tasks);
 impl Traffic {
     /// Calls the default model with `key`. The demo's tenants, whose keys are in their order, call it with a tool, and the other models without.
     pub(super) fn start(edge: SocketAddr, key: &str, tenant_keys: Vec<String>, per_second: f64) -> Self {
-        let (traffic, key) = (Self(Tasks::new()), key.to_owned());
+        let traffic = Self(Tasks::new());
+        let key = key.to_owned();
         traffic.repeat(edge, per_second, move |_| Call {
             key: key.clone(),
             app: "demo traffic",
@@ -27,7 +28,8 @@ impl Traffic {
         });
         let models: Vec<&str> = super::fleet::slugs().filter(|model| *model != super::DEFAULT_MODEL).collect();
         traffic.repeat(edge, per_second.min(TENANT_RATE), move |number| {
-            let (tenant, model) = (fastrand::usize(..TENANTS.len()), models[number as usize % models.len()]);
+            let tenant = fastrand::usize(..TENANTS.len());
+            let model = models[number as usize % models.len()];
             Call { key: tenant_keys[tenant].clone(), app: TENANTS[tenant].app, model, has_tool: false }
         });
         traffic
@@ -35,7 +37,8 @@ impl Traffic {
 
     fn repeat(&self, edge: SocketAddr, per_second: f64, call: impl Fn(u64) -> Call + Send + 'static) {
         let tasks = &self.0;
-        let (requests, shutdown) = (tasks.clone(), tasks.shutdown().clone());
+        let requests = tasks.clone();
+        let shutdown = tasks.shutdown().clone();
         let client = HttpClient::new(Transport::Plain, LIMITS);
         // Ends when it is stopped.
         tasks.spawn("demo-traffic", async move {
@@ -50,7 +53,9 @@ impl Traffic {
                 if requests.len() > MOST_AT_ONCE {
                     continue;
                 }
-                let (client, call, shutdown) = (client.clone(), call(number), shutdown.clone());
+                let client = client.clone();
+                let call = call(number);
+                let shutdown = shutdown.clone();
                 // Ends with its response, or when the traffic is stopped.
                 requests.spawn("demo-request", async move {
                     // Losing either branch is safe: to the edge, a request that is cut off is a caller that left.

@@ -119,7 +119,8 @@ fn price_jumps(old: &EntryDigests, new: &EntryDigests) -> Vec<String> {
         let Some(before) = old.get(endpoint) else { continue };
         for ((what, before), after) in ["prompt", "completion"].into_iter().zip(before.prices).zip(after.prices) {
             if let Some(jump) = PriceJump::between(before.picodollars().into(), after.picodollars().into()) {
-                let (before, after) = (before.usd_per_million(), after.usd_per_million());
+                let before = before.usd_per_million();
+                let after = after.usd_per_million();
                 jumps.push(format!("{endpoint}: {what}: {before} -> {after}: {jump}"));
             }
         }

@@ -13,7 +13,8 @@ pub(super) fn objection(old: &MeshOutline, new: &MeshOutline, allowed: &[Removab
     if serving > 0 && new.endpoints().is_empty() && !asked(Removable::Endpoints) {
         return Some(format!("it has no endpoint at all, while {serving} serve; `may_remove: [endpoints]` in the file allows this"));
     }
-    let (lost, all) = (lost_keys(old, new), old.keys.len());
+    let lost = lost_keys(old, new);
+    let all = old.keys.len();
     let most = lost > 0 && lost * 2 > all && (lost > 1 || new.declared_keys().is_empty());
     if most && !asked(Removable::Keys) {
         return Some(format!("{lost} of {all} keys that are in use would be rejected; `may_remove: [keys]` in the file allows this"));
@@ -81,7 +82,8 @@ endpoints: [{provider: here, model: a/b, context_length: 1000, prices: {prompt: 
             (&keys(&[1]), keys(&[2]), None),
             (&keys(&[1]), ENDPOINT.to_owned(), Some("1 of 1 keys")),
         ] {
-            let (old, new) = (mesh(old), mesh(&new));
+            let old = mesh(old);
+            let new = mesh(&new);
             let found = objection(&old, &new, &[]);
             assert_eq!(found.is_some(), reason.is_some(), "{found:?}");
             assert!(found.unwrap_or_default().contains(reason.unwrap_or_default()), "{reason:?}");
@@ -92,7 +94,8 @@ endpoints: [{provider: here, model: a/b, context_length: 1000, prices: {prompt: 
     #[test]
     fn a_file_that_is_cut_off_inside_a_key_lifts_no_restriction() {
         let key = |seed: u8| format!("  key-{seed}:\n    digest: \"blake3:{}\"\n", format!("{seed:02x}").repeat(32));
-        let (first, second) = (key(1), key(2));
+        let first = key(1);
+        let second = key(2);
         for (setting, name) in
             [("allowed_models: [a/b]", "`allowed_models`"), ("limits: [{spend_per_day: 1}]", "`limits`"), ("disabled: true", "`disabled`")]
         {

@@ -55,7 +55,8 @@ fn replayed(text: &str) -> anyhow::Result<(String, bool)> {
         let then = choice.chosen.map(|chosen| chosen.endpoint);
         let same = then == now;
         all_same &= same;
-        let (then, now) = (explanation.name(then), explanation.name(now));
+        let then = explanation.name(then);
+        let now = explanation.name(now);
         let mark = if same { "same" } else { "DIFFERENT" };
         lines.push_str(&format!("choice {}  recorded {then}, replayed {now}: {mark}\n", choice.number));
     }

@@ -125,7 +125,8 @@ mod tests {
     fn what_was_sealed_for_the_old_key_opens_with_the_new_one() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("kek");
-        let (old, new) = (Kek::generate("old").unwrap(), Kek::generate("new").unwrap());
+        let old = Kek::generate("old").unwrap();
+        let new = Kek::generate("new").unwrap();
         let place = Binding { cluster: "mesh-1", credential: "groq/main", version: 3 };
         let sealed = old.public().seal(place, &"sk-secret".into()).unwrap();
         std::fs::write(&path, format!("{}\n{}\n", new.to_line().expose_secret(), old.to_line().expose_secret())).unwrap();

@@ -23,7 +23,9 @@ pub(super) fn run(file: &Path, reason: &Reason, plane: &ControlPlane, output: &m
     let client = AdminClient::new(plane)?;
     // A wrong token is one error, not one for each key.
     client.get("/keys?limit=1")?;
-    let (mut created, mut unchanged, mut failed) = (0, 0, 0);
+    let mut created = 0;
+    let mut unchanged = 0;
+    let mut failed = 0;
     for mut key in keys {
         key["reason"] = reason.or("tidegate keys import").into();
         match client.send_json(Method::POST, "/keys", &key) {

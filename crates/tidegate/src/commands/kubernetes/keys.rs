@@ -47,7 +47,8 @@ struct KeySpec {
 }
 
 pub(super) fn run(args: &KeysArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let (server, control) = (ApiServer::of(&args.cluster, CALL)?, AdminClient::new(&args.plane)?);
+    let server = ApiServer::of(&args.cluster, CALL)?;
+    let control = AdminClient::new(&args.plane)?;
     KeyIssuer::new(&args.cluster, &args.reason).issue_missing(&args.file, &server, &control, output)?;
     Ok(ExitCode::SUCCESS)
 }

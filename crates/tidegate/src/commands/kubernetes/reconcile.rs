@@ -112,7 +112,8 @@ enum Outcome {
 
 impl<'a> Reconciler<'a> {
     fn new(args: &'a ReconcileArgs, readiness: &Readiness) -> anyhow::Result<Self> {
-        let (applied, accepted) = (readiness.condition("waiting"), readiness.condition(REJECTED));
+        let applied = readiness.condition("waiting");
+        let accepted = readiness.condition(REJECTED);
         accepted.met();
         let server = ApiServer::of(&args.cluster, API_TIMEOUT)?;
         Ok(Self { args, server, keys: KeyIssuer::new(&args.cluster, &args.reason), last: None, logged: String::new(), applied, accepted })

@@ -86,7 +86,8 @@ impl Client {
 
     /// RFC 8628 has no PKCE. Keycloak can require it, and a provider that rejects its fields is asked again without them.
     pub(super) fn authorize_device(&self, login: &Login, provider: &Metadata, pkce: Pkce) -> anyhow::Result<Device> {
-        let (scopes, [challenge, method]) = (login.scopes.join(" "), pkce.challenge());
+        let scopes = login.scopes.join(" ");
+        let [challenge, method] = pkce.challenge();
         let form = [("scope", &*scopes), (challenge.0, &challenge.1), (method.0, &method.1)];
         let ask = |form| reply::<Device>(&self.post(&provider.device_authorization_endpoint, login.at(provider).post(form))?);
         let outcome = match ask(&form)? {

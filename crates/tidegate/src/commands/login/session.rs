@@ -48,7 +48,9 @@ impl Session {
             }
             let expires_at = claims.expires_at().unwrap_or(0);
             ensure!(expires_at > now, "the new token has expired already: check the clock of this machine");
-            (self.token, self.expires_at, self.refresh_at) = (token, expires_at, expires_at - MARGIN.min((expires_at - now).div_ceil(2)));
+            self.token = token;
+            self.expires_at = expires_at;
+            self.refresh_at = expires_at - MARGIN.min((expires_at - now).div_ceil(2));
             return Ok(());
         }
         let seen = if seen.is_empty() { "none".to_owned() } else { seen.join(" and ") };

@@ -43,7 +43,8 @@ impl Store {
             DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
             OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&path)
         };
-        let (file, began) = (open().with_context(|| format!("open {}", path.display()))?, Instant::now());
+        let file = open().with_context(|| format!("open {}", path.display()))?;
+        let began = Instant::now();
         while began.elapsed() < LOCK_TIMEOUT {
             match file.try_lock() {
                 Ok(()) => return Ok(file),

@@ -60,7 +60,8 @@ impl ConfigFile {
     /// Applies what was read last, and deletes what the file no longer declares. Returns whether anything changed.
     pub(super) async fn apply(&mut self, plane: &ControlPlane, force_conflicts: bool) -> anyhow::Result<bool> {
         let Some(mut resources) = self.resources.take() else { return Ok(false) };
-        let (plane, path) = (plane.clone(), self.watch.config().display().to_string());
+        let plane = plane.clone();
+        let path = self.watch.config().display().to_string();
         let applying = tokio::task::spawn_blocking(move || {
             let client = AdminClient::new(&plane)?;
             let mut body = apply::change_request(&mut resources, &client, &mut Output::of_process(Colour::Never, true))?;
@@ -75,7 +76,8 @@ impl ConfigFile {
             }
             apply::replaced_secrets(&plan).for_each(|warning| tracing::warn!("{warning}"));
             for kept in plan["kept"].as_array().into_iter().flatten() {
-                let (kind, name) = (kept["kind"].as_str(), kept["name"].as_str());
+                let kind = kept["kind"].as_str();
+                let name = kept["name"].as_str();
                 tracing::warn!(kind, name, "no longer in the file, but not deleted, because API keys belong to it");
             }
             // A file that changes nothing leaves no entry in the audit log.

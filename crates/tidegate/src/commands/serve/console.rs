@@ -66,7 +66,8 @@ impl ConsolePlan {
         (tokens, source): (Vec<Token>, Arc<dyn Source>),
         tasks: &Tasks,
     ) -> anyhow::Result<(Console, Option<Reloader>)> {
-        let (mut server_tls, mut reloader) = (None, None);
+        let mut server_tls = None;
+        let mut reloader = None;
         if let Some(ListenerTls { certificates, tls12, reload_every, .. }) = &self.tls {
             let clock = Clock::start();
             let files = certificates.iter().map(|files| CertificateFiles { cert: files.cert.clone(), key: files.key.clone() });

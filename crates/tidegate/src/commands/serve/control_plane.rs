@@ -151,7 +151,8 @@ fn bind(address: Option<SocketAddr>) -> anyhow::Result<tokio::net::TcpListener> 
 
 /// The provider credentials that `keyring` does not open, as `PROVIDER/CREDENTIAL`.
 fn undecryptable(node: &Node, keyring: &Keyring) -> Vec<String> {
-    let (state, own_cluster) = (node.published().load(), node.consensus().status().cluster_id);
+    let state = node.published().load();
+    let own_cluster = node.consensus().status().cluster_id;
     let opens = |name: &str, found: SealedCredential| {
         let cluster = if found.cluster.is_empty() { &own_cluster } else { &found.cluster };
         let sealed = Sealed {

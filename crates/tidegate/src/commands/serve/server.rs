@@ -85,7 +85,8 @@ pub(in crate::commands) fn runtime() -> anyhow::Result<Runtime> {
 impl Server {
     /// Starts the control node and applies the file, so that the edge never serves the configuration of the last run.
     pub(in crate::commands) async fn start(mut setup: Setup, options: Options) -> anyhow::Result<Self> {
-        let (registry, background) = (Registry::new(), Tasks::new());
+        let registry = Registry::new();
+        let background = Tasks::new();
         let api = setup.config.edge.listeners.first().context("the API has no listener")?;
         let console = ConsolePlan::new(setup.config.process.console.take().context("the console has no settings")?, api);
         if !options.is_dev {

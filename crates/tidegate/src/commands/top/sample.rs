@@ -78,7 +78,9 @@ impl Sample {
                     && endpoint.as_ref().is_none_or(|name| row.endpoint == *name)
             };
             if !self.health.iter().any(is_same) {
-                let (endpoint, provider, region) = (endpoint.clone().unwrap_or_default(), Some(provider.clone()), region.clone());
+                let endpoint = endpoint.clone().unwrap_or_default();
+                let provider = Some(provider.clone());
+                let region = region.clone();
                 self.health.push(HealthRow {
                     endpoint,
                     provider,

@@ -50,7 +50,8 @@ impl Screen {
 
     /// Per second over the window, of the endpoints that are `wanted`. `None` until there are two samples.
     fn rates(&self, wanted: impl Fn(&str) -> bool) -> Option<Counts> {
-        let (old, new) = (&self.samples[0], self.newest());
+        let old = &self.samples[0];
+        let new = self.newest();
         let seconds = Some(new.at_ms.saturating_sub(old.at_ms) as f64 / 1e3).filter(|seconds| *seconds > 0.0)?;
         let sum =
             |sample: &Sample, at: usize| sample.usage.iter().filter(|(name, _)| wanted(name)).map(|(_, counts)| counts[at]).sum::<f64>();
@@ -76,7 +77,8 @@ impl Screen {
         let figures = self.rates(|_| true).map_or_else(
             || "measuring traffic…".to_owned(),
             |[requests, failed, saved, tokens, dollars]| {
-                let (tokens, hourly) = (format::compact(tokens), format::dollars(dollars * 3_600.0));
+                let tokens = format::compact(tokens);
+                let hourly = format::dollars(dollars * 3_600.0);
                 format!("{requests:.1} requests/s   {failed:.1} failed/s   {saved:.1} saved by failover/s   {tokens} tokens/s   {hourly} an hour")
             },
         );
@@ -116,8 +118,8 @@ impl Screen {
 /// The worst state of a provider's endpoints in one region.
 fn state(states: Vec<ProviderState>) -> Cell<'static> {
     let worst = states.iter().copied().min().unwrap_or_default();
-    let (affected, in_use) =
-        (states.iter().filter(|state| **state == worst).count(), states.iter().filter(|state| state.is_in_use()).count());
+    let affected = states.iter().filter(|state| **state == worst).count();
+    let in_use = states.iter().filter(|state| state.is_in_use()).count();
     let (mark, color) = match worst {
         ProviderState::Down | ProviderState::Blocked => ("■", Color::Red),
         ProviderState::Throttled | ProviderState::Degraded => ("▲", Color::Yellow),

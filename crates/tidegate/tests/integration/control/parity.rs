@@ -80,7 +80,8 @@ fn sent(sim: &SimHandle) -> String {
 
 #[tokio::test]
 async fn edges_agree_on_placeholders_without_a_storage_secret_and_apply_notices_another_one() {
-    let (mesh, (sim, mut file)) = (Mesh::start(), provider());
+    let mesh = Mesh::start();
+    let (sim, mut file) = provider();
     file["guardrails"] = json!({ "pii": { "action": "mask", "detect": ["email"] } });
     file["defaults"] = json!({ "rules": { "guardrails": ["pii"] } });
     mesh.apply(&file);
@@ -103,10 +104,12 @@ async fn edges_agree_on_placeholders_without_a_storage_secret_and_apply_notices_
 
 #[tokio::test]
 async fn stored_responses_survive_a_kill_on_disk_and_everybody_is_told_where_there_is_no_store() {
-    let (mesh, (sim, mut file)) = (Mesh::start(), provider());
+    let mesh = Mesh::start();
+    let (sim, mut file) = provider();
     file["defaults"] = json!({ "rules": { "store_responses": true } });
     mesh.apply(&file);
-    let (key, secret) = (mesh.key(), write(mesh.directory.path(), "secret", "a secret of the test"));
+    let key = mesh.key();
+    let secret = write(mesh.directory.path(), "secret", "a secret of the test");
     let storage =
         json!({ "storage": { "directory": mesh.directory.path().join("responses"), "secret": format!("file:{}", secret.display()) } });
     let (edge, caller) = mesh.edge("e1", &key, storage.clone()).await;
@@ -133,7 +136,8 @@ async fn stored_responses_survive_a_kill_on_disk_and_everybody_is_told_where_the
 
 #[tokio::test]
 async fn control_nodes_list_discovered_models_and_name_them_in_health() {
-    let (mesh, (_sim, mut file)) = (Mesh::start(), provider());
+    let mesh = Mesh::start();
+    let (_sim, mut file) = provider();
     let server = Canned::start("200 OK", r#"{"data":[{"id":"Qwen/Small","max_model_len":8192}]}"#).await;
     let message = json!({ "index": 0, "message": { "role": "assistant", "content": "hi" }, "finish_reason": "stop" });
     server.only_to("GET /", &json!({ "id": "c", "choices": [message], "usage": { "prompt_tokens": 1, "completion_tokens": 1 } }));

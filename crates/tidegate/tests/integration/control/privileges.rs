@@ -326,7 +326,8 @@ async fn wanting(secret: &str) -> Canned {
 
 #[tokio::test]
 async fn only_a_secret_admin_grants_pass_through_or_sets_a_token_exchange() {
-    let (vendor, cluster) = (wanting("vendor-secret").await, Cluster::start(A).await);
+    let vendor = wanting("vendor-secret").await;
+    let cluster = Cluster::start(A).await;
     let owners = [upsert("organisation", "acme", json!({})), upsert("workspace", "lab", json!({ "organisation": "acme" }))];
     cluster.ok(OPERATOR, "/apply", json!({ "upserts": owners, "immediate": true })).await;
     let key = cluster.ok(KEYS, "/keys", json!({ "name": "indexer", "workspace": "lab" })).await;
@@ -354,7 +355,9 @@ async fn only_a_secret_admin_grants_pass_through_or_sets_a_token_exchange() {
 
 #[tokio::test]
 async fn an_edge_follows_a_moved_secret_and_says_what_its_own_file_lacks() {
-    let (first, second, third) = (wanting("first-secret").await, wanting("first-secret").await, wanting("file-secret").await);
+    let first = wanting("first-secret").await;
+    let second = wanting("first-secret").await;
+    let third = wanting("file-secret").await;
     let cluster = Cluster::start(first.url()).await;
     let [allowed, private] = ["allowed", "private"].map(|name| write(cluster.directory.path(), name, "file-secret\n"));
     let (edge, client) = cluster.edge(json!({ "allowed_files": [allowed] })).await;

@@ -17,7 +17,8 @@ const CHAT: &str = "/v1/chat/completions";
 
 /// An edge whose provider and MCP server have a host name, so that a connection begins with a lookup.
 fn start(rules: &Value) -> (Edge, SimHandle, tempfile::TempDir) {
-    let (sim, directory) = (Sim::start(SimSpec::default()).unwrap(), tempfile::tempdir().unwrap());
+    let sim = Sim::start(SimSpec::default()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let url = format!("http://localhost:{}/v1", sim.addr().port());
     let config = json!({
         "listeners": [{ "address": "127.0.0.1:0" }], "operations": { "address": "127.0.0.1:0" }, "runtime": { "workers": 1 },
@@ -41,7 +42,8 @@ fn chat(text: &str) -> Value {
 
 /// Posts on a connection that stays open. Returns the response with its head.
 fn post(connection: &mut BufReader<TcpStream>, path: &str, body: &Value) -> String {
-    let (body, mut response) = (body.to_string(), String::new());
+    let body = body.to_string();
+    let mut response = String::new();
     let fields = "host: localhost\r\ncontent-type: application/json\r\naccept: application/json, text/event-stream";
     connection
         .get_mut()
@@ -61,7 +63,8 @@ async fn a_lookup_without_a_descriptor_counts_against_no_provider_or_mcp_server(
     let mut connection = BufReader::new(TcpStream::connect(edge.listener).unwrap());
     // The edge has accepted the connection once it responds.
     post(&mut connection, CHAT, &json!({}));
-    let (pid, maximum) = (Some(Pid::from_child(&edge.process)), getrlimit(Resource::Nofile).maximum);
+    let pid = Some(Pid::from_child(&edge.process));
+    let maximum = getrlimit(Resource::Nofile).maximum;
     let before = prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), maximum }).unwrap();
     let client = json!({ "protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": { "name": "test", "version": "1" } });
     let initialize = json!({ "jsonrpc": "2.0", "id": 1, "method": "initialize", "params": client });
@@ -106,7 +109,8 @@ async fn a_long_scan_lets_other_requests_pass_and_stops_when_its_client_leaves()
             response = client.post(CHAT, &long) => panic!("the scan ended first: {}", response.status),
             ended = tokio::time::timeout(TIMEOUT, meanwhile) => ended.unwrap(),
         }
-        let (left_at, mut latest) = (ticks(&edge), 0);
+        let left_at = ticks(&edge);
+        let mut latest = 0;
         poll.reset();
         while std::mem::replace(&mut latest, ticks(&edge)) != latest {
             // Parsing the body cannot be stopped, and takes about 250 ticks in a debug build. The whole scan takes about 2,800.

@@ -68,7 +68,8 @@ async fn one_case_of_each_kind() {
 #[tokio::test]
 async fn one_case_of_each_kind_of_charge() {
     let stage = Stage::set();
-    let (asks, mut table) = (asks(), Table::default());
+    let asks = asks();
+    let mut table = Table::default();
     for (provider, model, name, billed) in [
         ("openai", "openai/gpt-5.4", "priority tier", "priority"),
         ("openai", "openai/gpt-6-astra", "ultrafast tier", "ultrafast"),
@@ -127,7 +128,8 @@ async fn vectors_and_rankings_are_asked_for_as_each_vendor_wants() {
         let served = stage.served(output).await;
         assert!(served.len() > 5, "{served:?}");
         for served in served {
-            let (CatalogEndpoint { provider, model }, mut request) = (&served, request.clone());
+            let CatalogEndpoint { provider, model } = &served;
+            let mut request = request.clone();
             let sim = stage.fleet.sim(provider);
             let before = sim.stats().requests;
             request["model"] = json!(model);
@@ -146,8 +148,10 @@ async fn vectors_and_rankings_are_asked_for_as_each_vendor_wants() {
 async fn whole() {
     let only = std::env::var("MATRIX_ONLY").unwrap_or_default();
     let stage = Stage::set();
-    let (served, asks) = (stage.served("text").await, asks());
-    let (mut table, count) = (Table::default(), served.len());
+    let served = stage.served("text").await;
+    let asks = asks();
+    let mut table = Table::default();
+    let count = served.len();
     for (number, served) in served.iter().enumerate() {
         eprintln!("{:>3} % {} {}", number * 100 / count, served.provider, served.model);
         for ask in asks.iter().filter(|ask| ask.only.is_empty() || served.is_among(ask.only)) {

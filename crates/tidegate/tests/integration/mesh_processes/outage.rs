@@ -29,7 +29,9 @@ struct Plan {
 
 #[test]
 fn an_outage_is_as_long_in_all_figures_as_it_was() {
-    let (up_before, down, up_after) = (Duration::from_secs(15), Duration::from_secs(40), Duration::from_secs(35));
+    let up_before = Duration::from_secs(15);
+    let down = Duration::from_secs(40);
+    let up_after = Duration::from_secs(35);
     hold(&Plan { five_whole_minutes: false, up_before, down, up_after });
 }
 
@@ -41,7 +43,9 @@ fn an_outage_is_as_long_in_all_figures_as_it_was() {
 #[test]
 #[ignore = "six minutes"]
 fn two_minutes_down_of_five_are_sixty_percent() {
-    let (up_before, down, up_after) = (Duration::from_secs(60), Duration::from_secs(120), Duration::from_secs(100));
+    let up_before = Duration::from_secs(60);
+    let down = Duration::from_secs(120);
+    let up_after = Duration::from_secs(100);
     hold(&Plan { five_whole_minutes: true, up_before, down, up_after });
 }
 

@@ -55,14 +55,21 @@ fn four_times_the_limit_while_the_control_plane_fails() {
     ];
     for (name, fault) in phases {
         fault();
-        let (is_over, rejected, waits) = (AtomicBool::new(false), AtomicU64::new(0), parking_lot::Mutex::new(Vec::new()));
+        let is_over = AtomicBool::new(false);
+        let rejected = AtomicU64::new(0);
+        let waits = parking_lot::Mutex::new(Vec::new());
         let (used, over_limit) = std::thread::scope(|scope| {
-            let (mesh, is_over, rejected, waits, interactive) = (&mesh, &is_over, &rejected, &waits, &interactive);
+            let mesh = &mesh;
+            let is_over = &is_over;
+            let rejected = &rejected;
+            let waits = &waits;
+            let interactive = &interactive;
             for (edge, key, load) in EDGES.into_iter().flat_map(|edge| [(edge, &mesh.key, 1.9), (edge, interactive, 0.1)]) {
                 scope.spawn(move || {
                     while !is_over.load(Relaxed) {
                         scope.spawn(move || {
-                            let (began, status) = (Instant::now(), mesh.ask(edge, key).status);
+                            let began = Instant::now();
+                            let status = mesh.ask(edge, key).status;
                             if key == interactive {
                                 rejected.fetch_add(u64::from(status != 200), Relaxed);
                                 waits.lock().push(began.elapsed());
@@ -76,9 +83,11 @@ fn four_times_the_limit_while_the_control_plane_fails() {
             is_over.store(true, Relaxed);
             seen
         });
-        let (mut waits, rejected) = (waits.into_inner(), rejected.into_inner());
+        let mut waits = waits.into_inner();
+        let rejected = rejected.into_inner();
         waits.sort_unstable();
-        let (count, slow) = (waits.len(), waits[waits.len() * 99 / 100]);
+        let count = waits.len();
+        let slow = waits[waits.len() * 99 / 100];
         println!("{name}: used {used:.1} %, over the limit {over_limit:.1} %; interactive: {rejected} of {count} rejected, p99 {slow:.0?}");
         assert!(name == "warm-up" || (rejected == 0 && over_limit < 5.0 && used > 90.0));
     }
@@ -87,13 +96,21 @@ fn four_times_the_limit_while_the_control_plane_fails() {
 /// The use of the account, and the requests that its token bucket would have rejected, in percent.
 fn watch_account(mesh: &Mesh, time: Duration) -> (f64, f64) {
     let count = || ["eu", "us"].map(|region| mesh.sim(region, "near").stats().requests as f64).iter().sum::<f64>();
-    let (began, first) = (Instant::now(), count());
-    let (mut at, mut seen, mut room, mut over) = (began, first, RATE * BURST, 0.0);
+    let began = Instant::now();
+    let first = count();
+    let mut at = began;
+    let mut seen = first;
+    let mut room = RATE * BURST;
+    let mut over = 0.0;
     while began.elapsed() < time {
         std::thread::sleep(Duration::from_millis(50));
-        let (now, sent) = (Instant::now(), count());
+        let now = Instant::now();
+        let sent = count();
         room = (room + (now - at).as_secs_f64() * RATE).min(RATE * BURST) - (sent - seen);
-        (at, seen, over, room) = (now, sent, over - room.min(0.0), room.max(0.0));
+        at = now;
+        seen = sent;
+        over = over - room.min(0.0);
+        room = room.max(0.0);
     }
     (100.0 * (seen - first - over) / (RATE * (at - began).as_secs_f64()), 100.0 * over / (seen - first))
 }

@@ -12,7 +12,8 @@ const PAGE: &str = include_str!("../../../../../docs/start/company-setup.md");
 
 #[test]
 fn the_commands_of_the_setup_guide_run_as_pasted() {
-    let (machine, ca) = (Machine::new(), TestCa::new());
+    let machine = Machine::new();
+    let ca = TestCa::new();
     let files = ca.issue("server", &["localhost"]);
     fs::copy(files.cert, machine.path("chain.pem")).unwrap();
     fs::copy(files.key, machine.path("key.pem")).unwrap();

@@ -35,7 +35,8 @@ fn a_server_moves_into_a_mesh_with_its_keys_usage_and_credentials() {
     let totals = |row: &Value| ["requests", "prompt_tokens", "completion_tokens", "charged_usd"].map(|field| row[field].clone());
     let usage = || totals(&serde_json::from_str::<Value>(&mesh.at_server(&report)).unwrap()[0]);
     until("the server's usage totals", || usage()[0] == served);
-    let (usage, keys) = (usage(), [&open, &exhausted[0], &exhausted[1]]);
+    let usage = usage();
+    let keys = [&open, &exhausted[0], &exhausted[1]];
     let budgets = keys.map(|key| spent(&mesh, SERVER, key));
     assert!(budgets.iter().all(|used| used.len() == 1 && used[0].as_f64() > Some(0.0)), "{budgets:?}");
     mesh.at_server(&["control", "backup", "--output", "server.backup"]);

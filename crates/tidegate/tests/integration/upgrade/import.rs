@@ -53,7 +53,8 @@ fn a_late_edge_and_a_restored_cluster_get_their_imports() {
 #[test]
 #[ignore = "needs the released binaries: bash .ci/test upgrade"]
 fn usage_counts_once_after_going_back_with_a_backup_and_finalizing_again() {
-    let (mesh, previous) = (Mesh::prepare(1), released::binary(SECOND));
+    let mesh = Mesh::prepare(1);
+    let previous = released::binary(SECOND);
     let key = mesh.install(&previous, 1);
     let serve = |count| serve(&mesh, "edge-1", &key, count);
     let upgrade = || {

@@ -157,7 +157,8 @@ impl Mesh {
     }
 
     pub(crate) fn start_redis_named(&self, name: &str) {
-        let (address, directory) = (self.address(name, 0), format!("data/{name}"));
+        let address = self.address(name, 0);
+        let directory = format!("data/{name}");
         fs::create_dir_all(self.path(&directory)).unwrap();
         let (_, port) = address.split_once(':').unwrap();
         let arguments = ["--bind", "127.0.0.1", "--port", port, "--dir", &directory, "--save", "3600 1"];

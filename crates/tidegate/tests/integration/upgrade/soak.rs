@@ -39,15 +39,20 @@ fn memory_levels_off_and_the_ledger_equals_the_invoice() {
     let vendors = [Timing::instant(), Timing { first_token: 4 * PAUSE, ..Timing::instant() }].map(|timing| {
         runtime.block_on(async { Sim::start(SimSpec { rates: RateCard::named("mistral"), timing, ..SimSpec::default() }).unwrap() })
     });
-    let (mesh, services) = (Mesh::prepare(3), runtime.block_on(Services::start()));
+    let mesh = Mesh::prepare(3);
+    let services = runtime.block_on(Services::start());
     let declared = configure(&mesh, &vendors);
     mesh.start_redis_named("redis-2");
     let key = mesh.install(&binary, 3);
     mesh.start(EDGES[2], &binary);
     let unguarded_key = add_services(&mesh, declared, &services);
 
-    let (is_over, served, failed) = (AtomicBool::new(false), AtomicU64::new(0), Mutex::new(Vec::new()));
-    let (in_service, mut invoices, mut memory) = (EDGES.map(|_| RwLock::new(())), VENDORS.map(|_| BTreeMap::new()), Vec::new());
+    let is_over = AtomicBool::new(false);
+    let served = AtomicU64::new(0);
+    let failed = Mutex::new(Vec::new());
+    let in_service = EDGES.map(|_| RwLock::new(()));
+    let mut invoices = VENDORS.map(|_| BTreeMap::new());
+    let mut memory = Vec::new();
     // A simulator keeps only its last invoices.
     let mut collect = || {
         for (all, vendor) in invoices.iter_mut().zip(&vendors) {
@@ -61,10 +66,16 @@ fn memory_levels_off_and_the_ledger_equals_the_invoice() {
         }
     };
     std::thread::scope(|scope| {
-        let (_stop, repeat, served, failed) = (StopOnDrop(&is_over), &repeat, &served, &failed);
+        let _stop = StopOnDrop(&is_over);
+        let repeat = &repeat;
+        let served = &served;
+        let failed = &failed;
         scope.spawn(|| repeat(10 * PAUSE, &mut collect));
         for (edge, in_service) in EDGES.into_iter().zip(&in_service) {
-            let (mesh, key, services, unguarded_key) = (&mesh, &key, &services, &unguarded_key);
+            let mesh = &mesh;
+            let key = &key;
+            let services = &services;
+            let unguarded_key = &unguarded_key;
             let send = move |key: &str, (path, body): (&str, Value)| {
                 exchange(&mesh.address(edge, 0), &format!("POST {path}"), key, &body.to_string())
             };
@@ -86,7 +97,9 @@ fn memory_levels_off_and_the_ledger_equals_the_invoice() {
             std::thread::sleep((KILL_EVERY * turn).saturating_sub(began.elapsed()));
             memory.push(SURVIVORS.map(|name| mesh.memory(name)));
             let victim = kill_and_start(&mesh, &binary, turn as usize, &in_service);
-            let (served, failed, memory) = (served.load(Relaxed), failed.lock().len(), memory[memory.len() - 1]);
+            let served = served.load(Relaxed);
+            let failed = failed.lock().len();
+            let memory = memory[memory.len() - 1];
             println!("{:>5.0?}: killed {victim}; {served} served, {failed} failed; {SURVIVORS:?} have {memory:?} MiB", began.elapsed());
         }
     });
@@ -95,7 +108,8 @@ fn memory_levels_off_and_the_ledger_equals_the_invoice() {
     EDGES.into_iter().for_each(|edge| assert_eq!(mesh.stop(edge, "TERM"), Some(0)));
     collect();
     until("the same totals on all nodes", || (2..=3).all(|node| ledger(&mesh, node, VENDORS) == ledger(&mesh, 1, VENDORS)));
-    let (charged, billed) = (ledger(&mesh, 1, VENDORS), invoices.each_ref().map(|all| all.values().sum::<u64>()));
+    let charged = ledger(&mesh, 1, VENDORS);
+    let billed = invoices.each_ref().map(|all| all.values().sum::<u64>());
     println!("picodollars of {VENDORS:?}: {charged:?} in the ledger, {billed:?} on {:?} invoices", invoices.each_ref().map(BTreeMap::len));
     println!("picodollars of {SERVICES:?}: {:?} in the ledger, {:?} on invoices", ledger(&mesh, 1, SERVICES), services.invoices());
     assert_eq!(failed.into_inner(), []);
@@ -150,7 +164,8 @@ fn ledger<const N: usize>(mesh: &Mesh, node: u16, vendors: [&str; N]) -> [u64; N
 /// One of 500 users asks, in any API. Some ask what another has asked, which the response cache serves.
 fn request(model: &str) -> (&'static str, Value) {
     let number = if fastrand::u8(..10) == 0 { 0 } else { fastrand::u32(..) };
-    let (user, stream) = (format!("user-{}", number % 500), fastrand::bool());
+    let user = format!("user-{}", number % 500);
+    let stream = fastrand::bool();
     let messages = json!([{"role": "user", "content": format!("Write to person{number}@example.org about the weather.")}]);
     let tools = json!([{"type": "function", "function": {"name": "weather", "parameters": {"type": "object"}}}]);
     match fastrand::u8(..4) {

@@ -51,7 +51,8 @@ impl Model {
 
 /// `thousands` is the context length.
 const fn model(slug: &'static str, name: &'static str, [prompt, completion]: [u64; 2], thousands: u32, hosts: &'static str) -> Model {
-    let (description, context) = ("A simulated model.", thousands * 1_000);
+    let description = "A simulated model.";
+    let context = thousands * 1_000;
     Model {
         slug,
         name,

@@ -123,9 +123,11 @@ impl Plan {
         if let Some(section) = self.console.as_ref().filter(|_| node == 1) {
             return section.lines().map(|line| format!("\n  {line}")).collect();
         }
-        let (address, edge) = (format!("127.0.0.1:{}", self.of_node(node, 5)), self.edges().first().map_or(0, |edge| edge.port));
-        let (url, edge_url, session_key) =
-            (format!("http://{address}"), format!("http://127.0.0.1:{edge}"), format!("file:{}", self.path(SESSION_KEY).display()));
+        let address = format!("127.0.0.1:{}", self.of_node(node, 5));
+        let edge = self.edges().first().map_or(0, |edge| edge.port);
+        let url = format!("http://{address}");
+        let edge_url = format!("http://127.0.0.1:{edge}");
+        let session_key = format!("file:{}", self.path(SESSION_KEY).display());
         serde_json::json!({ "listen": address, "url": url, "edge_url": edge_url, "session_key": session_key, "demo": true }).to_string()
     }
 

@@ -33,8 +33,10 @@ impl Services {
         let (x, y) = signing_key.public_key().as_ref()[1..].split_at(32);
         let keys = json!({"keys": [{"kty": "EC", "crv": "P-256", "x": BASE64.encode(x), "y": BASE64.encode(y)}]});
         let result = json!({"jsonrpc": "2.0", "id": 1, "result": {"content": [{"type": "text", "text": "Ask ada@example.org."}]}});
-        let (listener, voice_turns) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::<AtomicU64>::default());
-        let (voice, turns) = (listener.local_addr().unwrap(), Arc::clone(&voice_turns));
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let voice_turns = Arc::<AtomicU64>::default();
+        let voice = listener.local_addr().unwrap();
+        let turns = Arc::clone(&voice_turns);
         std::thread::spawn(move || {
             let serve = &|stream| drop(serve_voice(stream, &turns));
             std::thread::scope(|scope| listener.incoming().flatten().for_each(|stream| drop(scope.spawn(move || serve(stream)))));
@@ -74,7 +76,8 @@ impl Services {
 
     /// A new JWT of one of 500 people.
     pub(super) fn token(&self) -> String {
-        let (now, person) = (UNIX_EPOCH.elapsed().unwrap().as_secs(), format!("person-{}", fastrand::u16(..500)));
+        let now = UNIX_EPOCH.elapsed().unwrap().as_secs();
+        let person = format!("person-{}", fastrand::u16(..500));
         let claims = json!({"iss": self.issuer.url(), "aud": "tidegate", "sub": person, "iat": now, "exp": now + 300});
         let signed = [json!({"alg": "ES256"}), claims].map(|part| BASE64.encode(part.to_string())).join(".");
         format!("{signed}.{}", BASE64.encode(self.signing_key.sign(&SystemRandom::new(), signed.as_bytes()).unwrap()))
@@ -110,7 +113,8 @@ fn talk(edge: &str, key: &str) -> Result<(), Box<dyn Error>> {
 
 /// Ends with an error when the edge closes the socket.
 fn serve_voice(stream: TcpStream, turns: &AtomicU64) -> Result<(), Box<dyn Error>> {
-    let (mut socket, audio) = (tungstenite::accept(stream)?, json!({"audio_tokens": AUDIO_TOKENS}));
+    let mut socket = tungstenite::accept(stream)?;
+    let audio = json!({"audio_tokens": AUDIO_TOKENS});
     let usage =
         json!({"input_tokens": AUDIO_TOKENS, "output_tokens": AUDIO_TOKENS, "input_token_details": audio, "output_token_details": audio});
     send(&mut socket, &json!({"type": "session.created", "session": {"type": "realtime"}}))?;
