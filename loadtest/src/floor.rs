@@ -54,7 +54,8 @@ type RelayResponse = Response<Either<Incoming, Full<Bytes>>>;
 
 /// Serves until the process ends.
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
-    let (upstream, threads) = (arguments.upstream, serve::threads(arguments.threads));
+    let upstream = arguments.upstream;
+    let threads = serve::threads(arguments.threads);
     match arguments.model {
         Model::PerCore => serve::per_core(arguments.listen, threads, client, move |stream, client| async move {
             connection(stream, (*client).clone(), upstream).await;

@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn merging_adds_the_values() {
-        let (mut one, mut two) = (Latencies::default(), Latencies::default());
+        let mut one = Latencies::default();
+        let mut two = Latencies::default();
         one.record(Duration::from_millis(1));
         two.record(Duration::from_millis(3));
         one.merge(&two);

@@ -189,7 +189,8 @@ fn scenario_of(body: &[u8]) -> Scenario {
 /// One write per chunk, as providers flush every event; the first leaves together with the head. Paced chunks carry the moment
 /// of sending.
 async fn write_stream<S: AsyncWrite + Unpin>(stream: &mut S, prepared: &Stream, shape: Shape) -> Result<()> {
-    let (mut pace, mut chunk) = (Pace::of(shape), prepared.chunk.clone());
+    let mut pace = Pace::of(shape);
+    let mut chunk = prepared.chunk.clone();
     pace.stamp(&mut chunk);
     let first = [&prepared.opening, chunk.bytes()].concat();
     send(stream, &first).await.context("write the first chunk")?;

@@ -98,7 +98,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
 fn join(cluster: &Cluster, traffic: &Arc<Traffic>, edges: u64, what: &str) -> Result<(Runtime, Arc<Fleet>)> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let fleet = Arc::new(Fleet::new(Arc::clone(traffic), cluster.sync_addresses()));
-    let (began, before) = (Instant::now(), cluster.usage());
+    let began = Instant::now();
+    let before = cluster.usage();
     for number in 0..edges {
         runtime.spawn(edge::run(Arc::clone(&fleet), number));
     }
@@ -121,9 +122,15 @@ fn steady(cluster: &Cluster, fleet: &Fleet, length: Duration) -> Result<()> {
         ("broken streams", &fleet.broken_streams),
     ];
     let counts = || counters.map(|(_, counter)| counter.load(Relaxed));
-    let (entries, before, own, counted, began) = (cluster.raft_index()?, cluster.usage(), Usage::of_self(), counts(), Instant::now());
+    let entries = cluster.raft_index()?;
+    let before = cluster.usage();
+    let own = Usage::of_self();
+    let counted = counts();
+    let began = Instant::now();
     interrupt::sleep_until(began + length)?;
-    let (after, counts, seconds) = (cluster.usage(), counts(), began.elapsed().as_secs_f64());
+    let after = cluster.usage();
+    let counts = counts();
+    let seconds = began.elapsed().as_secs_f64();
     let cores = |after: &Usage, before: &Usage| format!("{:.3}", after.cpu_since(before).as_secs_f64() / seconds);
     let nodes: Vec<_> = after.iter().zip(&before).map(|(after, before)| cores(after, before)).collect();
     console::result(format!("cores per control node: {}; for the simulation: {}", nodes.join(", "), cores(&Usage::of_self(), &own)));

@@ -42,7 +42,8 @@ where
     }
     let mut running = Vec::new();
     for (index, socket) in sockets.into_iter().enumerate() {
-        let (state, connection) = (state.clone(), connection.clone());
+        let state = state.clone();
+        let connection = connection.clone();
         let body = move || serve_one(socket, state(), &connection);
         running.push(thread::Builder::new().name(format!("worker-{index}")).spawn(body).context("start a worker thread")?);
     }

@@ -98,7 +98,9 @@ mod tests {
 
     #[test]
     fn nothing_is_read_without_a_breakpoint_below_the_minimum_or_of_another_model() {
-        let (mut cache, now, marked) = (BreakpointCache::default(), Instant::now(), prompt(5, &[(5, FIVE_MINUTES)]));
+        let mut cache = BreakpointCache::default();
+        let now = Instant::now();
+        let marked = prompt(5, &[(5, FIVE_MINUTES)]);
         assert_eq!(cache.read("m", &marked, 501, now), CacheUse::default());
         assert_eq!(cache.read("m", &marked, 500, now).written, 500);
         assert_eq!(cache.read("m", &prompt(5, &[]), 0, now), CacheUse::default());
@@ -107,7 +109,9 @@ mod tests {
 
     #[test]
     fn each_breakpoint_has_its_own_lifetime() {
-        let (mut cache, now, marked) = (BreakpointCache::default(), Instant::now(), prompt(5, &[(2, HOUR), (5, FIVE_MINUTES)]));
+        let mut cache = BreakpointCache::default();
+        let now = Instant::now();
+        let marked = prompt(5, &[(2, HOUR), (5, FIVE_MINUTES)]);
         assert_eq!(cache.read("m", &marked, 0, now), CacheUse { read: 0, written: 500, written_long: 200 });
         assert_eq!(cache.read("m", &marked, 0, now + FIVE_MINUTES), CacheUse { read: 200, written: 300, written_long: 0 });
     }

@@ -50,7 +50,8 @@ impl PaidOptions {
 }
 
 fn responses(body: &Value, usual: PaidOptions) -> PaidOptions {
-    let (cache, image) = (&body["prompt_cache_options"], of_type(&body["tools"], "image_generation"));
+    let cache = &body["prompt_cache_options"];
+    let image = of_type(&body["tools"], "image_generation");
     PaidOptions {
         tier: text(&body["service_tier"]),
         cache_lifetime: if cache["ttl"] == "12h" { HOUR * 12 } else { HOUR / 2 },
@@ -63,7 +64,8 @@ fn responses(body: &Value, usual: PaidOptions) -> PaidOptions {
 }
 
 fn messages(body: &Value, usual: PaidOptions) -> PaidOptions {
-    let (search, advisor) = (of_type(&body["tools"], "web_search_"), of_type(&body["tools"], "advisor_"));
+    let search = of_type(&body["tools"], "web_search_");
+    let advisor = of_type(&body["tools"], "advisor_");
     let compaction = of_type(&body["context_management"]["edits"], "compact_");
     PaidOptions {
         fast: body["speed"] == "fast",

@@ -37,7 +37,8 @@ impl RateLimit {
         let began = match self.began {
             Some(began) if now.saturating_duration_since(began) < MINUTE => began,
             _ => {
-                (self.requests, self.tokens) = (0, 0);
+                self.requests = 0;
+                self.tokens = 0;
                 *self.began.insert(now)
             }
         };

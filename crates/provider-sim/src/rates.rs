@@ -155,7 +155,8 @@ impl RateCard {
 
     pub(crate) fn is_off_peak(&self, unix_seconds: u64) -> bool {
         // 1970-01-01 was a Thursday.
-        let (weekday, hour) = ((unix_seconds / 86_400 + 3) % 7 + 1, unix_seconds / 3_600 % 24);
+        let weekday = (unix_seconds / 86_400 + 3) % 7 + 1;
+        let hour = unix_seconds / 3_600 % 24;
         let holds =
             |window: &Window| window.weekdays.contains(&weekday) && window.hours.iter().any(|[from, to]| (*from..*to).contains(&hour));
         self.off_peak.iter().any(holds)

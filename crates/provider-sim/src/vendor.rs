@@ -132,7 +132,8 @@ impl Vendor {
         let concerns = |patterns: &[String]| patterns.iter().any(|pattern| rule::matches(pattern, &ask.model));
         let off = matches!(body.pointer("/thinking/type").and_then(Value::as_str), Some("disabled" | "between_tools"));
         let shown = body.pointer("/thinking/display").is_some_and(|display| display == "summarized");
-        let (thinks, shows) = (concerns(&self.thinkers) && !off, shown || !concerns(&self.reticent));
+        let thinks = concerns(&self.thinkers) && !off;
+        let shows = shown || !concerns(&self.reticent);
         ask.reasoning |= thinks;
         ask.reasoning_shown &= shows;
     }

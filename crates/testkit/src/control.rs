@@ -57,7 +57,8 @@ struct Usage {
 
 impl Usage {
     fn start(alone: &Alone, published: &Published, region: &str) -> Arc<Self> {
-        let (directory, tasks) = (tempfile::tempdir().expect("a temporary folder"), Tasks::new());
+        let directory = tempfile::tempdir().expect("a temporary folder");
+        let tasks = Tasks::new();
         let peers = Arc::new(Peers::new(Arc::new(PlainDialer::default())));
         let parts = UsageParts {
             config: UsageConfig::default(),
@@ -142,14 +143,17 @@ impl ControlNode {
     fn serve(&self, socket: std::net::TcpListener) {
         socket.set_nonblocking(true).expect("a socket of ours");
         let listener = tokio::net::TcpListener::from_std(socket).expect("within a runtime");
-        let (tasks, followers, stop) = (Tasks::new(), Followers::default(), Shutdown::new());
+        let tasks = Tasks::new();
+        let followers = Followers::default();
+        let stop = Shutdown::new();
         let presence = Presence {
             cluster_id: "test-cluster".to_owned(),
             node: "control-1".to_owned(),
             region: self.region.clone(),
             build: "test".to_owned(),
         };
-        let (agreement, clock) = (Agreement::Alone(self.alone.clone()), Clock::start());
+        let agreement = Agreement::Alone(self.alone.clone());
+        let clock = Clock::start();
         let Leading { admin, proposer, edges, peers } = leading(agreement, &self.published, &followers, clock, &tasks);
         let sharing = (proposer.clone(), peers);
         let leading =

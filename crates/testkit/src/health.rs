@@ -51,8 +51,12 @@ impl Shared {
                 nodes.len() - 1
             })
         };
-        let (near, leading, clock, log) = (self.nodes.clone(), self.nodes.clone(), self.clock, log.clone());
-        let (agreement, guests) = (Agreement::Alone(log.clone()), followers.clone());
+        let near = self.nodes.clone();
+        let leading = self.nodes.clone();
+        let clock = self.clock;
+        let log = log.clone();
+        let agreement = Agreement::Alone(log.clone());
+        let guests = followers.clone();
         let peers = FleetPeers {
             published: published.clone(),
             discovered: Default::default(),

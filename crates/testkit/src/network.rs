@@ -167,7 +167,8 @@ impl Network {
 
     fn connect(&self, from: &str, to: &str) -> Option<Io> {
         let door = self.inner.lock().doors.get(to).cloned()?;
-        let (there, back) = (self.pipe(from, to), self.pipe(to, from));
+        let there = self.pipe(from, to);
+        let back = self.pipe(to, from);
         let peer = Peer { name: None, address: ([127, 0, 0, 1], 1).into(), carried: Carried::default() };
         let theirs = End { network: self.clone(), incoming: Arc::clone(&there), outgoing: Arc::clone(&back), timer: None };
         door.try_send((Box::new(theirs), peer)).ok()?;

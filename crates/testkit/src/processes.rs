@@ -118,7 +118,8 @@ impl Processes {
             &["certs", "dev", "--out", &format!("{at}/certs"), "--regions", "eu,us", "--control", "3", "--edges", &edges],
         );
         for (node, region) in CONTROL.iter().enumerate() {
-            let (node, listen) = (node + 1, self.address_of(node));
+            let listen = self.address_of(node);
+            let node = node + 1;
             let peers = if node == 1 { String::new() } else { format!("peers: [\"{}:7201\"], ", self.address_of(0)) };
             self.write(
                 &format!("control-{node}.yaml"),
@@ -286,7 +287,8 @@ impl Processes {
     #[track_caller]
     pub fn command(&self, region: &str, url: &str, arguments: &[&str]) -> String {
         let output = self.run(region, url, arguments);
-        let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let out = String::from_utf8_lossy(&output.stdout);
+        let err = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{arguments:?}: {out}{err}");
         out.into_owned()
     }

@@ -65,7 +65,8 @@ impl SimulatedNode {
     }
 
     fn serve(&mut self) {
-        let (tasks, followers) = (Tasks::new(), Followers::default());
+        let tasks = Tasks::new();
+        let followers = Followers::default();
         let presence = Presence {
             cluster_id: "test-cluster".to_owned(),
             node: self.place.clone(),
@@ -74,7 +75,8 @@ impl SimulatedNode {
         };
         let agreement = Agreement::Alone(Alone::new("test-cluster", Machine::new()));
         let Leading { admin, .. } = leading(agreement, &self.published, &followers, self.clock, &tasks);
-        let (clock, current_ms) = (self.clock, Arc::clone(&self.current_ms));
+        let clock = self.clock;
+        let current_ms = Arc::clone(&self.current_ms);
         let service = SyncService::new(SyncParts {
             admin,
             presence: Arc::new(move || Some(presence.clone())),

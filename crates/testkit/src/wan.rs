@@ -182,9 +182,12 @@ impl Wan {
 
     /// One thread that takes packets out of a region, one that puts them in.
     fn forward(&mut self, at: usize, device: Arc<SyncDevice>) {
-        let (paths, stop, reading) = (Arc::clone(&self.paths), Arc::clone(&self.stop), Arc::clone(&device));
+        let paths = Arc::clone(&self.paths);
+        let stop = Arc::clone(&self.stop);
+        let reading = Arc::clone(&device);
         self.threads.push(thread::spawn(move || take(at, &reading, &paths, &stop)));
-        let (paths, stop) = (Arc::clone(&self.paths), Arc::clone(&self.stop));
+        let paths = Arc::clone(&self.paths);
+        let stop = Arc::clone(&self.stop);
         self.threads.push(thread::spawn(move || paths.queues[at].deliver(&device, &stop)));
     }
 }

@@ -258,7 +258,9 @@ fn kept(directory: &std::path::Path) -> String {
 async fn journal_and_exports_hold_no_secret_and_content_is_where_it_belongs() {
     const OPTED: &str = "canary-opted-prompt-6e6e6e";
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (records, exports, content) = (directory.path().join("ledger"), directory.path().join("export"), directory.path().join("content"));
+    let records = directory.path().join("ledger");
+    let exports = directory.path().join("export");
+    let content = directory.path().join("content");
     let ledger = LedgerConfig {
         directory: Some(records.clone()),
         checkpoint: std::time::Duration::from_millis(5),

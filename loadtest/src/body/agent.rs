@@ -53,9 +53,11 @@ pub(crate) fn agent_requests(api: Dialect, model: &str, bytes: usize, turns: usi
 
 /// The model says something and calls a tool, which reads a file.
 fn turn(api: Dialect, rng: &mut Rng, number: usize) -> Vec<Value> {
-    let (id, name) = (format!("call_{:024x}", rng.u64(..)), "tool_0");
+    let id = format!("call_{:024x}", rng.u64(..));
+    let name = "tool_0";
     let input = json!({"path": format!("src/module_{number}.rs"), "limit": 400});
-    let (said, file) = (sentence(rng, 120), code(rng, FILE - 500));
+    let said = sentence(rng, 120);
+    let file = code(rng, FILE - 500);
     match api {
         Dialect::Openai => {
             let call = json!({"id": id, "type": "function", "function": {"name": name, "arguments": input.to_string()}});
@@ -89,7 +91,8 @@ fn tool(api: Dialect, rng: &mut Rng, number: usize) -> Value {
     let properties =
         json!({"path": field(rng), "pattern": field(rng), "limit": {"type": "integer", "minimum": 1}, "mode": {"enum": ["a", "b"]}});
     let schema = json!({"type": "object", "properties": properties, "required": ["path"], "additionalProperties": false});
-    let (name, advice) = (format!("tool_{number}"), sentence(rng, 900));
+    let name = format!("tool_{number}");
+    let advice = sentence(rng, 900);
     match api {
         Dialect::Openai => json!({"type": "function", "function": {"name": name, "description": advice, "parameters": schema}}),
         Dialect::Anthropic => json!({"name": name, "description": advice, "input_schema": schema}),

@@ -23,7 +23,8 @@ impl Certificate {
         let cert = params.self_signed(&key).context("sign the certificate")?;
         let files =
             Self { cert: directory.join("server.pem"), key: directory.join("server.key"), bundle: directory.join("server.bundle.pem") };
-        let (cert, key) = (cert.pem(), key.serialize_pem());
+        let cert = cert.pem();
+        let key = key.serialize_pem();
         for (path, text) in [(&files.cert, &cert), (&files.key, &key), (&files.bundle, &format!("{cert}{key}"))] {
             std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
         }

@@ -77,7 +77,8 @@ fn draw(panel: &Panel<'_>, top: f64, text: &mut String) {
     let place = |value: f64| LABELS + (value / scale).clamp(0.0, 1.0) * space;
     for (index, (name, spread)) in panel.bars.iter().enumerate() {
         let y = top + TITLE + STEP * index as f64;
-        let (middle, end) = (y + BAR / 2.0, place(spread.median));
+        let middle = y + BAR / 2.0;
+        let end = place(spread.median);
         let class = if name.starts_with("tidegate") { " class=\"us\"" } else { "" };
         let _ = writeln!(text, "<text x=\"{}\" y=\"{}\" text-anchor=\"end\">{}</text>", LABELS - 8.0, middle + 4.5, escaped(name));
         let _ = writeln!(text, "<rect{class} x=\"{LABELS}\" y=\"{y}\" width=\"{:.1}\" height=\"{BAR}\"/>", end - LABELS);

@@ -93,8 +93,10 @@ pools:
 
 /// Serves a public key until this program exits. Returns the issuer's URL, and a token that is valid for a day.
 fn start_issuer() -> Result<(String, String)> {
-    let (listener, key) = (TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?, KeyPair::generate(KeySize::Rsa2048).context("generate a key")?);
-    let (issuer, now) = (format!("http://{}", listener.local_addr()?), SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs());
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let key = KeyPair::generate(KeySize::Rsa2048).context("generate a key")?;
+    let issuer = format!("http://{}", listener.local_addr()?);
+    let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let claims = json!({"iss": issuer, "aud": AUDIENCE, "sub": "developer", "iat": now, "exp": now + 86_400});
     let signed = [json!({"alg": "RS256", "kid": "1"}), claims].map(|part| BASE64.encode(part.to_string())).join(".");
     let mut signature = vec![0; key.public_modulus_len()];

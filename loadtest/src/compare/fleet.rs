@@ -205,7 +205,9 @@ impl LaunchContext<'_> {
         let addresses = ["--listen", &listen.to_string(), "--upstream", &self.upstream.to_string(), "--threads", &self.workers.to_string()]
             .map(str::to_owned);
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).chain(addresses.clone()).collect::<Vec<_>>();
-        let (mut secure, mut secure_through, mut backends) = (None, None, Vec::new());
+        let mut secure = None;
+        let mut secure_through = None;
+        let mut backends = Vec::new();
         let (mut command, headers) = match kind {
             Kind::Direct | Kind::External => {
                 return Ok(Contender { name: name.to_owned(), ..self.direct()? });
@@ -215,7 +217,8 @@ impl LaunchContext<'_> {
             Kind::Raw => (own(words(&["raw"]))?, Vec::new()),
             Kind::Nginx | Kind::Haproxy => {
                 let program = find_program(kind.name()).with_context(|| format!("{} is not installed", kind.name()))?;
-                (secure, secure_through) = (Some(target("https", setup.secure)?), Some(target("https", setup.secure_through)?));
+                secure = Some(target("https", setup.secure)?);
+                secure_through = Some(target("https", setup.secure_through)?);
                 let command = match kind {
                     Kind::Nginx => proxies::nginx(&setup, &program)?,
                     _ => proxies::haproxy(&setup, &program)?,
@@ -224,12 +227,14 @@ impl LaunchContext<'_> {
             }
             Kind::Tidegate | Kind::TidegateShared | Kind::Enterprise => {
                 // The name of the model says where a request goes.
-                (secure, secure_through) = (Some(target("https", setup.secure)?), Some(target("https", setup.secure)?));
+                secure = Some(target("https", setup.secure)?);
+                secure_through = Some(target("https", setup.secure)?);
                 let (command, key) = self.tidegate_command(kind, &setup, size, &mut backends)?;
                 (command, bearer(&key))
             }
             Kind::Envoy => {
-                (secure, secure_through) = (Some(target("https", setup.secure)?), Some(target("https", setup.secure_through)?));
+                secure = Some(target("https", setup.secure)?);
+                secure_through = Some(target("https", setup.secure_through)?);
                 (packages::envoy(&setup)?, Vec::new())
             }
             Kind::Litellm => {
@@ -299,7 +304,8 @@ impl LaunchContext<'_> {
     ) -> Result<(Command, String)> {
         let program = self.tidegate.context("there is no Tidegate binary")?;
         let folder = setup.directory;
-        let (access_log, ledger) = (folder.join(ACCESS_LOG), folder.join(LEDGER));
+        let access_log = folder.join(ACCESS_LOG);
+        let ledger = folder.join(LEDGER);
         let setup = tidegate::Setup {
             listen: setup.listen,
             secure: setup.secure,

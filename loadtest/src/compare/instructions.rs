@@ -176,7 +176,8 @@ impl Counter {
         let contenders = kinds.iter().map(|kind| ground.start(*kind)).collect::<Result<Vec<_>>>()?;
         console::result("thousand instructions of the program per request");
         console::result(format!("{:<24}{:>12}{:>12}{:>8}", "case", "tidegate", "F", "ratio"));
-        let (mut misses, mut ours) = (Vec::new(), Vec::new());
+        let mut misses = Vec::new();
+        let mut ours = Vec::new();
         for case in cases {
             let mut figures = Vec::new();
             for one in &contenders {

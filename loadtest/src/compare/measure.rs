@@ -200,7 +200,8 @@ impl Bench<'_> {
         })?;
         self.turns("sse/1000x50ms", everyone, |bench, one| {
             // Streams last five seconds; the ramp takes as long, so that starts and ends are spread evenly.
-            let (warm_up, window) = (Duration::from_secs(10), bench.window().max(Duration::from_secs(8)));
+            let warm_up = Duration::from_secs(10);
+            let window = bench.window().max(Duration::from_secs(8));
             Ok(Plan { connections: 1_000, warm_up, window, ..bench.plan(one, STEADY) })
         })
     }
@@ -237,7 +238,8 @@ impl Bench<'_> {
                 let rss = || Usage::of_tree(pid).rss as f64 / 1_048_576.0;
                 interrupt::sleep_until(Instant::now() + Duration::from_secs(1))?;
                 let idle = rss();
-                let (warm_up, window) = (Duration::from_secs(4), Duration::from_secs(4));
+                let warm_up = Duration::from_secs(4);
+                let window = Duration::from_secs(4);
                 let plan = Plan { connections: OPEN_STREAMS, warm_up, window, ..self.plan(&one, LONG_STREAM) };
                 let measured = self.run("memory", &one, &plan)?;
                 let loaded = measured.rss_bytes.map_or(f64::NAN, |bytes| bytes as f64 / 1_048_576.0);
@@ -391,7 +393,8 @@ impl Bench<'_> {
                     ..self.plan(one, AGENT)
                 };
                 let measured = self.run(&format!("agent, {author}, round {round}"), one, &plan)?;
-                let (scenario, metrics) = (AGENT_FIGURE.to_owned(), figures(&measured, AGENT));
+                let scenario = AGENT_FIGURE.to_owned();
+                let metrics = figures(&measured, AGENT);
                 self.results.push(Sample { scenario, round, contender: name.clone(), metrics, error: measured.first_error });
             }
         }
@@ -547,7 +550,8 @@ fn wait_until_quiet(pid: u32) -> Result<()> {
 fn slope(points: &[(f64, f64)]) -> f64 {
     let count = points.len() as f64;
     let (sum_x, sum_y) = points.iter().fold((0.0, 0.0), |sum, point| (sum.0 + point.0, sum.1 + point.1));
-    let (mean_x, mean_y) = (sum_x / count, sum_y / count);
+    let mean_x = sum_x / count;
+    let mean_y = sum_y / count;
     let spread: f64 = points.iter().map(|point| (point.0 - mean_x).powi(2)).sum();
     let shared: f64 = points.iter().map(|point| (point.0 - mean_x) * (point.1 - mean_y)).sum();
     if points.len() < 2 || spread == 0.0 { 0.0 } else { shared / spread }

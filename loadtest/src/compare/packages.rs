@@ -86,7 +86,8 @@ fn envoy_config(setup: &Setup<'_>) -> String {
         )
     };
     let file = |path: &Path| format!("{{ filename: {} }}", serde_json::json!(path.display().to_string()));
-    let (cert, key) = (file(cert), file(key));
+    let cert = file(cert);
+    let key = file(key);
     let server = socket(
         "Downstream",
         &format!("common_tls_context: {{ {versions}, tls_certificates: [{{ certificate_chain: {cert}, private_key: {key} }}] }}"),

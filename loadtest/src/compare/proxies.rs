@@ -47,7 +47,9 @@ pub(crate) fn haproxy(setup: &Setup<'_>, program: &Path) -> Result<Command> {
 
 fn nginx_config(setup: &Setup<'_>) -> String {
     let Setup { listen, secure, secure_through, upstream, secure_upstream, certificate, workers, directory } = setup;
-    let (cert, key, directory) = (certificate.cert.display(), certificate.key.display(), directory.display());
+    let cert = certificate.cert.display();
+    let key = certificate.key.display();
+    let directory = directory.display();
     // Workers drop to an unprivileged user when started by root, who could then not write to the directory.
     let user = if geteuid().is_root() { "user root;\n" } else { "" };
     format!(
@@ -100,7 +102,8 @@ http {{
 
 fn haproxy_config(setup: &Setup<'_>) -> String {
     let Setup { listen, secure, secure_through, upstream, secure_upstream, certificate, workers, .. } = setup;
-    let (bundle, authority) = (certificate.bundle.display(), certificate.cert.display());
+    let bundle = certificate.bundle.display();
+    let authority = certificate.cert.display();
     format!(
         r"global
   nbthread {workers}
@@ -174,7 +177,8 @@ mod tests {
             workers: 2,
             directory: Path::new("/out"),
         };
-        let (nginx, haproxy) = (nginx_config(&setup), haproxy_config(&setup));
+        let nginx = nginx_config(&setup);
+        let haproxy = haproxy_config(&setup);
         for text in [&nginx, &haproxy] {
             for part in ["127.0.0.1:1111", "127.0.0.1:2222", "127.0.0.1:3333", "127.0.0.1:4444", "127.0.0.1:5555"] {
                 assert!(text.contains(part), "{part} in {text}");

@@ -220,7 +220,8 @@ fn times(scenario: &str, metric: &'static str) -> Column {
 
 impl Column {
     fn new(title: &str, scenario: &str, metric: &'static str, digits: usize) -> Self {
-        let (title, scenario) = (title.to_owned(), scenario.to_owned());
+        let title = title.to_owned();
+        let scenario = scenario.to_owned();
         Self { title, scenario, metric, digits, scale: 1.0, relation: Relation::Alone }
     }
 

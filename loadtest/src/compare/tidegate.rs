@@ -108,13 +108,15 @@ pub(super) fn process(setup: &Setup<'_>) -> String {
 
 /// Providers, models and endpoints.
 pub(super) fn catalog(setup: &Setup<'_>) -> String {
-    let (mut text, certificate) = (String::new(), setup.certificate);
+    let mut text = String::new();
+    let certificate = setup.certificate;
     let mut line = lines_of(&mut text);
     // Thousands of streams share three endpoints. The mock cannot be overloaded, and how Tidegate protects an upstream is not measured here.
     line(0, "routing: { limit_initial: 4096 }");
 
     line(0, "providers:");
-    let (plain, secure) = (format!("http://{}", setup.upstream), format!("https://{}", setup.secure_upstream));
+    let plain = format!("http://{}", setup.upstream);
+    let secure = format!("https://{}", setup.secure_upstream);
     let authors: &[_] = &[
         (SAME_DIALECT, "openai-chat", format!("{plain}/v1")),
         (ANTHROPIC, "anthropic-messages", plain.clone()),
@@ -227,7 +229,8 @@ mod tests {
 
     #[test]
     fn parts_can_be_left_out() {
-        let (all, less) = (setup(2, 0), setup_without(2, 0, &[Part::Limits, Part::Journal]));
+        let all = setup(2, 0);
+        let less = setup_without(2, 0, &[Part::Limits, Part::Journal]);
         assert!(all.contains("ledger: {") && all.matches("limits: [").count() == 3, "{all}");
         assert!(!less.contains("ledger:") && !less.contains("limits:"), "{less}");
         assert!(less.contains("workspace: load }"), "{less}");

@@ -39,7 +39,8 @@ async fn handle(mut request: Request<RecvStream>, mut respond: SendResponse<Byte
     let mut out = respond.send_response(head.body(())?, false)?;
     let Some(shape) = shape else { return Ok(out.send_data(responses::json_response(dialect).into(), true)?) };
     let (before, _, after) = responses::events(dialect);
-    let (mut pace, mut chunk) = (Pace::of(shape), prepared.stream(dialect).chunk.clone());
+    let mut pace = Pace::of(shape);
+    let mut chunk = prepared.stream(dialect).chunk.clone();
     for event in before {
         out.send_data((*event).into(), false)?;
     }

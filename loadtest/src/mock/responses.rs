@@ -168,7 +168,8 @@ mod tests {
             let bytes = [&stream.opening[..], &stream.chunk.bytes().repeat(5), &stream.closing].concat();
             let head = Head::response(&bytes).unwrap().unwrap();
             let mut reader = BodyReader::new(head.framing);
-            let (mut scanner, mut chunks) = (EventScanner::default(), 0);
+            let mut scanner = EventScanner::default();
+            let mut chunks = 0;
             let mut count = |event| chunks += u32::from(event == Event::Chunk(1_795_410_000_123_456));
             reader.feed(&bytes[head.length..], |data| scanner.feed(data, &mut count)).unwrap();
             assert!(reader.done());

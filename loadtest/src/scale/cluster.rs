@@ -97,8 +97,12 @@ impl Cluster {
 
 impl Node {
     fn start(binary: &Path, directory: &Path, name: &str, region: u64, peer: Option<SocketAddr>, more: &More) -> Result<Self> {
-        let (raft, sync, admin, console) = (free_address()?, free_address()?, free_address()?, free_address()?);
-        let (peers, file) = (peer.map(|peer| format!("\"{peer}\"")).unwrap_or_default(), format!("{name}.yaml"));
+        let raft = free_address()?;
+        let sync = free_address()?;
+        let admin = free_address()?;
+        let console = free_address()?;
+        let peers = peer.map(|peer| format!("\"{peer}\"")).unwrap_or_default();
+        let file = format!("{name}.yaml");
         let config = format!(
             "name: {name}\nregion: region-{region}\ndata_dir: {}/{name}\nraft: {{listen: \"{raft}\", peers: [{peers}]}}\n\
              sync: {{listen: \"{sync}\"}}\nadmin: {{listen: \"{admin}\"}}\noperations: {{enabled: false}}\n\
@@ -154,7 +158,9 @@ fn mesh(endpoints: u64) -> String {
     }
     text.push_str("endpoints:\n");
     for number in 0..endpoints {
-        let (name, provider, model) = (endpoint(number), provider(number), model(number));
+        let name = endpoint(number);
+        let provider = provider(number);
+        let model = model(number);
         let rest = "prices: {prompt: 1, completion: 2}, context_length: 200000";
         let _ = writeln!(text, "  - {{name: {name}, provider: {provider}, model: {model}, {rest}}}");
     }

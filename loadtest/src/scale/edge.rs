@@ -127,7 +127,8 @@ impl Edge {
             ..Hello::default()
         };
         self.send(&mut stream, edge_message::Body::Hello(hello), &[])?;
-        let (mut messages, mut ticks) = (Messages::of(response).await?, ticks(HEALTH_EVERY));
+        let mut messages = Messages::of(response).await?;
+        let mut ticks = ticks(HEALTH_EVERY);
         loop {
             // Both branches are cancel-safe.
             tokio::select! {
@@ -179,7 +180,8 @@ impl Edge {
             _ => None,
         };
         if let Some(position) = position {
-            (progress.ack.received, progress.ack.applied) = (position.index, position.index);
+            progress.ack.received = position.index;
+            progress.ack.applied = position.index;
         }
         Ok(())
     }
@@ -187,7 +189,8 @@ impl Edge {
     fn report_health(&self, stream: &mut SendStream<Bytes>, progress: &mut Progress) -> Result<()> {
         let traffic = &self.fleet.traffic;
         progress.reports += 1;
-        let (seq, window_ms) = (progress.reports, HEALTH_EVERY.as_millis() as u32);
+        let seq = progress.reports;
+        let window_ms = HEALTH_EVERY.as_millis() as u32;
         let head = HealthReport {
             incarnation: self.started_ms,
             seq,
@@ -216,8 +219,12 @@ impl Edge {
 
     /// As in a real edge, a report that fails is sent again, and the next one has all requests of the meantime.
     async fn report_usage(&self) -> Result<()> {
-        let (traffic, mut ticks, began) = (&self.fleet.traffic, ticks(USAGE_EVERY), Instant::now());
-        let (mut connection, mut source, mut reported) = (None, Source::new(&self.name, self.region), 0);
+        let traffic = &self.fleet.traffic;
+        let mut ticks = ticks(USAGE_EVERY);
+        let began = Instant::now();
+        let mut connection = None;
+        let mut source = Source::new(&self.name, self.region);
+        let mut reported = 0;
         loop {
             ticks.tick().await;
             let requests = began.elapsed().as_millis() as u64 * traffic.rate / 1_000 - reported;

@@ -31,10 +31,12 @@ pub(super) fn multiply(backup: &[u8], keys: u64) -> Result<(Vec<u8>, String)> {
         sections.insert(section.name.clone(), zstd::decode_all(packed)?);
     }
     let section = |name: &str| sections.get(name).map(Vec::as_slice).with_context(|| format!("it has no section `{name}`"));
-    let (mut meta, mut all) = (MetaSection::decode(section("meta")?)?, ResourcesSection::decode(section("resources")?)?);
+    let mut meta = MetaSection::decode(section("meta")?)?;
+    let mut all = ResourcesSection::decode(section("resources")?)?;
     let original = all.resources.iter().find(|resource| resource.id.as_ref().is_some_and(|id| id.kind == Kind::Key.as_str()));
     let (revision, original) = original.map(|resource| (resource.revision, Key::decode(resource.body.clone()))).context("it has no key")?;
-    let (original, mut digest) = (original?, Digest::from_slice(&meta.newest).context("it has no digest")?);
+    let original = original?;
+    let mut digest = Digest::from_slice(&meta.newest).context("it has no digest")?;
     for number in 1..keys {
         let mut key = Key { public_id: id(number), name: format!("key-{number}"), organisation: organisation(number), ..original.clone() };
         for secret in &mut key.secrets {
@@ -48,7 +50,9 @@ pub(super) fn multiply(backup: &[u8], keys: u64) -> Result<(Vec<u8>, String)> {
     meta.settled = meta.newest.clone();
     // The record of recent changes has the old digests, so it begins anew.
     let floor = meta.change_floor.get_or_insert_default();
-    (floor.index, floor.newest, floor.settled) = (meta.applied, meta.newest.clone(), meta.settled.clone());
+    floor.index = meta.applied;
+    floor.newest = meta.newest.clone();
+    floor.settled = meta.settled.clone();
     let changed =
         [("meta", meta.encode_to_vec()), ("resources", all.encode_to_vec()), ("changes", ChangesSection::default().encode_to_vec())];
     sections.extend(changed.map(|(name, content)| (name.to_owned(), content)));
@@ -57,7 +61,8 @@ pub(super) fn multiply(backup: &[u8], keys: u64) -> Result<(Vec<u8>, String)> {
     for section in &mut head.sections {
         let content = &sections[&section.name];
         let packed = zstd::bulk::compress(content, 1)?;
-        (section.stored, section.length) = (packed.len() as u64, content.len() as u64);
+        section.stored = packed.len() as u64;
+        section.length = content.len() as u64;
         body.extend_from_slice(&packed);
     }
     let head = head.encode_to_vec();

@@ -66,7 +66,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
 }
 
 async fn report_history(node: SocketAddr, arguments: &Arguments) -> Result<()> {
-    let (connection, mut source) = (Connection::open(node).await?, Source::new("edge-0", 0));
+    let connection = Connection::open(node).await?;
+    let mut source = Source::new("edge-0", 0);
     let today = (unix_millis() / 86_400_000) as u32;
     for day in today - arguments.days..today {
         let rows = traffic::day(day, arguments.rows, KEYS, arguments.endpoints).pack()?;
@@ -77,7 +78,8 @@ async fn report_history(node: SocketAddr, arguments: &Arguments) -> Result<()> {
 
 /// The head of the response, and the size of its body.
 fn get(address: SocketAddr, path: &str, cookie: &str) -> Result<(String, usize)> {
-    let (mut stream, mut response) = (TcpStream::connect(address)?, Vec::new());
+    let mut stream = TcpStream::connect(address)?;
+    let mut response = Vec::new();
     stream.set_read_timeout(Some(TIMEOUT))?;
     let request =
         format!("GET {path} HTTP/1.1\r\nhost: {address}\r\ncookie: {cookie}\r\naccept-encoding: gzip\r\nconnection: close\r\n\r\n");

@@ -118,7 +118,8 @@ type Requests = BTreeMap<(u64, u64), u32>;
 
 /// The last endpoint gets none of them.
 fn draw(count: u64, endpoints: u64, keys: u64) -> Requests {
-    let (mut rng, mut drawn) = (fastrand::Rng::new(), Requests::new());
+    let mut rng = fastrand::Rng::new();
+    let mut drawn = Requests::new();
     for _ in 0..count {
         let key = zipf(&mut rng, keys);
         let endpoint = zipf(&mut fastrand::Rng::with_seed(key * 3 + rng.u64(..3)), endpoints - 1);

@@ -74,8 +74,11 @@ pub(crate) fn train(binary: &Path) -> Result<()> {
 
 fn report(arguments: &Arguments) -> Result<String> {
     let Arguments { edges, rate, keys, reports, .. } = *arguments;
-    let (traffic, per_report) = (Traffic::new(ENDPOINTS, keys, rate), rate * USAGE_EVERY.as_secs());
-    let (requests, mut rows, mut all) = (edges * reports * per_report, 0, Vec::new());
+    let traffic = Traffic::new(ENDPOINTS, keys, rate);
+    let per_report = rate * USAGE_EVERY.as_secs();
+    let requests = edges * reports * per_report;
+    let mut rows = 0;
+    let mut all = Vec::new();
     console::progress(format!("preparing the usage of {requests} requests"));
     for number in 0..edges {
         interrupt::check()?;
@@ -96,8 +99,11 @@ fn report(arguments: &Arguments) -> Result<String> {
 
 /// `uploads` has those of each edge.
 async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, rows: usize) -> Result<String> {
-    let (node, mut edges) = (cluster.sync_addresses()[0], JoinSet::new());
-    let (reader, before, began) = (Connection::open(node).await?, cluster.usage()[0], Instant::now());
+    let node = cluster.sync_addresses()[0];
+    let mut edges = JoinSet::new();
+    let reader = Connection::open(node).await?;
+    let before = cluster.usage()[0];
+    let began = Instant::now();
     for uploads in uploads {
         edges.spawn(async move {
             let connection = Connection::open(node).await?;
@@ -107,7 +113,8 @@ async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, r
             anyhow::Ok(())
         });
     }
-    let (mut lookups, mut memory) = (Vec::new(), 0);
+    let mut lookups = Vec::new();
+    let mut memory = 0;
     while !edges.is_empty() {
         interrupt::check()?;
         let asked = Instant::now();
@@ -119,7 +126,8 @@ async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, r
             ended??;
         }
     }
-    let (micros, seconds) = (cluster.usage()[0].cpu_since(&before).as_secs_f64() * 1e6, began.elapsed().as_secs_f64());
+    let micros = cluster.usage()[0].cpu_since(&before).as_secs_f64() * 1e6;
+    let seconds = began.elapsed().as_secs_f64();
     let stored = stored_requests(&reader, None).await?;
     ensure!(stored == requests, "the node has {stored} of {requests} requests");
     lookups.sort_unstable();

@@ -188,7 +188,8 @@ fn usage_object(usage: &Usage) -> Value {
         "promptTokensDetails": [{"modality": "TEXT", "tokenCount": usage.prompt}],
     });
     if usage.audio > 0 {
-        let (text, audio) = (usage.prompt - usage.audio, usage.audio);
+        let text = usage.prompt - usage.audio;
+        let audio = usage.audio;
         object["promptTokensDetails"] = json!([{"modality": "TEXT", "tokenCount": text}, {"modality": "AUDIO", "tokenCount": audio}]);
     }
     if usage.reasoning > 0 {

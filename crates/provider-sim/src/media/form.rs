@@ -16,14 +16,17 @@ pub(super) struct File {
 pub(super) fn read(arrived: &RecordedRequest) -> Option<(Value, Vec<File>)> {
     let mut types = arrived.headers.get_all("content-type").iter();
     let boundary = types.next().filter(|_| types.next().is_none())?.to_str().ok()?.strip_prefix("multipart/form-data; boundary=")?;
-    let (delimiter, body) = (format!("--{boundary}"), &arrived.body);
+    let delimiter = format!("--{boundary}");
+    let body = &arrived.body;
     let marks: Vec<usize> = memmem::find_iter(body, &delimiter).collect();
     body[marks.last()? + delimiter.len()..].strip_prefix(b"--")?;
-    let (mut fields, mut files) = (json!({}), Vec::new());
+    let mut fields = json!({});
+    let mut files = Vec::new();
     for (start, end) in marks.iter().zip(&marks[1..]) {
         let part = body[start + delimiter.len()..*end].strip_prefix(b"\r\n")?.strip_suffix(b"\r\n")?;
         let blank = memmem::find(part, b"\r\n\r\n")?;
-        let (head, data) = (std::str::from_utf8(&part[..blank]).ok()?, &part[blank + 4..]);
+        let head = std::str::from_utf8(&part[..blank]).ok()?;
+        let data = &part[blank + 4..];
         let quoted = |name: &str| Some(head.split_once(&format!("; {name}=\""))?.1.split_once('"')?.0.to_owned());
         match quoted("filename") {
             Some(name) => files.push(File { name, data: body.slice_ref(data) }),

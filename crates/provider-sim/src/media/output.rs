@@ -44,8 +44,10 @@ impl MediaRequest {
     }
 
     fn images(&self, rates: &MediaRates, created: u64, used: &mut Used) -> Output {
-        let (images, is_high) = (self.number("n").unwrap_or(1).min(10), self.text("quality") == "high");
-        (used.text_input, used.image_input) = (tokens(self.text("prompt")), count(self.files.len()) * INPUT_IMAGE_TOKENS);
+        let images = self.number("n").unwrap_or(1).min(10);
+        let is_high = self.text("quality") == "high";
+        used.text_input = tokens(self.text("prompt"));
+        used.image_input = count(self.files.len()) * INPUT_IMAGE_TOKENS;
         used.image_output = images * if is_high { 4_160 } else { 1_056 };
         let image = STANDARD.encode(png(if is_high { LARGE_IMAGE } else { 0 }));
         let mut response = json!({ "background": "opaque", "output_format": "png", "quality": "medium", "size": "1024x1024" });
@@ -61,7 +63,9 @@ impl MediaRequest {
         }
         let event = |mut event: Value, stage: &str, index: Option<u32>| {
             let kind = format!("{}.{stage}", if self.service == Service::Edit { "image_edit" } else { "image_generation" });
-            (event["type"], event["b64_json"], event["created_at"]) = (json!(kind), json!(image), json!(created));
+            event["type"] = json!(kind);
+            event["b64_json"] = json!(image);
+            event["created_at"] = json!(created);
             index.into_iter().for_each(|index| event["partial_image_index"] = index.into());
             Bytes::from(format!("event: {kind}\ndata: {event}\n\n"))
         };
@@ -85,7 +89,9 @@ impl MediaRequest {
             return Ok(Output::Json(json!({ "candidates": [{ "finishReason": "IMAGE_SAFETY" }] })));
         }
         let is_large = self.fields["generationConfig"]["imageConfig"]["imageSize"] == "4K";
-        (used.text_input, used.text_output, used.image_output) = (tokens(&prompt), 40, if is_large { 2_000 } else { 1_120 });
+        used.text_input = tokens(&prompt);
+        used.text_output = 40;
+        used.image_output = if is_large { 2_000 } else { 1_120 };
         let image = json!({ "mimeType": "image/png", "data": STANDARD.encode(png(0)) });
         let parts = json!([{ "inlineData": image, "thought": true }, { "inlineData": image }]);
         let usage = json!({
@@ -102,7 +108,8 @@ impl MediaRequest {
 
     fn speech(&self, rates: &MediaRates, used: &mut Used) -> Result<Output, ApiError> {
         let input = self.text("input");
-        (used.characters, used.text_input) = (count(input.chars().count()), tokens(input));
+        used.characters = count(input.chars().count());
+        used.text_input = tokens(input);
         if used.characters > 4_096 {
             return Err(invalid("String should have at most 4096 characters.", "input"));
         }
@@ -122,9 +129,12 @@ impl MediaRequest {
     fn transcript(&self, rates: &MediaRates, used: &mut Used) -> Result<Output, ApiError> {
         let audio = self.files.first().and_then(|file| file.data.get(WAV_HEADER..)).unwrap_or_default();
         let spoken = audio.strip_prefix(SPOKEN).and_then(|rest| std::str::from_utf8(&rest[..memchr::memchr(0, rest)?]).ok());
-        let (text, duration) = (spoken.unwrap_or("The tide is coming in."), audio.len() as f64 / BYTES_PER_SECOND as f64);
+        let text = spoken.unwrap_or("The tide is coming in.");
+        let duration = audio.len() as f64 / BYTES_PER_SECOND as f64;
         used.seconds = count(audio.len().div_ceil(BYTES_PER_SECOND));
-        (used.text_input, used.audio_input, used.text_output) = (tokens(self.text("prompt")), used.seconds * 10, tokens(text));
+        used.text_input = tokens(self.text("prompt"));
+        used.audio_input = used.seconds * 10;
+        used.text_output = tokens(text);
         let mut response = json!({ "text": text });
         if rates.counts_tokens() {
             response["usage"] = used.report();
@@ -143,7 +153,9 @@ impl MediaRequest {
             "" | "json" => {}
             "verbose_json" if !rates.counts_tokens() => {
                 let segment = json!({ "id": 0, "seek": 0, "start": 0.0, "end": duration, "text": text, "tokens": [], "temperature": 0.0, "avg_logprob": -0.2, "compression_ratio": 1.0, "no_speech_prob": 0.0 });
-                (response["language"], response["duration"], response["segments"]) = (json!("english"), json!(duration), json!([segment]));
+                response["language"] = json!("english");
+                response["duration"] = json!(duration);
+                response["segments"] = json!([segment]);
             }
             "text" => return Ok(Output::Chunks("text/plain; charset=utf-8", vec![format!("{text}\n").into()])),
             _ => return Err(invalid("This response_format is not compatible with the model.", "response_format")),
@@ -176,8 +188,8 @@ impl MediaRequest {
 
 impl Used {
     fn report(&self) -> Value {
-        let (input, output) =
-            (self.text_input + self.image_input + self.audio_input, self.text_output + self.image_output + self.audio_output);
+        let input = self.text_input + self.image_input + self.audio_input;
+        let output = self.text_output + self.image_output + self.audio_output;
         json!({ "input_tokens": input, "output_tokens": output, "total_tokens": input + output })
     }
 }

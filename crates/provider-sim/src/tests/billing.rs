@@ -76,7 +76,8 @@ async fn openai_bills_searches_and_images_but_not_opened_pages() {
     let tools = json!({"tools": [{"type": "web_search"}, {"type": "image_generation"}]});
     let response = responses(&sim, "gpt-6-luna", tools.clone()).await.json();
     let calls = response["output"].as_array().unwrap().iter().filter(|item| item["type"] == "web_search_call").count();
-    let (usage, image) = (&response["usage"], &response["tool_usage"]["image_gen"]);
+    let usage = &response["usage"];
+    let image = &response["tool_usage"]["image_gen"];
     assert_eq!((calls, count(&response["tool_usage"]["web_search"]["num_requests"])), (4, 3));
     let tokens = count(&usage["input_tokens"]) * 100_000 + count(&usage["output_tokens"]) * 500_000;
     assert_eq!(
@@ -94,7 +95,8 @@ async fn anthropic_multiplies_tokens_but_not_searches() {
     let tools = json!([{"type": "web_search_20250305", "name": "web_search", "max_uses": 2}]);
     let request = hello("claude-opus-5", json!({"speed": "fast", "inference_geo": "us", "tools": tools, "stream": true}));
     let events = messages(&sim, &request).await.events();
-    let (start, end) = (&events[0]["message"]["usage"], &events[events.len() - 2]["usage"]);
+    let start = &events[0]["message"]["usage"];
+    let end = &events[events.len() - 2]["usage"];
     assert_eq!((&start["speed"], &start["inference_geo"], &start["server_tool_use"]), (&json!("fast"), &json!("us"), &Value::Null));
     assert_eq!((&end["speed"], count(&end["server_tool_use"]["web_search_requests"])), (&Value::Null, 2));
     assert_eq!(invoice(&sim).total(), count(&end["input_tokens"]) * 11_000_000 + count(&end["output_tokens"]) * 55_000_000 + 2 * CENT);
@@ -106,8 +108,10 @@ async fn anthropic_caches_only_up_to_breakpoints_and_takes_four() {
     let block = |ttl: &str| json!({"type": "text", "text": prose(1_000), "cache_control": {"type": "ephemeral", "ttl": ttl}});
     let warm = hello("claude-opus-5", json!({"max_tokens": 0, "system": [block("1h"), block("5m")]}));
     let response = messages(&sim, &warm).await.json();
-    let (plain, written) = (count(&response["usage"]["input_tokens"]), &response["usage"]["cache_creation"]);
-    let (long, short) = (count(&written["ephemeral_1h_input_tokens"]), count(&written["ephemeral_5m_input_tokens"]));
+    let plain = count(&response["usage"]["input_tokens"]);
+    let written = &response["usage"]["cache_creation"];
+    let long = count(&written["ephemeral_1h_input_tokens"]);
+    let short = count(&written["ephemeral_5m_input_tokens"]);
     assert!(plain > 0 && long > 1_000 && short > 1_000 && response["content"] == json!([]), "{response}");
     assert_eq!(invoice(&sim).total(), plain * 5_000_000 + long * 10_000_000 + short * 6_250_000);
     messages(&sim, &warm).await;

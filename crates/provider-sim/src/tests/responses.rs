@@ -55,7 +55,8 @@ async fn anthropic_responds_the_same_in_both_forms() {
     let sim = regular();
     let body = with(ask("why do tides turn?"), json!({"max_tokens": 500, "thinking": {"type": "enabled", "budget_tokens": 100}}));
     let whole = messages(&sim, &body).await.json();
-    let (reasoning, text) = (&whole["content"][0]["thinking"], &whole["content"][1]["text"]);
+    let reasoning = &whole["content"][0]["thinking"];
+    let text = &whole["content"][1]["text"];
     assert_eq!(whole["stop_reason"], "end_turn");
     let streamed = messages(&sim, &with(body, json!({"stream": true}))).await;
     let events = streamed.events();

@@ -39,8 +39,11 @@ pub(crate) fn measure() {
     };
     std::thread::scope(|scope| {
         let (tell, received) = mpsc::sync_channel::<String>(1);
-        let (mut stops, mut joined) = (Vec::new(), Vec::new());
-        let (leading, wan, directory) = (&place, &wan, directory.path());
+        let mut stops = Vec::new();
+        let mut joined = Vec::new();
+        let leading = &place;
+        let wan = &wan;
+        let directory = directory.path();
         let leader = scope.spawn(move || {
             inside(wan, REGIONS[0], async {
                 let (node, registry) = node(directory, leading(REGIONS[0], Vec::new())).await;
@@ -55,7 +58,8 @@ pub(crate) fn measure() {
         for region in &REGIONS[1..] {
             let (stop, stopping) = oneshot::channel::<()>();
             stops.push(stop);
-            let (place, first) = (&place, first.clone());
+            let place = &place;
+            let first = first.clone();
             joined.push(scope.spawn(move || {
                 inside(wan, region, async {
                     let (node, _) = node(directory, place(region, vec![first.clone()])).await;
@@ -123,7 +127,8 @@ async fn measure_here(node: &Node, registry: &prometheus::Registry, wan: &Wan) {
     // A voter is cut off, and comes back.
     let status = node.consensus().status();
     wan.isolate(REGIONS[2], true);
-    let (began, mut longest) = (Instant::now(), Duration::ZERO);
+    let began = Instant::now();
+    let mut longest = Duration::ZERO;
     let mut healed = None;
     let lacks = || node.consensus().status().members.iter().map(|member| member.lag.unwrap_or(0)).max().unwrap_or(0);
     let mut last = Instant::now();
@@ -139,7 +144,8 @@ async fn measure_here(node: &Node, registry: &prometheus::Registry, wan: &Wan) {
             wan.isolate(REGIONS[2], false);
         }
     }
-    let (after, lacked) = (node.consensus().status(), healed.unwrap_or(0));
+    let after = node.consensus().status();
+    let lacked = healed.unwrap_or(0);
     row(
         format!("commits stand still while a voter comes back that was cut off for {} s", AWAY.as_secs()),
         "< 1 s",

@@ -32,7 +32,8 @@ pub(crate) async fn reporter(address: String, number: usize, endpoints: u32) {
     let Ok(response) = SyncClient::new(channel).follow(ReceiverStream::new(queue)).await else { return };
     let mut incoming = response.into_inner();
     let begun = Instant::now();
-    let (mut seq, mut tick) = (0, tokio::time::interval(Duration::from_millis(250)));
+    let mut seq = 0;
+    let mut tick = tokio::time::interval(Duration::from_millis(250));
     loop {
         tokio::select! {
             message = incoming.message() => match message {
@@ -77,7 +78,8 @@ pub(crate) async fn watch(registry: &prometheus::Registry, meanwhile: impl Futur
     // Until edges count as active and verdicts have begun.
     tokio::time::sleep(Duration::from_secs(4)).await;
     let read = || (counter(registry, "tidegate_health_entries_total"), counter(registry, "tidegate_health_entry_bytes_total"));
-    let (began, from) = (Instant::now(), read());
+    let began = Instant::now();
+    let from = read();
     let mut largest: f64 = 0.0;
     let watching = async {
         let mut last = from;

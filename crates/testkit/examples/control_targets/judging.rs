@@ -42,7 +42,8 @@ pub(crate) fn measure() {
 
 /// Milliseconds of CPU per second: taking reports in, judging, telling edges, digesting.
 fn cost(edges: usize, flaps: bool) -> [f64; 4] {
-    let (mut fleet, agreed) = (Fleet::new("eu", 1, 1), Health::default());
+    let mut fleet = Fleet::new("eu", 1, 1);
+    let agreed = Health::default();
     let mut cursors: Vec<ViewCursor> = (0..edges).map(|_| ViewCursor::default()).collect();
     let names: Vec<String> = (0..edges).map(|edge| format!("edge-{edge}")).collect();
     let ids: Vec<u64> = (0..ALL).map(|number| EndpointId::of(&endpoint_name(number as u32)).0).collect();

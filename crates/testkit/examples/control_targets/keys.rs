@@ -32,7 +32,8 @@ pub(crate) async fn measure() {
     let before = resident().0;
     let mut replica = Replica::new(None, Arc::new(|_| Ok(KeyPolicy::default())));
     let mut cursor = Cursor::resume("e", None, &state);
-    let (mut bytes, begun) = (0, Instant::now());
+    let mut bytes = 0;
+    let begun = Instant::now();
     loop {
         match cursor.next(&state, 0) {
             Step::Send(message) => bytes += take(&mut replica, *message),
@@ -40,7 +41,8 @@ pub(crate) async fn measure() {
             Step::Idle { .. } => break,
         }
     }
-    let (megabytes, millis) = (bytes as f64 / 1e6, begun.elapsed().as_millis());
+    let megabytes = bytes as f64 / 1e6;
+    let millis = begun.elapsed().as_millis();
     row(format!("a snapshot with {keys} keys, made and taken in"), "–", format!("{megabytes:.1} MB, {millis} ms"));
     row("memory per 10,000 keys, edge", "about 1.2 MB", format!("{:.1} MB", per_10k(before, keys)));
 

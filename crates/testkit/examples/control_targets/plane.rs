@@ -27,7 +27,8 @@ pub(crate) async fn node(directory: &Path, place: NodeSetup<'_>) -> (Node, prome
     let any_port = SocketAddr::new(place.address, 0);
     let mut consensus = ConsensusConfig::new(directory.join(place.name), place.name, any_port.to_string());
     place.region.clone_into(&mut consensus.region);
-    (consensus.timing, consensus.peers) = (place.timing, place.peers);
+    consensus.timing = place.timing;
+    consensus.peers = place.peers;
     let config = ControlConfig {
         auto_join: None,
         finalize_feature_level: None,

@@ -46,7 +46,8 @@ pub(crate) fn measure() {
                 }
             }
             let now = sums();
-            let (to, from) = (now.0 - before.0, now.1 - before.1);
+            let to = now.0 - before.0;
+            let from = now.1 - before.1;
             row(format!("an edge with 4 resources, {what}"), target, format!("{to} bytes to the edge, {from} from it"));
         }
         edge.stop().await;

@@ -124,7 +124,8 @@ pub(crate) fn compile(base: Arc<MeshConfig>) -> Compile {
             let Some(body) = there(Kind::Endpoint, &endpoint.name) else { return false };
             endpoint.drained = body.drained;
             if let Some(rate) = body.price.as_deref().and_then(|price| Rate::per_million_usd(price).ok()) {
-                (endpoint.prices.prompt, endpoint.prices.completion) = (rate, rate);
+                endpoint.prices.prompt = rate;
+                endpoint.prices.completion = rate;
             }
             true
         });

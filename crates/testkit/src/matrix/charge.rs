@@ -39,7 +39,8 @@ impl Charge {
 
     /// The ledger has the record shortly after the response has ended.
     async fn record(&self, edge: &Caller) -> Value {
-        let (path, deadline) = (format!("/v1/generation?id={}", self.generation), Instant::now() + RECORD_TIMEOUT);
+        let path = format!("/v1/generation?id={}", self.generation);
+        let deadline = Instant::now() + RECORD_TIMEOUT;
         let mut polls = tokio::time::interval(Duration::from_millis(1));
         loop {
             let response = edge.get(&path).await;
@@ -54,7 +55,8 @@ impl Charge {
 
 fn compare(cost: Option<f64>, record: &Value, invoice: &Invoice, provider: &str) -> Option<String> {
     let Some(cost) = cost else { return Some("the response has no cost".to_owned()) };
-    let (charged, own) = (picodollars(cost), &record["tidegate"]);
+    let charged = picodollars(cost);
+    let own = &record["tidegate"];
     let flagged = own["unpriced"].as_array().is_some_and(|units| !units.is_empty());
     // Where the rate file has no price for a unit, the edge must have one of its own or mark the record.
     let right = match (invoice.is_complete(), flagged) {

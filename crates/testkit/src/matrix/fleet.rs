@@ -51,7 +51,8 @@ impl Fleet {
     #[must_use]
     pub fn start(providers: impl IntoIterator<Item = String>) -> Self {
         let start = |slug: String| {
-            let (vendor, rates) = (Vendor::named(&slug), RateCard::named(&slug));
+            let vendor = Vendor::named(&slug);
+            let rates = RateCard::named(&slug);
             let spec = SimSpec { name: slug.clone(), vendor, rates, keep_requests: 1, ..SimSpec::default() };
             (slug, Sim::start(spec).expect("a free loopback port"))
         };

@@ -37,7 +37,9 @@ impl Reply {
     }
 
     fn streamed(mut self, events: &[Event]) -> Self {
-        let (mut content, mut calls, mut details) = (String::new(), Vec::<Value>::new(), Vec::new());
+        let mut content = String::new();
+        let mut calls = Vec::<Value>::new();
+        let mut details = Vec::new();
         for chunk in events.iter().filter_map(Event::data) {
             self.take_usage(chunk);
             self.error = self

@@ -93,7 +93,8 @@ impl Agent {
     /// Runs all turns, beginning with an empty cache.
     async fn run(mut self, server: &Caller, sim: &SimHandle, model: &str) -> (Vec<TestResponse>, Vec<Invoice>) {
         let server = server.clone().with_header("anthropic-version", "2023-06-01");
-        let (before, mut responses) = (sim.stats().requests, Vec::new());
+        let before = sim.stats().requests;
+        let mut responses = Vec::new();
         sim.clear_cache();
         for turn in 1..=TURNS {
             let (path, body) = self.api.request(self.with_breakpoint(), model, false);
@@ -117,7 +118,8 @@ impl Agent {
 
     /// Adds the model's response, the result of its call and a reminder.
     fn append(&mut self, response: &Value, turn: usize) {
-        let (result, reminder) = (format!("fn table_{turn}() {{ level += 1; }}\n").repeat(50), reminder(turn));
+        let result = format!("fn table_{turn}() {{ level += 1; }}\n").repeat(50);
+        let reminder = reminder(turn);
         let role = if self.system_reminders { "system" } else { "user" };
         let call = |items: &Value, kind: &str| {
             let call = items.as_array().into_iter().flatten().find(|item| item["type"] == kind);

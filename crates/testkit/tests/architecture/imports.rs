@@ -74,7 +74,8 @@ impl Imports {
 }
 
 fn reachable<'a>(start: &'a Module, edges: &'a BTreeSet<(Module, Module)>) -> BTreeSet<&'a Module> {
-    let (mut reached, mut open) = (BTreeSet::new(), vec![start]);
+    let mut reached = BTreeSet::new();
+    let mut open = vec![start];
     while let Some(next) = open.pop() {
         open.extend(edges.iter().filter(|(from, to)| from == next && reached.insert(to)).map(|(_, to)| to));
     }

@@ -15,7 +15,8 @@ pub(crate) fn compare(cases: usize, run: impl Fn(Range<usize>, usize)) {
         return run(start..cases.min(start + BATCH), n);
     }
     for start in (0..cases).step_by(BATCH) {
-        let (small, large) = (profile(start, N), profile(start, 10 * N));
+        let small = profile(start, N);
+        let large = profile(start, 10 * N);
         assert!(large.keys().any(|function| function.contains("tidegate_edge")), "the test binary has no symbols");
         // Some code runs only on large inputs. It stays below the cost of the cheapest loop over all pairs.
         let costly = large.iter().filter(|(_, count)| **count >= MIN_INSTRUCTIONS_PER_PAIR * (10 * N as u64).pow(2));
@@ -39,7 +40,9 @@ fn profile(start: usize, n: usize) -> BTreeMap<String, u64> {
         .expect("this test needs valgrind");
     assert!(child.status.success(), "{}", String::from_utf8_lossy(&child.stderr));
     // `fn=NAME` is followed by lines of numbers: a source line, its instructions, and other events.
-    let (profile, mut costs, mut function) = (fs::read_to_string(file.path()).unwrap(), BTreeMap::new(), "");
+    let profile = fs::read_to_string(file.path()).unwrap();
+    let mut costs = BTreeMap::new();
+    let mut function = "";
     for line in profile.lines() {
         if let Some(name) = line.strip_prefix("fn=") {
             function = name;

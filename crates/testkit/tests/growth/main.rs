@@ -44,8 +44,12 @@ fn every_route_has_a_sample_that_is_served() {
 #[test]
 fn memory_is_bounded_by_the_size_of_the_input() {
     let _alone = ALONE.lock();
-    let (samples, mut rig, mut over, mut worst) = (samples::all(), Rig::start(), Vec::new(), (0.0, String::new()));
-    let (cases, is_screened) = (selected(&samples, 40), env::var("TIDEGATE_GROWTH").is_ok());
+    let samples = samples::all();
+    let mut rig = Rig::start();
+    let mut over = Vec::new();
+    let mut worst = (0.0, String::new());
+    let cases = selected(&samples, 40);
+    let is_screened = env::var("TIDEGATE_GROWTH").is_ok();
     let mut bases = HashMap::new();
     for (done, case) in cases.iter().enumerate() {
         if done % 500 == 499 {
@@ -101,7 +105,8 @@ fn work_is_linear() {
 /// The cases that the environment asks for, or a seeded sample of this size.
 fn selected(samples: &[Sample], size: usize) -> Vec<Case<'_>> {
     let mut cases: Vec<Case<'_>> = samples.iter().flat_map(Case::all_of).collect();
-    let (total, seed) = (cases.len(), env::var("TIDEGATE_GROWTH_SEED").map_or(1, |seed| seed.parse().unwrap()));
+    let total = cases.len();
+    let seed = env::var("TIDEGATE_GROWTH_SEED").map_or(1, |seed| seed.parse().unwrap());
     fastrand::Rng::with_seed(seed).shuffle(&mut cases);
     match env::var("TIDEGATE_GROWTH") {
         Ok(part) => cases.retain(|case| part == "all" || case.to_string().contains(&part)),

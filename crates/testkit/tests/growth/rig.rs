@@ -41,7 +41,8 @@ struct Script {
 
 impl Rig {
     pub(crate) fn start() -> Self {
-        let (listener, script) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::<Mutex<Script>>::default());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let script = Arc::<Mutex<Script>>::default();
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let files = tempfile::tempdir().unwrap();
         let mut rig = Self { edge: None, upstream: listener.local_addr().unwrap(), script: Arc::clone(&script), runtime, files };
@@ -108,7 +109,8 @@ impl Rig {
         // An edge that rejects a request may close the connection before it has all of it.
         let _ = socket.write_all(request.as_bytes());
         let _ = (&socket).take(kept as u64).read_to_end(&mut beginning).and_then(|_| io::copy(&mut socket, &mut io::sink()));
-        let (peak, beginning) = (HEAP.peak_usage().saturating_sub(before), String::from_utf8_lossy(&beginning).into_owned());
+        let peak = HEAP.peak_usage().saturating_sub(before);
+        let beginning = String::from_utf8_lossy(&beginning).into_owned();
         let status = beginning.get(9..12).and_then(|status| status.parse().ok());
         Outcome { status: status.unwrap_or_else(|| panic!("no response to {request:.200}")), peak, beginning }
     }
@@ -131,7 +133,8 @@ impl Rig {
         });
         let grant = json!({ "workspace": "lab", "keys": ["key"], "routes": [{ "methods": ["GET", "POST", "PUT", "PATCH", "DELETE"], "path": "/**" }] });
         file["providers"]["raw"] = json!({ "service": "pass-through", "base_url": url, "pass_through": grant });
-        (file["organisations"], file["workspaces"]) = (json!({ "acme": {} }), json!({ "lab": { "organisation": "acme" } }));
+        file["organisations"] = json!({ "acme": {} });
+        file["workspaces"] = json!({ "lab": { "organisation": "acme" } });
         file["keys"]["key"]["workspace"] = "lab".into();
         for name in SERVICES {
             file["providers"][name] = json!({ "service": name, "base_url": url });
@@ -197,7 +200,8 @@ fn frame(event: &str) -> Vec<u8> {
 }
 
 fn respond(mut socket: &TcpStream, script: &Mutex<Script>) -> io::Result<()> {
-    let (mut reader, mut head) = (BufReader::new(socket), String::new());
+    let mut reader = BufReader::new(socket);
+    let mut head = String::new();
     while reader.read_line(&mut head)? > 2 {}
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     io::copy(&mut reader.take(length.unwrap_or(0)), &mut io::sink())?;

@@ -85,7 +85,8 @@ fn of_route(method: &Method, path: &str) -> Vec<Sample> {
     // Only the model's name is found in another way.
     if let Some(below) = path.strip_prefix("/openai/deployments/{model}") {
         let sample = of_route(method, &format!("/v1{below}")).into_iter().find(|sample| sample.side == Side::Client).unwrap();
-        let (path, mut document) = (path.replace("{model}", sample.document["model"].as_str().unwrap()), sample.document.clone());
+        let path = path.replace("{model}", sample.document["model"].as_str().unwrap());
+        let mut document = sample.document.clone();
         document["model"] = "other".into();
         return vec![Sample { name: route.name, path, document, ..sample }];
     }
@@ -97,7 +98,8 @@ fn of_route(method: &Method, path: &str) -> Vec<Sample> {
         ("POST", "/model/{model}/invoke" | "/model/{model}/invoke-with-response-stream") => {
             let mut request = messages();
             request.as_object_mut().unwrap().remove("model");
-            (request["anthropic_version"], request["anthropic_beta"]) = (json!("a"), json!(["a"]));
+            request["anthropic_version"] = json!("a");
+            request["anthropic_beta"] = json!(["a"]);
             route.conversation(&request)
         }
         ("POST", "/model/{model}/count-tokens") => local(200, json!({ "input": { "converse": converse_request() } })),
@@ -155,9 +157,11 @@ fn of_route(method: &Method, path: &str) -> Vec<Sample> {
         ("GET" | "DELETE", "/mcp") => address(405, json!({ "unknown": 0 })),
         ("GET" | "DELETE", "/mcp/{server}") => address(200, json!({ "server": "box" })),
         ("GET" | "DELETE", "/responses/{response_id}" | "/responses/{response_id}/input_items") => {
-            let (mut document, (whole, _)) = (responses(), recorded(DIALECTS[1]));
+            let mut document = responses();
+            let (whole, _) = recorded(DIALECTS[1]);
             document["model"] = format!("test/{}", DIALECTS[1]).into();
-            let (name, read) = (format!("{} of a stored response", route.name), Some((method.clone(), path.to_owned())));
+            let name = format!("{} of a stored response", route.name);
+            let read = Some((method.clone(), path.to_owned()));
             let stored = Sample { name, read, method: Method::POST, path: "/v1/responses".to_owned(), ..route.clone() };
             [address(404, json!({ "response_id": "a" })), stored.exchange(Encoding::Json, document, whole)].concat()
         }
@@ -204,7 +208,8 @@ impl Sample {
 
     /// The sample of the upstream's response to this request.
     fn responding(&self, name: &str, encoding: Encoding, document: Value) -> Self {
-        let (name, other) = (format!("{}, {name}", self.name), Case::unchanged(self).input(0).text);
+        let name = format!("{}, {name}", self.name);
+        let other = Case::unchanged(self).input(0).text;
         Self { name, side: Side::Upstream(self.encoding), document, encoding, other, ..self.clone() }
     }
 
@@ -212,8 +217,10 @@ impl Sample {
     fn conversation(&self, request: &Value) -> Vec<Self> {
         let mut samples = Vec::new();
         for dialect in DIALECTS {
-            let ((whole, events), stream) = (recorded(dialect), if dialect == CONVERSE { Encoding::Frames } else { Encoding::Events });
-            let (name, path) = (format!("{} to {dialect}", self.name), filled(&self.path, dialect));
+            let (whole, events) = recorded(dialect);
+            let stream = if dialect == CONVERSE { Encoding::Frames } else { Encoding::Events };
+            let name = format!("{} to {dialect}", self.name);
+            let path = filled(&self.path, dialect);
             let mut client = Self { name, path, document: request.clone(), other: whole.to_string(), ..self.clone() };
             if self.path.contains("stream") {
                 samples.push(client.responding("stream", stream, events));
@@ -264,7 +271,8 @@ impl Sample {
     fn mcp(&self, tool: &str) -> Vec<Self> {
         let [_, (list, tools), (call, result)] = mcp_responses();
         let request = |name: &str, trigger, method: &str, params: Value, response: &Value| {
-            let (name, path) = (format!("{} {name}", self.name), self.path.replace("{server}", "box"));
+            let name = format!("{} {name}", self.name);
+            let path = self.path.replace("{server}", "box");
             let document = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
             let client = Self { name, path, trigger, document, other: response.to_string(), ..self.clone() };
             [

@@ -165,7 +165,8 @@ impl<'a> Case<'a> {
             }
             Encoding::Address => texts().fold(format!("{}?", self.sample.path), |address, (name, text)| {
                 let escape = |byte: u8| if byte.is_ascii_alphanumeric() { char::from(byte).into() } else { format!("%{byte:02X}") };
-                let (segment, text) = (format!("{{{name}}}"), text.bytes().map(escape).collect::<String>());
+                let segment = format!("{{{name}}}");
+                let text = text.bytes().map(escape).collect::<String>();
                 if address.contains(&segment) { address.replace(&segment, &text) } else { format!("{address}{name}={text}&") }
             }),
         };

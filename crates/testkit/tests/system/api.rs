@@ -65,7 +65,8 @@ async fn cost_is_exact_to_the_last_decimal() {
         .await;
     let response = mesh.post(CHAT, &chat("m", "hello")).await;
     let usage = &response.json()["usage"];
-    let (prompt, completion) = (usage["prompt_tokens"].as_u64().expect("a count"), usage["completion_tokens"].as_u64().expect("a count"));
+    let prompt = usage["prompt_tokens"].as_u64().expect("a count");
+    let completion = usage["completion_tokens"].as_u64().expect("a count");
     // In units of 10⁻⁹ dollars.
     let expected = 137 * prompt + 571 * completion + 300_000;
     let digits = format!("{expected:09}");

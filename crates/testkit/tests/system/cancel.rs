@@ -129,7 +129,8 @@ async fn leaving_one_stream_of_a_connection_ends_that_one_alone() {
             body.frame().await.expect("a first token").expect("the connection lives");
             body
         };
-        let (leaving, mut staying) = (open().await, open().await);
+        let leaving = open().await;
+        let mut staying = open().await;
         let left = Instant::now();
         drop(leaving);
         let seen = disconnect(&mesh).await;
@@ -180,7 +181,8 @@ async fn what_was_delivered_before_leaving_is_recorded_and_billed() {
     exchange.closed().await;
     let record = mesh.generation(&id).await;
     assert_eq!(record["cancelled"], true, "{record}");
-    let (prompt, completion) = (record["tokens_prompt"].as_u64().unwrap_or(0), record["tokens_completion"].as_u64().unwrap_or(0));
+    let prompt = record["tokens_prompt"].as_u64().unwrap_or(0);
+    let completion = record["tokens_completion"].as_u64().unwrap_or(0);
     assert!(prompt > 0, "{record}");
     assert_eq!(completion, 50, "200 bytes of text at four bytes a token: {record}");
     assert_eq!(record["total_cost"].as_f64(), Some((prompt + completion) as f64 / 1e6), "{record}");
@@ -207,7 +209,8 @@ async fn a_caller_who_does_not_read_holds_the_provider_back() {
     }
     // A reading caller gets things going again.
     let mut rest = vec![0; 1 << 20];
-    let (mut read, mut wrote) = (0, 0);
+    let mut read = 0;
+    let mut wrote = 0;
     while wrote < events.len() {
         tokio::select! {
             got = socket.read(&mut rest) => read += got.expect("the stream goes on"),

@@ -174,7 +174,8 @@ async fn a_key_that_was_revoked_is_refused_once_that_is_confirmed() {
     let following = two();
     let edge = following.ready_edge("e").await;
     for number in 0..20 {
-        let (id, text) = (format!("k{number}"), format!("key-{number}-of-this-test"));
+        let id = format!("k{number}");
+        let text = format!("key-{number}-of-this-test");
         let made = following.node.create_key(&id, &text);
         following.node.until_applied("e", made).await;
         assert_eq!(ask_with(&edge, &text).await, 200);

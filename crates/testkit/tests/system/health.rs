@@ -107,8 +107,10 @@ impl SteadyLoad {
         let mut steady =
             Self { stop: Arc::default(), served: Arc::default(), failed: Arc::default(), callers: tokio::task::JoinSet::new() };
         for edge in edges {
-            let (caller, stop) = (edge.caller(), Arc::clone(&steady.stop));
-            let (served, failed) = (Arc::clone(&steady.served), Arc::clone(&steady.failed));
+            let caller = edge.caller();
+            let stop = Arc::clone(&steady.stop);
+            let served = Arc::clone(&steady.served);
+            let failed = Arc::clone(&steady.failed);
             steady.callers.spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
                     let ended = if caller.post(CHAT, &chat("m", "hello")).await.status == 200 { &served } else { &failed };
@@ -179,7 +181,8 @@ async fn a_fault_in_one_region_is_known_everywhere_and_its_end_is_proven_gently(
     // The wait is 10 s; while it lasts, and while single requests probe, hardly anything goes there.
     regions[0].sim("near").set_fault(None);
     regions[2].sim("near").set_fault(None);
-    let (before, served) = (hits(), steady.served());
+    let before = hits();
+    let served = steady.served();
     let mut waited = Duration::ZERO;
     while verdict(&regions[0], "near/m", "eu") != Some(RegionVerdict::Healthy) {
         assert!(waited < Duration::from_secs(60), "{:?}", row(&regions[0], "near/m", "eu"));
@@ -264,7 +267,8 @@ async fn two_edges_of_a_region_degrade_what_fails_for_both() {
 #[tokio::test(flavor = "multi_thread")]
 async fn edges_that_follow_another_regions_node_count_in_their_own() {
     let mut regions = Topology::in_regions(&["eu", "us"], || topology(&["near", "spare"]));
-    let (near, far) = (regions[0].link.endpoints.clone(), regions[1].link.endpoints.clone());
+    let near = regions[0].link.endpoints.clone();
+    let far = regions[1].link.endpoints.clone();
     let mut all = Vec::new();
     for (name, follows) in [("u1", &far), ("u2", &far), ("guest-1", &near), ("guest-2", &near)] {
         regions[1].link.endpoints.clone_from(follows);
@@ -347,7 +351,8 @@ async fn a_region_whose_egress_is_broken_ejects_nobody_elsewhere() {
     let regions = Topology::in_regions(&["eu", "us"], || topology(&providers));
     let mut edges = edges(&regions, &[(0, "e1"), (0, "e2"), (0, "e3"), (0, "e4"), (1, "u1"), (1, "u2")]).await;
     let elsewhere = edges.split_off(4);
-    let (there, here) = (SteadyLoad::at(&edges), SteadyLoad::at(&elsewhere));
+    let there = SteadyLoad::at(&edges);
+    let here = SteadyLoad::at(&elsewhere);
     there.until_served(400).await;
     here.until_served(100).await;
     providers.iter().for_each(|slug| regions[0].sim(slug).set_fault(Some(Fault::Refuse)));
@@ -388,7 +393,8 @@ async fn unusable_responses_in_one_region_move_the_traffic_of_another() {
     for number in 0..150 {
         edges[1].post(CHAT, &calling(number)).await;
     }
-    let (began, demoted) = (Instant::now(), [("endpoint", "broken/m"), ("action", "demote")]);
+    let began = Instant::now();
+    let demoted = [("endpoint", "broken/m"), ("action", "demote")];
     until(|| (edges[0].metric("tidegate_provider_quality_findings", &demoted) > 0.0).then_some(())).await;
     println!("known in the other region {:?} after the last response", began.elapsed());
     for number in 150..250 {

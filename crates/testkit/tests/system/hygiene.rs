@@ -243,7 +243,8 @@ async fn bodies_that_are_not_json_objects_are_refused_with_the_reason() {
 #[tokio::test]
 async fn one_address_gets_so_many_connections_and_no_more() {
     let mesh = mesh_with(|limits| limits.connections_per_ip = 2).await;
-    let (first, mut second) = (connect(&mesh).await, connect(&mesh).await);
+    let first = connect(&mesh).await;
+    let mut second = connect(&mesh).await;
     // Workers accept side by side, in no order.
     mesh.until_metric("tidegate_edge_connections", &[], |open| open == 2.0).await;
     let mut third = connect(&mesh).await;

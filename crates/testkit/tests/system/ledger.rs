@@ -202,7 +202,8 @@ async fn content_is_stored_for_keys_that_opted_in_and_nowhere_else() {
     mesh.sim("a").push_script(Script::text("answer-secret"));
     assert_eq!(mesh.post(CHAT, &chat("m", "prompt-secret")).await.status, 200);
     mesh.edge.shutdown().await;
-    let (mut stored, mut elsewhere) = (String::new(), Vec::new());
+    let mut stored = String::new();
+    let mut elsewhere = Vec::new();
     visit(directory.path(), &mut |path, bytes| {
         if path.starts_with(&content) {
             stored.push_str(&String::from_utf8_lossy(bytes));

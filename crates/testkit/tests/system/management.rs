@@ -56,7 +56,8 @@ async fn a_key_lives_from_its_creation_to_its_end() {
     let asked = json!({ "name": "ci", "limit": 5, "limit_reset": "daily", "expires_at": "2100-01-01T00:00:00Z" });
     let made = manager.post(KEYS, &asked).await;
     assert_eq!(made.status, 201, "{}", made.text());
-    let (text, data) = (made.json()["key"].as_str().expect("the key, once").to_owned(), made.json()["data"].clone());
+    let text = made.json()["key"].as_str().expect("the key, once").to_owned();
+    let data = made.json()["data"].clone();
     let hash = data["hash"].as_str().expect("a hash").to_owned();
     assert!(text.starts_with("tg_live_") && hash.len() == 64, "{text} {hash}");
     assert_eq!((&data["name"], &data["limit"], &data["limit_reset"]), (&json!("ci"), &json!(5), &json!("daily")));

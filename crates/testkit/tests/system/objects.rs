@@ -192,7 +192,8 @@ const MUCH: u64 = 1 << 30;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_record_is_in_one_object_whatever_the_store_does() {
-    let (store, directory) = (Store::start(PutBehavior::Takes).await, tempfile::tempdir().expect("a directory"));
+    let store = Store::start(PutBehavior::Takes).await;
+    let directory = tempfile::tempdir().expect("a directory");
     let mut ids = Vec::new();
     let first = mesh(config(directory.path(), &store, SMALL, MUCH)).await;
     for behavior in [PutBehavior::Takes, PutBehavior::Refuses, PutBehavior::Takes, PutBehavior::TakesInSilence, PutBehavior::Forbids] {
@@ -217,7 +218,8 @@ async fn every_record_is_in_one_object_whatever_the_store_does() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_hangs_holds_up_no_request_and_fills_no_disk() {
-    let (store, directory) = (Store::start(PutBehavior::Hangs).await, tempfile::tempdir().expect("a directory"));
+    let store = Store::start(PutBehavior::Hangs).await;
+    let directory = tempfile::tempdir().expect("a directory");
     let mut ids = Vec::new();
     // Three finished files are more than may wait: what comes then stays in the journal.
     let first = mesh(config(directory.path(), &store, SMALL, 1_500)).await;
@@ -237,7 +239,8 @@ async fn a_store_that_hangs_holds_up_no_request_and_fills_no_disk() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_edges_may_share_a_bucket() {
-    let (store, directory) = (Store::start(PutBehavior::Takes).await, tempfile::tempdir().expect("a directory"));
+    let store = Store::start(PutBehavior::Takes).await;
+    let directory = tempfile::tempdir().expect("a directory");
     let mut ids = Vec::new();
     for name in ["1", "2", "1"] {
         let mesh = mesh(config(&directory.path().join(name), &store, SMALL, MUCH)).await;
@@ -252,8 +255,10 @@ const CANARY: &str = "canary-5d1f7c";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn objects_hold_no_secret_and_no_text() {
-    let (store, directory) = (Store::start(PutBehavior::Takes).await, tempfile::tempdir().expect("a directory"));
-    let (caller_key, credential) = (format!("{CANARY}-caller-key"), format!("{CANARY}-credential"));
+    let store = Store::start(PutBehavior::Takes).await;
+    let directory = tempfile::tempdir().expect("a directory");
+    let caller_key = format!("{CANARY}-caller-key");
+    let credential = format!("{CANARY}-credential");
     let ledger = config(directory.path(), &store, SMALL, MUCH);
     let mesh = Topology::new()
         .provider("a", |draft| {

@@ -61,7 +61,8 @@ impl Scrape {
     async fn of(mesh: &Mesh) -> Self {
         let response = mesh.operations().get("/metrics").await;
         assert_eq!(response.status, 200);
-        let (mut types, mut series) = (BTreeMap::new(), Vec::new());
+        let mut types = BTreeMap::new();
+        let mut series = Vec::new();
         for line in response.text().lines().filter(|line| !line.starts_with("# HELP")) {
             if let Some(family) = line.strip_prefix("# TYPE ") {
                 let (name, kind) = family.split_once(' ').expect("a type line");
@@ -367,7 +368,8 @@ async fn every_request_leaves_one_line() {
 
 #[tokio::test]
 async fn a_trace_goes_through() {
-    let (trace, span) = ("4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7");
+    let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
+    let span = "00f067aa0ba902b7";
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("access.log");
     let log = AccessLogConfig::File(path.clone());

@@ -86,7 +86,8 @@ impl World {
             file["providers"][slug] =
                 json!({ "base_url": format!("http://{}{path}", self.sims[slug].addr()), "dialect": dialect, "credentials": ["none"] });
             file["models"][&model] = json!({});
-            let (prices, context) = (json!({ "prompt": price, "completion": price }), if slug == "chat" { 4_000 } else { 100_000 });
+            let prices = json!({ "prompt": price, "completion": price });
+            let context = if slug == "chat" { 4_000 } else { 100_000 };
             endpoints.push(json!({ "model": model, "provider": slug, "prices": prices, "context_length": context, "max_output": 500, "data_policy": { "retains": false, "trains": false } }));
         }
         file["endpoints"] = endpoints.into();

@@ -192,7 +192,8 @@ async fn a_full_queue_loses_records_and_counts_them_while_quotas_stay_right() {
     let disk = Disk::of(4 << 20);
     let small = topology(disk.path()).with(|topology| {
         // Room for what an edge does in a second: here some forty requests.
-        (topology.ledger.queue.bytes, topology.ledger.queue.notes) = (1_000, 64);
+        topology.ledger.queue.bytes = 1_000;
+        topology.ledger.queue.notes = 64;
         topology.key.limits.push(Limit::new(Scope::Key, Dimension::Spend(Window::Day), 1_000_000_000));
     });
     let first = small.start().await;

@@ -105,7 +105,8 @@ async fn a_thousand_at_once_cannot_outrun_a_budget_that_covers_ten() {
     }
     let mut calls = tokio::task::JoinSet::new();
     for _ in 0..1_000 {
-        let (caller, request) = (mesh.caller(), request());
+        let caller = mesh.caller();
+        let request = request();
         calls.spawn(async move { caller.post(CHAT, &request).await });
     }
     let responses = calls.join_all().await;
@@ -121,7 +122,8 @@ async fn a_thousand_at_once_cannot_outrun_a_budget_that_covers_ten() {
     let spent: Money = served.iter().map(|response| money(&response.json()["usage"]["cost"])).sum();
     mesh.until_metric("tidegate_ledger_records_total", &[], |records| records == served.len() as f64).await;
     let key = mesh.get("/v1/key").await.json()["data"].clone();
-    let (limit, remaining) = (money(&key["limit"]), money(&key["limit_remaining"]));
+    let limit = money(&key["limit"]);
+    let remaining = money(&key["limit_remaining"]);
     assert!(spent <= limit, "spent {spent} of {limit}, {remaining} left");
     // Whole micro-dollars here: nothing was rounded on the way.
     assert_eq!(limit - remaining, spent, "what is left agrees with what was spent");

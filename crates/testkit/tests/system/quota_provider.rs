@@ -73,7 +73,8 @@ async fn what_an_attempt_holds_is_free_when_it_ends_well_or_badly() {
     mesh.sim("a").push_script("stall=3".parse().expect("a script"));
     let mut held = mesh.stream(CHAT, &ordered(stream("m", "hello"))).await;
     held.next().await.expect("a first token");
-    let (a, b) = (mesh.hits("a"), mesh.hits("b"));
+    let a = mesh.hits("a");
+    let b = mesh.hits("b");
     assert_eq!(mesh.post(CHAT, &ordered(chat("m", "hello"))).await.status, 200);
     assert_eq!((mesh.hits("a"), mesh.hits("b")), (a, b + 1), "the slot is taken while the stream runs");
     drop(held);
@@ -115,7 +116,8 @@ async fn a_model_that_a_request_falls_back_to_counts_against_its_own_limits() {
     mesh.sim("a").set_fault(Some(tidegate_provider_sim::Fault::Status { status: 500, retry_after: None }));
     let mut request = chat("m", "hello");
     request["models"] = json!(["n"]);
-    let (mut cost, mut statuses) = (Money::ZERO, Vec::new());
+    let mut cost = Money::ZERO;
+    let mut statuses = Vec::new();
     let money = |value: &Value| Money::parse_usd(&value.to_string()).expect("an amount");
     for _ in 0..4 {
         let response = mesh.post(CHAT, &request).await;

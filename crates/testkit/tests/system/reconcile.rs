@@ -37,8 +37,8 @@ async fn edge(topology: RedisTopology, directory: &Path) -> Mesh {
     options.auth = Some(RedisAuth { username: Some("tidegate".to_owned()), password: "PASSWORD".into() });
     let limits =
         vec![Limit::new(Scope::Key, Dimension::Spend(Window::Month), BUDGET), Limit::new(Scope::Key, Dimension::Concurrent, 1_000)];
-    let (ledger, store) =
-        (LedgerConfig { directory: Some(directory.to_owned()), ..LedgerConfig::default() }, StoreConfig::Redis(Box::new(options)));
+    let ledger = LedgerConfig { directory: Some(directory.to_owned()), ..LedgerConfig::default() };
+    let store = StoreConfig::Redis(Box::new(options));
     Topology::new()
         .provider("a", |_| {})
         .with(|topology| {
@@ -76,9 +76,11 @@ impl Region {
     /// Two callers of each edge until `fault` is over; returns what they were told to pay, and how many requests that were.
     #[expect(clippy::print_stdout, reason = "what callers saw is worth reading; shown with --nocapture")]
     async fn load_during(&self, fault: impl Future<Output = ()>) -> (Money, u64) {
-        let (over, responded) = (AtomicBool::new(false), AtomicU64::new(0));
+        let over = AtomicBool::new(false);
+        let responded = AtomicU64::new(0);
         let caller = async |mesh: &Mesh| {
-            let (mut billed, mut waits) = (Money::ZERO, Vec::new());
+            let mut billed = Money::ZERO;
+            let mut waits = Vec::new();
             while !over.load(Ordering::SeqCst) {
                 let asked = Instant::now();
                 let response = mesh.post(CHAT, &chat("m", "hello")).await;
@@ -135,7 +137,9 @@ impl Region {
     }
 
     async fn found(&self) -> Value {
-        let (mut edges, mut region, mut counted) = (Vec::new(), Vec::new(), Vec::new());
+        let mut edges = Vec::new();
+        let mut region = Vec::new();
+        let mut counted = Vec::new();
         for mesh in &self.edges {
             edges.push(mesh.operations().get("/usage?scope=edge&period=all").await.json()["total"].clone());
             region.push(mesh.operations().get("/usage?period=all").await.json());

@@ -88,7 +88,8 @@ async fn edge(redis: &Redis, directory: &std::path::Path, keys: Vec<KeyConfig>) 
 }
 
 async fn edge_with(redis: &Redis, ledger: LedgerConfig, keys: Vec<KeyConfig>) -> Mesh {
-    let (mut keys, store) = (keys.into_iter(), redis.store());
+    let mut keys = keys.into_iter();
+    let store = redis.store();
     let first = keys.next().expect("a key");
     Topology::new()
         .provider("a", |_| {})
@@ -108,7 +109,8 @@ fn with_limits(limits: Vec<Limit>) -> KeyConfig {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn four_edges_admit_what_one_limit_allows() {
-    let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     // A burst of ten seconds' worth: 20 at once, then two a second.
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::RequestsPerMinute, 120)])];
     let mut edges = Vec::new();
@@ -144,7 +146,8 @@ async fn four_edges_admit_what_one_limit_allows() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_at_once_over_four_edges_cannot_outrun_a_budget_for_ten() {
-    let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     // A dollar per million tokens: 50 of a response, which may not be longer, and 5 of the prompt.
     let budget = 10 * 55;
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::Spend(Window::Day), budget)])];
@@ -163,7 +166,8 @@ async fn a_thousand_at_once_over_four_edges_cannot_outrun_a_budget_for_ten() {
             mesh.sim("a").push_script(tidegate_provider_sim::Script::text("aaa ".repeat(50).trim_end()));
         }
         for _ in 0..250 {
-            let (caller, request) = (mesh.caller(), request());
+            let caller = mesh.caller();
+            let request = request();
             calls.spawn(async move { caller.post(CHAT, &request).await });
         }
     }
@@ -192,10 +196,13 @@ async fn a_thousand_at_once_over_four_edges_cannot_outrun_a_budget_for_ten() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn use_of_a_region_is_shown_by_every_edge_and_a_generation_is_there_within_a_second() {
-    let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     let keys = || vec![with_limits(Vec::new()), key("other", "other-key")];
-    let (one, two) = (edge(&redis, &directory.path().join("1"), keys()).await, edge(&redis, &directory.path().join("2"), keys()).await);
-    let (mut sum, mut fastest) = (Money::ZERO, TIMEOUT);
+    let one = edge(&redis, &directory.path().join("1"), keys()).await;
+    let two = edge(&redis, &directory.path().join("2"), keys()).await;
+    let mut sum = Money::ZERO;
+    let mut fastest = TIMEOUT;
     for number in 0..6 {
         let (here, there) = if number % 2 == 0 { (&one, &two) } else { (&two, &one) };
         let caller = if number < 4 { here.caller() } else { here.caller().with_key("other-key") };
@@ -239,10 +246,13 @@ async fn use_of_a_region_is_shown_by_every_edge_and_a_generation_is_there_within
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_edge_responds_for_its_region() {
-    let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::Spend(Window::Day), 1_000_000)]), key("other", "other-key")];
-    let (one, two) = (edge(&redis, &directory.path().join("1"), keys()).await, edge(&redis, &directory.path().join("2"), keys()).await);
-    let (mut sum, mut ids) = (Money::ZERO, Vec::new());
+    let one = edge(&redis, &directory.path().join("1"), keys()).await;
+    let two = edge(&redis, &directory.path().join("2"), keys()).await;
+    let mut sum = Money::ZERO;
+    let mut ids = Vec::new();
     for mesh in [&one, &two, &one] {
         let response = mesh.post(CHAT, &chat("m", "hello")).await.json();
         sum += Money::parse_usd(&response["usage"]["cost"].to_string()).expect("a cost");
@@ -277,7 +287,8 @@ async fn every_edge_responds_for_its_region() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn credits_can_be_spent_from_a_store_that_is_new() {
-    let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     let total = Limit::new(Scope::Key, Dimension::Spend(Window::Total), 1_000_000);
     let keys = vec![with_limits(vec![Limit { funding: tidegate_quota::Funding::Prepaid, ..total }])];
     let mesh = edge(&redis, directory.path(), keys).await;
@@ -288,7 +299,8 @@ async fn credits_can_be_spent_from_a_store_that_is_new() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_is_away_is_never_a_401_or_a_500() {
-    let (mut redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let mut redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     let rate = || vec![Limit::new(Scope::Key, Dimension::RequestsPerMinute, 6_000)];
     let policy = |name: &str, on_store_down| KeyConfig { limits: rate(), on_store_down, ..key(name, name) };
     let keys = vec![
@@ -335,7 +347,8 @@ fn prepaid(credits: u64) -> (OrganisationConfig, Vec<KeyConfig>) {
 
 async fn prepaid_edge(redis: &Redis, directory: &std::path::Path, credits: u64) -> Mesh {
     let (organisation, mut keys) = prepaid(credits);
-    let (ledger, store) = (LedgerConfig { directory: Some(directory.to_owned()), ..LedgerConfig::default() }, redis.store());
+    let ledger = LedgerConfig { directory: Some(directory.to_owned()), ..LedgerConfig::default() };
+    let store = redis.store();
     Topology::new()
         .provider("a", |_| {})
         .with(|topology| {
@@ -359,7 +372,8 @@ async fn counted(mesh: &Mesh) -> Option<Money> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_redis_opens_prepaid_keys_again_with_what_every_edge_has_spent() {
-    let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     let one = prepaid_edge(&redis, &directory.path().join("1"), 1_000_000).await;
     let two = prepaid_edge(&redis, &directory.path().join("2"), 1_000_000).await;
     let mut sum = Money::ZERO;
@@ -389,7 +403,8 @@ async fn a_wiped_redis_opens_prepaid_keys_again_with_what_every_edge_has_spent()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_redis_is_told_also_what_is_older_than_the_journals() {
-    let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     let budget = Money::parse_usd("1").expect("an amount");
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::Spend(Window::Month), 1_000_000)])];
     // Segments are removed as soon as there is a newer one: at the next start.
@@ -426,7 +441,8 @@ async fn a_wiped_redis_is_told_also_what_is_older_than_the_journals() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn callers_cannot_fill_the_region_with_names_of_applications() {
-    let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     let mesh = edge(&redis, directory.path(), vec![with_limits(Vec::new())]).await;
     let apps = || async {
         let usage = mesh.operations().get("/usage?by=app").await.json();
@@ -455,7 +471,8 @@ async fn callers_cannot_fill_the_region_with_names_of_applications() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redis_that_comes_back_empty_is_told_what_was_spent() {
-    let (mut redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
+    let mut redis = Redis::start().await;
+    let directory = tempfile::tempdir().expect("a directory");
     let mesh = prepaid_edge(&redis, directory.path(), 1_000_000).await;
     let mut sum = Money::ZERO;
     for _ in 0..3 {

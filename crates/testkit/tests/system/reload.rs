@@ -169,7 +169,8 @@ async fn draining_ends_what_runs_and_lets_nobody_in() {
         let mesh = raw_and_b(&upstream, |topology| topology.limits.unready_before_drain = Duration::from_millis(50)).await;
         let caller = if http2 { mesh.caller().over_http2() } else { mesh.caller() };
         let (running, mut exchange) = begun(&caller, &upstream).await;
-        let (operations, address) = (mesh.operations(), mesh.edge.bound().listeners[0].1);
+        let operations = mesh.operations();
+        let address = mesh.edge.bound().listeners[0].1;
         assert_eq!(operations.get("/readyz").await.status, 200);
         // One that is kept alive, and one that has not said anything yet.
         let mut idle = TcpStream::connect(address).await.expect("the edge listens");
@@ -208,7 +209,8 @@ async fn draining_has_an_end() {
 async fn a_request_that_still_waits_after_the_drain_gets_an_error() {
     let upstream = RawUpstream::bind().await;
     let mesh = raw_and_b(&upstream, |topology| topology.limits.drain = Duration::from_millis(80)).await;
-    let (caller, mut request) = (mesh.caller(), chat("m", "hello"));
+    let caller = mesh.caller();
+    let mut request = chat("m", "hello");
     request["provider"] = serde_json::json!({ "order": ["raw", "b"] });
     let (response, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
         let mut exchange = upstream.accept().await;
@@ -292,7 +294,8 @@ async fn a_connection_can_be_reused_after_a_stream_that_outlasts_the_unready_tim
 #[tokio::test]
 async fn a_moved_access_log_is_opened_anew() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (path, moved) = (directory.path().join("access.log"), directory.path().join("access.log.1"));
+    let path = directory.path().join("access.log");
+    let moved = directory.path().join("access.log.1");
     let log = AccessLogConfig::File(path.clone());
     let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.access_log = log).start().await;
     let lines = |path: &std::path::Path| std::fs::read_to_string(path).unwrap_or_default().lines().count();

@@ -92,7 +92,8 @@ impl ControlRoute {
         carrying.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((mut near, _)) = listener.accept().await {
-                let (target, mut state) = (target.clone(), state.clone());
+                let target = target.clone();
+                let mut state = state.clone();
                 connections.spawn(async move {
                     if !*state.borrow_and_update() {
                         return;
@@ -141,10 +142,8 @@ impl World {
         node.put(&[(Kind::Defaults, "mesh", Body { quota_regions: REGIONS.map(str::to_owned).to_vec(), ..Body::default() })]);
         node.put(&[(Kind::Organisation, "acme", acme)]);
         node.create_member("member", MEMBER, "acme");
-        let (redis, ways) = (
-            [Redis::start().await, Redis::start().await],
-            [ControlRoute::to(node.address()).await, ControlRoute::to(node.address()).await],
-        );
+        let redis = [Redis::start().await, Redis::start().await];
+        let ways = [ControlRoute::to(node.address()).await, ControlRoute::to(node.address()).await];
         let mut edges = Vec::new();
         for (index, region) in REGIONS.into_iter().enumerate() {
             following.edge_config.region = region.to_owned();
@@ -207,11 +206,15 @@ struct Sample {
 async fn two_regions_under_overload_never_let_in_more_than_the_limit_also_while_one_is_cut_off() {
     const PER_MINUTE: u64 = 1_200;
     let world = World::new(2, Body { global_requests_per_minute: Some(PER_MINUTE), ..Body::default() }, "1").await;
-    let (admitted, stop, began) = (Arc::new(Admitted::default()), Arc::new(AtomicBool::new(false)), Instant::now());
+    let admitted = Arc::new(Admitted::default());
+    let stop = Arc::new(AtomicBool::new(false));
+    let began = Instant::now();
     let mut callers = JoinSet::new();
     for (region, caller) in world.callers() {
         for _ in 0..4 {
-            let (caller, admitted, stop) = (caller.clone(), Arc::clone(&admitted), Arc::clone(&stop));
+            let caller = caller.clone();
+            let admitted = Arc::clone(&admitted);
+            let stop = Arc::clone(&stop);
             // Each asks for more than the whole limit allows.
             callers.spawn(async move {
                 while !stop.load(Ordering::SeqCst) {
@@ -246,7 +249,8 @@ async fn two_regions_under_overload_never_let_in_more_than_the_limit_also_while_
     stop.store(true, Ordering::SeqCst);
     callers.join_all().await;
     let rate = |from: usize, to: usize, region: usize| {
-        let (a, b) = (samples[from], samples[to]);
+        let a = samples[from];
+        let b = samples[to];
         (b.admitted[region] - a.admitted[region]) as f64 * 60.0 / (b.at - a.at).as_secs_f64()
     };
     for (name, from, to) in [
@@ -294,7 +298,9 @@ async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_budge
             (region, response.status, response.json()["usage"]["cost"].as_f64().unwrap_or(0.0))
         });
     }
-    let (mut spent, mut served, mut statuses) = ([0.0; 2], 0, std::collections::BTreeMap::new());
+    let mut spent = [0.0; 2];
+    let mut served = 0;
+    let mut statuses = std::collections::BTreeMap::new();
     for (region, status, cost) in asking.join_all().await {
         *statuses.entry(status).or_insert(0) += 1;
         spent[region] += cost;
@@ -331,7 +337,8 @@ async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_pol
     let mut spent = first.json()["usage"]["cost"].as_f64().expect("a cost");
     world.following.node.kill().await;
     let granted = world.shown("eu").await["limits"][0]["share"].as_u64().expect("a grant") as f64 / 1e6;
-    let (mut served, mut refused) = (0, 0);
+    let mut served = 0;
+    let mut refused = 0;
     // Unavailable at first, as home may be back any moment; then by the policy until its part is used up as well.
     let deadline = Instant::now() + Duration::from_secs(60);
     while refused < 40 && Instant::now() < deadline {
@@ -352,7 +359,8 @@ async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_pol
     assert_eq!(refused, 40, "then nothing is spent");
     // Its Redis knew of that. Without it as well the region has its part once more.
     world.redis[0].kill();
-    let (mut again, mut refused) = (0.0, 0);
+    let mut again = 0.0;
+    let mut refused = 0;
     while refused < 40 {
         let response = caller.post(CHAT, &request).await;
         match response.status {
@@ -383,7 +391,8 @@ async fn without_their_redis_all_edges_together_spend_a_twentieth_of_a_shared_bu
         }
     }
     world.redis.iter_mut().for_each(Redis::kill);
-    let (mut spent, mut dearest) = (0.0, 0.0_f64);
+    let mut spent = 0.0;
+    let mut dearest = 0.0_f64;
     for (_, caller) in world.callers() {
         let refused = loop {
             let response = caller.post(CHAT, &request).await;
@@ -391,7 +400,8 @@ async fn without_their_redis_all_edges_together_spend_a_twentieth_of_a_shared_bu
                 break response;
             }
             let cost = response.json()["usage"]["cost"].as_f64().expect("a cost");
-            (spent, dearest) = (spent + cost, dearest.max(cost));
+            spent = spent + cost;
+            dearest = dearest.max(cost);
             assert!(spent < BUDGET, "nothing ends it");
         };
         assert_eq!(refused.status, 402, "{}", refused.text());
@@ -418,7 +428,8 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
         request["max_tokens"] = json!(max_tokens);
         let response = caller.post(CHAT, &request).await;
         assert!(Instant::now() < deadline, "nothing ends it: {}", response.text());
-        let (body, status) = (response.json(), response.status);
+        let body = response.json();
+        let status = response.status;
         (status, body["error"]["metadata"]["reason"].clone(), body["usage"]["cost"].as_f64().unwrap_or(0.0))
     };
     // Whether the whole budget is spent, as the region's Redis has it: 503 is for what is allocated elsewhere and comes back.
@@ -434,7 +445,8 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
     assert!(spent <= BUDGET + 1e-9, "${spent:.2} with everybody there");
 
     // An outage that begins before Redis has heard of everything goes on with what is left, which is nothing. Each leaves more time for that.
-    let (mut outages, mut calm) = (Vec::new(), Duration::from_secs(5));
+    let mut outages = Vec::new();
+    let mut calm = Duration::from_secs(5);
     while outages.len() < 2 {
         world.redis[0].kill();
         let mut beyond = 0.0;
@@ -469,10 +481,13 @@ async fn a_global_budget_per_user_holds_across_regions_and_alerts_once() {
     let world = World::with(2, Body { global_spend_total: Some(4.0), per_user: true, ..Body::default() }, "10000", topology).await;
     let ask = async |caller: &Caller, user: &str| {
         let mut request = chat("m", "Hi");
-        (request["user"], request["max_tokens"]) = (json!(user), json!(10));
+        request["user"] = json!(user);
+        request["max_tokens"] = json!(10);
         caller.post(CHAT, &request).await
     };
-    let (mut spent, mut open, began) = (0.0, world.callers(), Instant::now());
+    let mut spent = 0.0;
+    let mut open = world.callers();
+    let began = Instant::now();
     while let Some((region, caller)) = open.pop() {
         assert!(began.elapsed() < Duration::from_secs(90), "the budget did not run out: ${spent}");
         let response = ask(&caller, "ann").await;

@@ -401,8 +401,9 @@ async fn cache_markers_arrive_and_their_reads_and_writes_have_prices() {
             p.endpoint = Box::new(|endpoint| {
                 let rate = |text| Some(Rate::per_million_usd(text).expect("a price"));
                 "claude-sonnet-4-5".clone_into(&mut endpoint.upstream_model);
-                (endpoint.prices.cache_read, endpoint.prices.cache_write, endpoint.prices.cache_write_1h) =
-                    (rate("0.1"), rate("1.25"), rate("2"));
+                endpoint.prices.cache_read = rate("0.1");
+                endpoint.prices.cache_write = rate("1.25");
+                endpoint.prices.cache_write_1h = rate("2");
             });
         })
         .start()
@@ -416,7 +417,8 @@ async fn cache_markers_arrive_and_their_reads_and_writes_have_prices() {
         let body = ok(&mesh.post(CHAT, &request).await);
         let usage = &body["usage"];
         let count = |pointer: &str| usage.pointer(pointer).and_then(Value::as_u64).expect("a count");
-        let (read, written) = (count("/prompt_tokens_details/cached_tokens"), count("/prompt_tokens_details/cache_write_tokens"));
+        let read = count("/prompt_tokens_details/cached_tokens");
+        let written = count("/prompt_tokens_details/cache_write_tokens");
         assert_eq!((read > 0, written > 0), (turn == 1, turn == 0), "{usage}");
         let plain = count("/prompt_tokens") - read - written;
         // In hundredths of a micro-dollar; the simulation writes for five minutes whatever it is asked.

@@ -141,7 +141,8 @@ async fn a_renewal_is_found_without_being_told() {
 
 #[tokio::test]
 async fn callers_without_a_certificate_are_refused_where_one_is_asked_for() {
-    let (ca, callers) = (TestCa::new(), TestCa::new());
+    let ca = TestCa::new();
+    let callers = TestCa::new();
     let files = ca.issue("edge", &["localhost"]);
     let mesh = mesh_with(ListenerTls { client_ca: Some(callers.pem()), ..ca.listener(vec![files]) }).await;
     let known = callers.issue("caller", &["caller.example.org"]);
@@ -200,7 +201,9 @@ impl Terminator {
         spawn(async move {
             loop {
                 let Ok((tcp, _)) = listener.accept().await else { return };
-                let (config, behind, noted) = (Arc::clone(&config), *behind.lock(), Arc::clone(&noted));
+                let config = Arc::clone(&config);
+                let behind = *behind.lock();
+                let noted = Arc::clone(&noted);
                 spawn(async move {
                     let Ok(mut tls) = TlsAcceptor::from(config).accept(tcp).await else { return };
                     let session = tls.get_ref().1;
@@ -235,7 +238,8 @@ async fn providers_with_a_private_ca_are_reached_by_either_protocol() {
     for (offered, http, agreed) in cases {
         let behind = Arc::new(Mutex::new(None));
         let terminator = Terminator::start(ca.server(&files, offered), Arc::clone(&behind)).await;
-        let (port, pem) = (terminator.address.port(), ca.pem());
+        let port = terminator.address.port();
+        let pem = ca.pem();
         let mesh = Topology::new()
             .provider("a", |draft| {
                 draft.provider = Box::new(move |provider| {
@@ -264,13 +268,15 @@ async fn providers_with_a_private_ca_are_reached_by_either_protocol() {
 
 #[tokio::test]
 async fn a_provider_with_an_unknown_ca_or_name_gets_nothing() {
-    let (ca, other) = (TestCa::new(), TestCa::new());
+    let ca = TestCa::new();
+    let other = TestCa::new();
     let wrong_name = ca.issue("wrong", &["elsewhere.example.org"]);
     let unknown = other.issue("unknown", &["localhost"]);
     for (server, files) in [(&ca, &wrong_name), (&other, &unknown)] {
         let behind = Arc::new(Mutex::new(None));
         let terminator = Terminator::start(server.server(files, &["http/1.1"]), Arc::clone(&behind)).await;
-        let (port, pem) = (terminator.address.port(), ca.pem());
+        let port = terminator.address.port();
+        let pem = ca.pem();
         let mesh = Topology::new()
             .provider("a", |draft| {
                 draft.provider = Box::new(move |provider| {

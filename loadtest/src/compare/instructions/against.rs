@@ -104,7 +104,8 @@ impl Row {
         let mut row = Self { case, unit, before: f64::INFINITY, after: f64::INFINITY };
         for _ in 0..ROUNDS {
             let (before, after) = count()?;
-            (row.before, row.after) = (row.before.min(before), row.after.min(after));
+            row.before = row.before.min(before);
+            row.after = row.after.min(after);
             if !row.exceeds(limit) {
                 break;
             }

@@ -33,10 +33,12 @@ pub(super) struct Calls {
 impl Calls {
     /// Counts while the process serves the requests of `send`: first without any tool, then fewer of them under strace.
     pub(super) fn count(pid: u32, trace: &Path, requests: u64, send: impl Fn(u64) -> Result<()>) -> Result<Self> {
-        let (times, switches) = (Times::of(pid)?, switches(pid));
+        let times = Times::of(pid)?;
+        let switches = switches(pid);
         send(requests)?;
         let each = |total: f64| total / requests as f64;
-        let (times, switches) = (Times::of(pid)?.since(times), self::switches(pid).saturating_sub(switches));
+        let times = Times::of(pid)?.since(times);
+        let switches = self::switches(pid).saturating_sub(switches);
         let mut calls = Self {
             total: None,
             by_name: Vec::new(),
@@ -171,7 +173,8 @@ impl Drop for Strace {
 fn parse_summary(text: &str) -> BTreeMap<String, u64> {
     let rows = text.lines().filter_map(|line| {
         let fields: Vec<_> = line.split_ascii_whitespace().collect();
-        let (calls, name) = (fields.get(3)?.parse().ok()?, *fields.last()?);
+        let calls = fields.get(3)?.parse().ok()?;
+        let name = *fields.last()?;
         (fields.len() >= 5 && name != "total").then(|| (name.to_owned(), calls))
     });
     rows.collect()

@@ -12,7 +12,8 @@ pub(super) fn of(metered: &Metered, number: u64) -> Vec<Value> {
         if step.kind == StepKind::Compaction {
             blocks.push(json!({"type": "compaction", "content": step.text}));
         } else {
-            let (id, advice) = (format!("srvtoolu_{number:016x}"), json!({"type": "advisor_result", "text": step.text}));
+            let id = format!("srvtoolu_{number:016x}");
+            let advice = json!({"type": "advisor_result", "text": step.text});
             blocks.extend([call(&id, "advisor", json!({})), json!({"type": "advisor_tool_result", "tool_use_id": id, "content": advice})]);
         }
     }

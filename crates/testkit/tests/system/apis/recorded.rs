@@ -131,7 +131,8 @@ async fn recorded_requests_become_what_is_written_down() {
     let aliases = || MODELS.map(str::to_owned).to_vec();
     let mesh = Topology::new().provider("a", |_| {}).change_model("m", |model| model.aliases = aliases()).start().await;
     let vectors = Topology::new().provider("a", |_| {}).model("embed").change_model("embed", |model| {
-        (model.aliases, model.output_modalities) = (aliases(), vec!["embeddings".to_owned()]);
+        model.aliases = aliases();
+        model.output_modalities = vec!["embeddings".to_owned()];
     });
     let vectors = vectors.start().await;
     let mut wrong = Vec::new();

@@ -48,8 +48,10 @@ async fn run_with_faults(seed: u64, floods: bool) -> (Vec<String>, u64) {
 }
 
 async fn happen(world: &mut World) {
-    let (node, edge) = (world.rng.usize(..NODES), world.rng.usize(..EDGES));
-    let (place, name) = (node_name(node), world.edges[edge].name.clone());
+    let node = world.rng.usize(..NODES);
+    let edge = world.rng.usize(..EDGES);
+    let place = node_name(node);
+    let name = world.edges[edge].name.clone();
     match world.rng.u32(..100) {
         0..34 => {
             let body = agreed(world);
@@ -96,7 +98,8 @@ fn agreed(world: &mut World) -> command::Body {
         (7..9, Some(rollout)) => {
             let to = [RolloutStage::Canary, RolloutStage::Tenth, RolloutStage::Done][world.rng.usize(..3)];
             let cohort = world.edges.iter().filter(|_| world.rng.bool()).map(|slot| slot.name.clone()).collect();
-            let (revision, from) = (rollout.revision, rollout.stage);
+            let revision = rollout.revision;
+            let from = rollout.stage;
             command::Body::AdvanceRollout(AdvanceRollout { revision, from, to: to.into(), cohort, ..AdvanceRollout::default() })
         }
         (7..9, None) => put(&name, 4_000, false),

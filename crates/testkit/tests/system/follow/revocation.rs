@@ -38,7 +38,8 @@ async fn partitioned(seed: u64) -> Vec<u64> {
     for node in 0..NODES {
         world.network.cut(&node_name(node), &cut_off);
     }
-    let (mut lags, began) = (Vec::new(), world.clock.micros());
+    let mut lags = Vec::new();
+    let began = world.clock.micros();
     for key in 0..KEYS {
         let pause = world.rng.u64(..4_000);
         world.pass(Duration::from_millis(pause)).await;

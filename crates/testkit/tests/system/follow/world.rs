@@ -167,7 +167,9 @@ impl World {
         let place = EdgeSetup { name: &slot.name, nodes, state_dir: &slot.state_dir, key_grace: slot.key_grace };
         let started = simulated::edge(&self.network, slot.clock, &place);
         let (orders, queue) = mpsc::channel(ORDERS);
-        let (truth, name, clock) = (Arc::clone(&self.truth), slot.name.clone(), self.clock);
+        let truth = Arc::clone(&self.truth);
+        let name = slot.name.clone();
+        let clock = self.clock;
         // A process begins with what was kept, which may be older than what the one before had seen.
         truth.lock().seen.entry(name.clone()).or_default().index = 0;
         let task = tokio::spawn(follow(started, queue, truth, name, clock));
@@ -216,12 +218,14 @@ impl World {
     /// A bit flips in the memory of an edge.
     pub(crate) async fn corrupt(&mut self, edge: usize) {
         let seed = self.rng.u64(..);
-        let (truth, name) = (Arc::clone(&self.truth), self.edges[edge].name.clone());
+        let truth = Arc::clone(&self.truth);
+        let name = self.edges[edge].name.clone();
         self.look(edge, move |edge| {
             if edge.replica().position().is_some() && edge.replica_mut().corrupt_for_test(seed) {
                 let mut truth = truth.lock();
                 let seen = truth.seen.entry(name).or_default();
-                (seen.corrupted, seen.ever) = (true, true);
+                seen.corrupted = true;
+                seen.ever = true;
             }
         })
         .await;

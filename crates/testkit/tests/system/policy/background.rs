@@ -35,7 +35,8 @@ fn events(stream: &str) -> Vec<Value> {
 
 #[tokio::test]
 async fn another_edge_polls_resumes_and_continues_it_with_any_provider() {
-    let (world, redis) = (World::new(), Redis::start().await);
+    let world = World::new();
+    let redis = Redis::start().await;
     let config = with(storing(), json!({ "storage": { "redis": { "address": format!("127.0.0.1:{}", redis.port) } } }));
     let edges = [world.edge(config.clone()).await, world.edge(config).await];
     let other = edges[1].key("ann");
@@ -92,7 +93,8 @@ async fn policy_rejects_it_at_once_and_a_provider_that_fails_ends_it() {
         assert!(response.status == 400 && response.text().contains(reason), "{}", response.text());
     }
     world.sims["chat"].set_fault(Some(Fault::Status { status: 503, retry_after: None }));
-    let (ann, request) = (gateway.key("ann"), background("test/chat"));
+    let ann = gateway.key("ann");
+    let request = background("test/chat");
     let path = start(&ann, &request).await;
     let failed = with_status(&ann, &path, "failed").await;
     assert!(failed["error"]["message"].as_str().is_some_and(|message| message.contains("provider")), "{failed}");

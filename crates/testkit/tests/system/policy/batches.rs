@@ -164,7 +164,8 @@ async fn a_batch_waits_through_an_outage_and_can_be_cancelled_in_it() {
     let world = World::new();
     world.sims["chat"].set_fault(Some(Fault::Status { status: 503, retry_after: None }));
     let gateway = world.with_files(json!({ "files": { "concurrency": 1 } })).await;
-    let (ann, path) = (gateway.key("ann"), create(&gateway, &lines(5)).await);
+    let ann = gateway.key("ann");
+    let path = create(&gateway, &lines(5)).await;
     reached_provider(&world).await;
     let input = format!("/v1/files/{}", ann.get(&path).await.json()["input_file_id"].as_str().expect("an ID"));
     assert!(ann.send(Method::DELETE, &input, "".into()).await.text().contains("still reads this file"));
@@ -180,7 +181,8 @@ async fn a_restarted_edge_continues_unless_the_key_is_gone() {
     let world = World::new();
     let stalled = json!({ "keys": { "ann": { "limits": [{ "requests_per_minute": 1, "burst": 1 }] } } });
     for (ann, status, completed) in [(json!({}), "completed", 4), (json!({ "disabled": true }), "cancelled", 1)] {
-        let (first, before) = (world.with_files(stalled.clone()).await, world.hits("chat"));
+        let first = world.with_files(stalled.clone()).await;
+        let before = world.hits("chat");
         let path = create(&first, &lines(4)).await;
         until(async || (first.key("ann").get(&path).await.json()["request_counts"]["completed"] == 1).then_some(())).await;
         first.stop().await;
@@ -197,7 +199,8 @@ async fn lines_that_wait_for_a_pool_are_not_sent_after_the_batch_is_cancelled() 
     let world = World::new();
     let pool = json!({ "providers": ["chat"], "output_tokens_per_minute": 1, "batch": { "wait": "5m" } });
     let gateway = world.with_files(json!({ "pools": { "main": pool } })).await;
-    let (ann, path) = (gateway.key("ann"), create(&gateway, &lines(5)).await);
+    let ann = gateway.key("ann");
+    let path = create(&gateway, &lines(5)).await;
     until(async || (gateway.metric("tidegate_pool_waiting_requests", "").await == 4.0).then_some(())).await;
     ann.post(&format!("{path}/cancel"), &json!({})).await;
     let (batch, output, errors) = ended(&ann, &path).await;

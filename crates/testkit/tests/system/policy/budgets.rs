@@ -39,7 +39,8 @@ async fn a_spent_budget_of_a_group_removes_its_models_from_the_choice() {
 
 #[tokio::test]
 async fn each_user_has_a_budget_across_edges_and_only_a_trusted_key_names_users() {
-    let (world, redis) = (World::new(), Redis::start().await);
+    let world = World::new();
+    let redis = Redis::start().await;
     let config = json!({
         "quota": { "redis": { "address": format!("127.0.0.1:{}", redis.port), "call_timeout": "5s" } },
         "workspaces": { "lab": { "limits": [{ "spend_per_day": 0.15, "per_user": true }] } },
@@ -62,7 +63,9 @@ async fn each_user_has_a_budget_across_edges_and_only_a_trusted_key_names_users(
 
 #[tokio::test]
 async fn edges_send_each_alert_once_and_sign_it() {
-    let (world, redis, hook) = (World::new(), Redis::start().await, RawUpstream::bind().await);
+    let world = World::new();
+    let redis = Redis::start().await;
+    let hook = RawUpstream::bind().await;
     let secret = |name: &str, text: &str| {
         std::fs::write(world.folder.path().join(name), text).expect("a file");
         json!({ "name": name, "secret": format!("file:{}", world.folder.path().join(name).display()) })

@@ -21,7 +21,8 @@ async fn a_hit_is_the_same_response_with_a_new_id_and_no_cost() {
     let edge = world.edge(json!({})).await;
     let mut spent = 0.0;
     for (path, body) in [false, true].into_iter().flat_map(|stream| in_every_api("test/chat", "Hi", stream)) {
-        let (miss, hit) = (asking(&edge, "ann").post(&path, &body).await, asking(&edge, "ann").post(&path, &body).await);
+        let miss = asking(&edge, "ann").post(&path, &body).await;
+        let hit = asking(&edge, "ann").post(&path, &body).await;
         assert_eq!([miss.header(STATUS), hit.header(STATUS)], ["MISS", "HIT"], "{path}");
         assert_eq!(
             [hit.header("x-openrouter-cache-source-id"), hit.header("content-type")],
@@ -73,7 +74,8 @@ async fn only_the_same_request_of_the_same_key_hits() {
 async fn identical_requests_in_flight_share_one_call_and_a_cut_stream_is_not_stored() {
     let world = World::new();
     let edge = world.edge(json!({})).await;
-    let (caller, request) = (asking(&edge, "ann"), with(chat("test/chat", "Hi"), json!({ "stream": true })));
+    let caller = asking(&edge, "ann");
+    let request = with(chat("test/chat", "Hi"), json!({ "stream": true }));
     world.sims["chat"].push_script(Script { first_token: Some(Duration::from_millis(200)), .."cut=3".parse().expect("a script") });
     let responses = futures_util::future::join_all((0..10).map(|_| caller.post(CHAT, &request))).await;
     let complete = responses.iter().filter(|response| !response.text().contains("\"error\"")).count();
@@ -83,7 +85,8 @@ async fn identical_requests_in_flight_share_one_call_and_a_cut_stream_is_not_sto
 
 #[tokio::test]
 async fn edges_share_entries_in_redis_and_not_across_guardrails() {
-    let (world, redis) = (World::new(), Redis::start().await);
+    let world = World::new();
+    let redis = Redis::start().await;
     let shared = json!({ "storage": { "redis": { "address": format!("127.0.0.1:{}", redis.port) } } });
     let masking =
         json!({ "guardrails": { "pii": { "action": "mask", "detect": ["email"] } }, "defaults": { "rules": { "guardrails": ["pii"] } } });

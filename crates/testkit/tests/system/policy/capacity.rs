@@ -31,7 +31,8 @@ async fn waiting(gateway: &Gateway, count: f64) {
 async fn a_full_pool_spills_one_class_and_rejects_the_one_that_waits() {
     let world = World::new();
     let gateway = world.edge(pooled(json!({ "batch": { "wait": "50ms" } }), json!({}))).await;
-    let (ann, request) = (gateway.key("ann"), chat("test/chat", "Hi"));
+    let ann = gateway.key("ann");
+    let request = chat("test/chat", "Hi");
     assert_eq!(ann.post(CHAT, &request).await.status, 200);
     let spilled = ann.post(CHAT, &request).await;
     assert_eq!((spilled.status, world.hits("chat"), world.hits("claude")), (200, 1, 1));
@@ -76,7 +77,8 @@ async fn waiting_requests_pass_in_their_turn_and_a_client_that_leaves_is_never_s
     let pool = json!({ "output_tokens_per_minute": null, "requests_per_minute": 30, "burst": "100ms", "standard": { "wait": "60s" } });
     let gateway = world.edge(pooled(pool, json!({}))).await;
     let send = |key: &str| {
-        let (caller, request) = (gateway.key(key), with(only_pooled(), chat("test/chat", key)));
+        let caller = gateway.key(key);
+        let request = with(only_pooled(), chat("test/chat", key));
         tokio::spawn(async move { caller.post(CHAT, &request).await.status })
     };
     assert_eq!(send("ann").await.expect("a status"), 200);
@@ -94,9 +96,11 @@ async fn waiting_requests_pass_in_their_turn_and_a_client_that_leaves_is_never_s
 
 #[tokio::test]
 async fn a_waiting_request_is_never_sent_once_its_key_is_disabled() {
-    let (world, pool) = (World::new(), json!({ "standard": { "wait": "120s" } }));
+    let world = World::new();
+    let pool = json!({ "standard": { "wait": "120s" } });
     let gateway = world.edge(pooled(pool.clone(), json!({}))).await;
-    let (ann, request) = (gateway.key("ann"), only_pooled());
+    let ann = gateway.key("ann");
+    let request = only_pooled();
     assert_eq!(ann.post(CHAT, &request).await.status, 200);
     let (queued, ()) = tokio::join!(ann.post(CHAT, &request), async {
         waiting(&gateway, 1.0).await;
@@ -133,7 +137,9 @@ async fn a_full_queue_rejects_its_heaviest_user_first() {
 async fn without_a_pool_only_a_light_user_waits_out_a_short_retry_after() {
     let world = World::new();
     let gateway = world.edge(json!({})).await;
-    let (ann, eve, request) = (gateway.key("ann"), gateway.key("eve"), chat("test/chat", "Hi"));
+    let ann = gateway.key("ann");
+    let eve = gateway.key("eve");
+    let request = chat("test/chat", "Hi");
     for (seconds, of_light) in [(1, 200), (30, 429)] {
         world.sims["chat"].push_script(format!("status=429; retry-after={seconds}").parse::<Script>().expect("a script"));
         // On a slow machine, the block can end between the requests.

@@ -16,7 +16,8 @@ fn triggered(model: &str, text: &str) -> Value {
 async fn every_dialect_writes_a_summary_that_every_other_continues() {
     let world = World::new();
     let gateway = world.edge(json!({})).await;
-    let (ann, mut items) = (gateway.key("ann"), Vec::new());
+    let ann = gateway.key("ann");
+    let mut items = Vec::new();
     for (slug, ..) in PROVIDERS {
         let request = triggered(&format!("test/{slug}"), "I like teal.");
         (0..2).for_each(|_| world.sims[slug].push_script(Script::text("Ann likes \"teal\".")));

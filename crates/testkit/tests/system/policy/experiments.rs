@@ -292,7 +292,8 @@ async fn a_copy_is_masked_costs_the_caller_nothing_and_is_judged_blind_in_both_o
 async fn nothing_is_copied_against_the_callers_policy_or_after_the_end() {
     let world = World::new();
     let endpoint = |slug: &str, retains: bool| {
-        let (prices, policy) = (json!({ "prompt": 1, "completion": 1 }), json!({ "retains": retains, "trains": false }));
+        let prices = json!({ "prompt": 1, "completion": 1 });
+        let policy = json!({ "retains": retains, "trains": false });
         json!({ "model": format!("test/{slug}"), "provider": slug, "context_length": 9_000, "prices": prices, "data_policy": policy })
     };
     let more = json!({

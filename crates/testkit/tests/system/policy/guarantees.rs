@@ -68,11 +68,13 @@ async fn check_all(has_all_features: bool) {
         .flat_map(|(method, path)| routes::of(&method, &path).unwrap_or_default())
         .filter(|variant| !(has_all_features && variant.is_closed_by(Guarantee::RequestGuardrails)))
         .collect();
-    let (world, upstream) = (World::new(), Upstream::start());
+    let world = World::new();
+    let upstream = Upstream::start();
     let archive = world.folder.path().join("archive");
     let gateway = world.edge(config(&upstream, &archive, variants.len(), has_all_features)).await;
     until(async || gateway.key("ann").get("/v1/models").await.text().contains("own/own").then_some(())).await;
-    let (mut failures, mut cells) = (Vec::new(), 0);
+    let mut failures = Vec::new();
+    let mut cells = 0;
     for (number, variant) in variants.iter().enumerate() {
         for (guarantee, _) in GUARANTEES.into_iter().filter(|(guarantee, _)| variant.is_checked(*guarantee)) {
             cells += 1;
@@ -292,7 +294,8 @@ fn has_secret(response: &TestResponse) -> bool {
 #[test]
 fn the_manual_has_the_table_with_its_exemptions() {
     let mut table = format!("| Route | {} |\n|---|{}\n", GUARANTEES.map(|(_, title)| title).join(" | "), "---|".repeat(GUARANTEES.len()));
-    let (mut reasons, mut exempt_routes) = (Vec::new(), BTreeMap::<&str, Vec<String>>::new());
+    let mut reasons = Vec::new();
+    let mut exempt_routes = BTreeMap::<&str, Vec<String>>::new();
     for (method, path) in tidegate_edge::routes() {
         let variants = match routes::of(&method, &path) {
             Ok(variants) => variants,
@@ -316,7 +319,8 @@ fn the_manual_has_the_table_with_its_exemptions() {
     exempt_routes.iter().for_each(|(reason, routes)| writeln!(table, "| {} | {reason} |", routes.join(", ")).unwrap());
 
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/policy.md");
-    let (begin, end) = ("<!-- generated: guarantees -->\n", "<!-- end -->\n");
+    let begin = "<!-- generated: guarantees -->\n";
+    let end = "<!-- end -->\n";
     let page = std::fs::read_to_string(path).unwrap();
     let expected = [page.split_once(begin).unwrap().0, begin, &table, end, page.split_once(end).unwrap().1].concat();
     if std::env::var_os("TIDEGATE_UPDATE_GOLDEN").is_some() {

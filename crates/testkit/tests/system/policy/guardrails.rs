@@ -31,7 +31,8 @@ async fn a_masked_value_comes_back_in_text_and_tool_calls_of_every_api_and_diale
     {
         for (path, body) in in_every_api(&format!("test/{slug}"), &format!("<sim-answers>{turn}</sim-answers>"), stream) {
             let response = edge.key("ann").post(&path, &body).await;
-            let (case, text) = (format!("{path} at {slug}, {turn}"), response.text());
+            let case = format!("{path} at {slug}, {turn}");
+            let text = response.text();
             assert!(output(&text).contains(MAIL) && !output(&text).contains("TG_"), "{case}: {text}");
             assert!(!world.sent(slug).contains("ann.lee"), "{case}");
             assert_eq!(response.header("x-tidegate-guardrails"), "pii/email=mask");
@@ -42,8 +43,8 @@ async fn a_masked_value_comes_back_in_text_and_tool_calls_of_every_api_and_diale
 
 /// Requests with `@@` in every place that a provider reads.
 fn places() -> Vec<(&'static str, Value)> {
-    let (arguments, schema) =
-        (r#"{"to":"@@"}"#, json!({ "type": "object", "properties": { "to": { "type": "string", "description": "like @@" } } }));
+    let arguments = r#"{"to":"@@"}"#;
+    let schema = json!({ "type": "object", "properties": { "to": { "type": "string", "description": "like @@" } } });
     let call = json!({ "id": "c1", "type": "function", "function": { "name": "send", "arguments": arguments } });
     vec![
         (
@@ -91,11 +92,13 @@ async fn no_planted_value_reaches_a_provider_or_a_log() {
         "endpoints": endpoints,
         "models": { "test/embed": { "output_modalities": ["embeddings"] }, "test/rerank": { "output_modalities": ["rerank"] } },
     });
-    let (masking, blocking) = (world.edge(with(guarded("mask"), more.clone())).await, world.edge(with(guarded("block"), more)).await);
+    let masking = world.edge(with(guarded("mask"), more.clone())).await;
+    let blocking = world.edge(with(guarded("block"), more)).await;
     let all_sent = || world.sims.values().flat_map(|sim| sim.requests()).map(|request| String::from_utf8_lossy(&request.body).into_owned());
     let mut explained = String::new();
     for (path, template) in places() {
-        let (template, before) = (template.to_string(), all_sent().count());
+        let template = template.to_string();
+        let before = all_sent().count();
         let response = masking.key("ann").post(path, &serde_json::from_str(&template.replace("@@", MAIL)).expect("JSON")).await;
         assert_eq!(all_sent().count(), before + 1, "{path}: {}", response.text());
         // Each place alone is enough to be blocked.
@@ -220,9 +223,11 @@ async fn respond(service: &RawUpstream, response: Value) -> (String, Value) {
 
 #[tokio::test]
 async fn a_generic_service_edits_and_blocks_and_sees_a_stream_whole() {
-    let (world, service) = (World::new(), RawUpstream::bind().await);
+    let world = World::new();
+    let service = RawUpstream::bind().await;
     let edge = world.edge(with_service("guardrail", &service, json!({ "detect": ["email"] }))).await;
-    let (ann, request) = (edge.key("ann"), with(chat("test/chat", &format!("Ask {MAIL} about Apollo")), json!({ "stream": true })));
+    let ann = edge.key("ann");
+    let request = with(chat("test/chat", &format!("Ask {MAIL} about Apollo")), json!({ "stream": true }));
     world.sims["chat"].push_script(Script::text("It is a rude project."));
     let verdicts = async {
         let first = respond(&service, json!({ "action": "GUARDRAIL_INTERVENED", "texts": ["Ask about it"] })).await;
@@ -248,9 +253,11 @@ async fn a_generic_service_edits_and_blocks_and_sees_a_stream_whole() {
 
 #[tokio::test]
 async fn presidio_counts_code_points_and_is_asked_once_per_text() {
-    let (world, service) = (World::new(), RawUpstream::bind().await);
+    let world = World::new();
+    let service = RawUpstream::bind().await;
     let edge = world.edge(with_service("presidio", &service, json!({ "scan": "requests" }))).await;
-    let (ann, request) = (edge.key("ann"), chat("test/chat", r#"😀 <sim-answers>[{"say": "Hi Jörg"}]</sim-answers>"#));
+    let ann = edge.key("ann");
+    let request = chat("test/chat", r#"😀 <sim-answers>[{"say": "Hi Jörg"}]</sim-answers>"#);
     let (first, _) =
         tokio::join!(ann.post(CHAT, &request), respond(&service, json!([{ "start": 28, "end": 32, "entity_type": "PERSON" }])));
     let second = ann.post(CHAT, &request).await;
@@ -261,7 +268,8 @@ async fn presidio_counts_code_points_and_is_asked_once_per_text() {
 
 #[tokio::test]
 async fn a_silent_service_fails_open_or_closed_as_configured() {
-    let (world, service) = (World::new(), RawUpstream::bind().await);
+    let world = World::new();
+    let service = RawUpstream::bind().await;
     for (on_error, status, hits) in [("fail_closed", 503, 0), ("fail_open", 200, 1)] {
         let edge = world.edge(with_service("guardrail", &service, json!({ "on_error": on_error, "timeout": "50ms" }))).await;
         assert_eq!((edge.key("ann").post(CHAT, &chat("test/chat", "Hi")).await.status, world.hits("chat")), (status, hits));

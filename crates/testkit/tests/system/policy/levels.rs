@@ -39,7 +39,8 @@ async fn each_level_narrows_the_models_and_the_lists_show_what_is_left() {
 
 #[tokio::test]
 async fn zero_data_retention_from_any_level_stops_all_storing() {
-    let (world, zdr) = (World::new(), json!({ "zdr": true }));
+    let world = World::new();
+    let zdr = json!({ "zdr": true });
     for (config, request) in [
         (json!({ "defaults": { "preferences": zdr } }), json!({})),
         (json!({ "organisations": { "acme": { "preferences": zdr } } }), json!({ "provider": { "zdr": false } })),
@@ -50,7 +51,8 @@ async fn zero_data_retention_from_any_level_stops_all_storing() {
     ] {
         let gateway =
             world.edge(with(json!({ "defaults": { "rules": { "store_responses": true, "cache": "always" } } }), config.clone())).await;
-        let (ann, responses) = (gateway.key("ann"), with(json!({ "model": "test/chat", "input": "Hi" }), request.clone()));
+        let ann = gateway.key("ann");
+        let responses = with(json!({ "model": "test/chat", "input": "Hi" }), request.clone());
         let response = ann.post("/v1/responses", &responses).await;
         assert_eq!((response.status, response.header("x-openrouter-cache-status")), (200, "BYPASS"), "{config}");
         assert_eq!(ann.get(&format!("/v1/responses/{}", response.json()["id"].as_str().unwrap())).await.status, 404, "{config}");
@@ -77,7 +79,8 @@ async fn inference_geo_stays_within_the_data_region() {
 
 #[tokio::test]
 async fn an_aggregator_gets_the_effective_policy_in_every_dialect() {
-    let (world, aggregator) = (World::new(), json!({ "quirks": { "aggregator": true } }));
+    let world = World::new();
+    let aggregator = json!({ "quirks": { "aggregator": true } });
     let gateway = world
         .edge(json!({
             "providers": { "chat": aggregator, "claude": aggregator, "gpt": aggregator },

@@ -54,7 +54,8 @@ async fn broken_tool_calls_move_the_requests_with_tools_of_that_workspace_until_
     // The finding survives a restart, and holds for another key of the workspace.
     edge.stop().await;
     let edge = two_endpoints(&world).await;
-    let (bob, eve) = (edge.key("bob"), edge.key("eve"));
+    let bob = edge.key("bob");
+    let eve = edge.key("eve");
     assert!(at_cheap(&world, &bob, 1_000..1_100, calling).await < 20);
     assert!(at_cheap(&world, &bob, 0..40, |number| chat("test/m", &format!("Text {number}"))).await > 15);
     assert_eq!(at_cheap(&world, &bob, 0..5, |_| with(calling(0), json!({ "provider": { "order": ["chat"] } }))).await, 5);

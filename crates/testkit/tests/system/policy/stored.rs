@@ -23,7 +23,8 @@ async fn streamed(caller: &Caller, request: Value) -> Value {
 
 #[tokio::test]
 async fn another_edge_and_provider_continue_a_conversation() {
-    let (world, redis) = (World::new(), Redis::start().await);
+    let world = World::new();
+    let redis = Redis::start().await;
     let config = storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }));
     let edges = [world.edge(config.clone()).await, world.edge(config).await];
     world.sims["gpt"].push_script(Script::text("Noted: teal."));
@@ -149,7 +150,8 @@ async fn too_many_items_and_repeated_references_are_rejected() {
 
 #[tokio::test]
 async fn deleting_every_response_leaves_no_text_in_redis() {
-    let (world, redis) = (World::new(), Redis::start().await);
+    let world = World::new();
+    let redis = Redis::start().await;
     let edge = world.edge(storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }))).await;
     let ann = edge.key("ann");
     let turn = async |previous: &Value| {
@@ -157,7 +159,8 @@ async fn deleting_every_response_leaves_no_text_in_redis() {
     };
     let path = |id: &Value| format!("{RESPONSES}/{}", id.as_str().expect("an ID"));
     let first = turn(&Value::Null).await;
-    let (second, branch) = (turn(&first).await, turn(&first).await);
+    let second = turn(&first).await;
+    let branch = turn(&first).await;
     let third = turn(&second).await;
     for id in [&first, &second, &branch] {
         assert_eq!(ann.send(Method::DELETE, &path(id), "".into()).await.status, 200);
@@ -183,7 +186,8 @@ async fn command<T: redis::FromRedisValue>(redis: &Redis, command: &redis::Cmd) 
 /// The fixture is all that the binary of 0.2.0 wrote to Redis for two turns of `ann`, with its last response.
 #[tokio::test]
 async fn a_conversation_that_0_2_0_stored_opens_and_is_continued() {
-    let (world, redis) = (World::new(), Redis::start().await);
+    let world = World::new();
+    let redis = Redis::start().await;
     let fixture: Value = serde_json::from_str(include_str!("stored-42da86a.json")).expect("JSON");
     for (key, hex) in fixture["redis"].as_object().expect("keys") {
         let hex = hex.as_str().expect("a text");
@@ -204,7 +208,8 @@ async fn a_conversation_that_0_2_0_stored_opens_and_is_continued() {
 
 #[tokio::test]
 async fn a_workspace_that_fills_redis_evicts_only_its_own_responses() {
-    let (world, redis) = (World::new(), Redis::start().await);
+    let world = World::new();
+    let redis = Redis::start().await;
     command::<()>(&redis, redis::cmd("CONFIG").arg(&["SET", "maxmemory", "6mb", "maxmemory-policy", "allkeys-lru"])).await;
     let edge = world.edge(storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }))).await;
     let store = async |key: &str, text: String| {
@@ -213,7 +218,9 @@ async fn a_workspace_that_fills_redis_evicts_only_its_own_responses() {
         assert_eq!(response["store"], true, "{response}");
         format!("{RESPONSES}/{}", response["id"].as_str().expect("an ID"))
     };
-    let (other, mut own, mut rng) = (store("eve", "Hi".to_owned()).await, Vec::new(), fastrand::Rng::with_seed(1));
+    let other = store("eve", "Hi".to_owned()).await;
+    let mut own = Vec::new();
+    let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..90 {
         own.push(store("ann", (0..100_000).map(|_| rng.alphanumeric()).collect()).await);
     }
@@ -236,7 +243,8 @@ async fn a_large_request_is_expanded_scanned_cached_and_translated_whole() {
         "endpoints": [{ "model": "test/claude", "provider": "claude", "prices": { "prompt": 1, "completion": 1 }, "context_length": 9_000_000, "max_output": 90_000 }],
     });
     let edge = world.edge(with(storing(json!({})), policy)).await;
-    let (text, reply) = ("word ".repeat(450_000), "long".repeat(20_000));
+    let text = "word ".repeat(450_000);
+    let reply = "long".repeat(20_000);
     world.sims["claude"].push_script(Script::text(&reply));
     let request = json!({ "model": "test/claude", "input": [{ "role": "user", "content": format!("{text}ann@example.com") }] });
     // The second stream comes from the cache, as one chunk.

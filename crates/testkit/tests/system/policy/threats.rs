@@ -24,7 +24,9 @@ async fn connect(redis: &Redis) -> TcpStream {
 
 #[tokio::test]
 async fn no_redis_gets_a_prompt_or_a_secret_and_a_forged_response_is_not_served() {
-    let (world, limits, storage) = (World::new(), Redis::start().await, Redis::start().await);
+    let world = World::new();
+    let limits = Redis::start().await;
+    let storage = Redis::start().await;
     let mut monitors = Vec::new();
     for redis in [&limits, &storage] {
         let mut link = connect(redis).await;
@@ -67,9 +69,11 @@ async fn no_redis_gets_a_prompt_or_a_secret_and_a_forged_response_is_not_served(
 
 #[tokio::test]
 async fn a_request_cannot_choose_an_upstream_address() {
-    let (world, other) = (World::new(), Canned::start("200 OK", "{}").await);
+    let world = World::new();
+    let other = Canned::start("200 OK", "{}").await;
     let edge = world.edge(json!({})).await;
-    let (url, client) = (other.url(), edge.key("ann").with_header("x-forwarded-host", other.url()));
+    let url = other.url();
+    let client = edge.key("ann").with_header("x-forwarded-host", other.url());
     assert_eq!(client.post(CHAT, &with(chat("test/chat", "Hi"), json!({ "base_url": url, "api_base": url }))).await.status, 200);
     for more in [json!({ "provider": { "only": [url] } }), json!({ "model": url })] {
         assert!((400..500).contains(&client.post(CHAT, &with(chat("test/chat", "Hi"), more)).await.status));
@@ -81,7 +85,8 @@ async fn a_request_cannot_choose_an_upstream_address() {
 /// An endpoint is no part of a credential's destination.
 #[tokio::test]
 async fn the_name_of_an_upstream_model_cannot_leave_the_base_url() {
-    let (world, provider) = (World::new(), Canned::start("418 Left", "{}").await);
+    let world = World::new();
+    let provider = Canned::start("418 Left", "{}").await;
     let response = json!({ "candidates": [{ "content": { "role": "model", "parts": [{ "text": "Hi" }] }, "finishReason": "STOP" }] });
     provider.only_to("/../", &response);
     let prices = json!({ "prompt": 1, "completion": 1 });

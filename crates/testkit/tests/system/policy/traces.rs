@@ -8,7 +8,8 @@ use super::{CHAT, World, chat, until, with};
 
 #[tokio::test]
 async fn content_is_exported_only_by_choice_masked_bounded_and_not_under_zero_retention() {
-    let (world, receiver) = (World::new(), RawUpstream::bind().await);
+    let world = World::new();
+    let receiver = RawUpstream::bind().await;
     let token = world.folder.path().join("token");
     std::fs::write(&token, "Basic made-up").expect("a file");
     let headers = json!({ "authorization": format!("file:{}", token.display()) });

@@ -8,7 +8,8 @@ use super::World;
 
 #[tokio::test]
 async fn usage_without_a_type_gets_one_and_the_counts_that_it_requires() {
-    let (world, provider) = (World::new(), RawUpstream::bind().await);
+    let world = World::new();
+    let provider = RawUpstream::bind().await;
     let config = json!({
         "providers": { "chat": { "base_url": format!("http://{}/v1", provider.addr()) } },
         "models": { "test/ears": { "output_modalities": ["transcription"] } },

@@ -129,7 +129,8 @@ async fn a_stream_that_begins_with_a_dead_account_goes_on_with_another() {
 async fn a_refusal_is_believed_when_two_providers_say_it() {
     let no =
         |who: &str| json!({ "error": { "message": format!("{who} does not take this"), "type": "invalid_request_error" } }).to_string();
-    let (first, second) = (Canned::start("400 Bad Request", &no("One")).await, Canned::start("422 Unprocessable Entity", &no("Two")).await);
+    let first = Canned::start("400 Bad Request", &no("One")).await;
+    let second = Canned::start("422 Unprocessable Entity", &no("Two")).await;
     let mesh = topology()
         .with(|t| (t.settings.retry_reserve, t.settings.retry_share) = (0.0, 0.0))
         .provider("a", |p| p.served_by(&first))

@@ -43,7 +43,8 @@ async fn router_metadata_names_the_model_as_the_caller_did() {
         (json!(null), json!("mail"), "@preset/mail"),
     ] {
         let mut request = plain();
-        (request["model"], request["preset"]) = (model, preset);
+        request["model"] = model;
+        request["preset"] = preset;
         let served = caller.post(CHAT, &request).await.json();
         assert_eq!(served["tidegate_metadata"]["requested"], requested, "{served}");
         assert_eq!((&served["model"], &served["tidegate_metadata"]["strategy"]), (&json!("m"), &json!("direct")));

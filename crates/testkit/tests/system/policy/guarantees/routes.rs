@@ -45,8 +45,8 @@ pub(super) fn of(method: &Method, path: &str) -> Result<Vec<Variant>, &'static s
     let no_text =
         [(ResponseGuardrails, "Its response has no generated text: only numbers, audio or the client's own documents."), no_reasoning];
     let one = |request: Value, exemptions: &[(Guarantee, &'static str)]| {
-        let (name, path) =
-            (path.to_owned(), with_model(&path.replace("{server}", "box"), request["model"].as_str().unwrap_or("all/embeddings")));
+        let name = path.to_owned();
+        let path = with_model(&path.replace("{server}", "box"), request["model"].as_str().unwrap_or("all/embeddings"));
         vec![Variant { name, path, request, exemptions: exemptions.to_vec(), has_plain_reasoning: false, closed_by: &[] }]
     };
     let without_reasoning =

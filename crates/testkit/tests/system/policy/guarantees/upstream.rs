@@ -35,7 +35,8 @@ impl Default for Said {
 
 impl Upstream {
     pub(super) fn start() -> Self {
-        let (listener, state) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::<Mutex<State>>::default());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let state = Arc::<Mutex<State>>::default();
         let upstream = Self { address: listener.local_addr().unwrap(), state: Arc::clone(&state) };
         // Ends with the process.
         thread::spawn(move || listener.incoming().flatten().for_each(|socket| drop(serve(&socket, &state))));
@@ -53,7 +54,9 @@ impl Upstream {
 }
 
 fn serve(mut socket: &TcpStream, state: &Arc<Mutex<State>>) -> io::Result<()> {
-    let (mut reader, mut head, mut body) = (BufReader::new(socket), String::new(), String::new());
+    let mut reader = BufReader::new(socket);
+    let mut head = String::new();
+    let mut body = String::new();
     while reader.read_line(&mut head)? > 2 {}
     if let Some(key) = head.lines().find_map(|line| line.strip_prefix("Sec-WebSocket-Key: ")) {
         let state = Arc::clone(state);
@@ -62,7 +65,8 @@ fn serve(mut socket: &TcpStream, state: &Arc<Mutex<State>>) -> io::Result<()> {
     }
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     reader.take(length.unwrap_or(0)).read_to_string(&mut body)?;
-    let (path, mut state) = (head.split(' ').nth(1).unwrap_or_default(), state.lock());
+    let path = head.split(' ').nth(1).unwrap_or_default();
+    let mut state = state.lock();
     let request: Value = serde_json::from_str(&body).unwrap_or_default();
     state.seen.push((path.to_owned(), body));
     let (status, kind, body) = match respond(path, &request, &state.said) {
