@@ -114,7 +114,8 @@ mod tests {
 
     #[test]
     fn the_region_chooses_model_id_residency_and_price() {
-        let (claude, small) = ("anthropic/claude-sonnet-5.5", "mistralai/ministral-8b-2512");
+        let claude = "anthropic/claude-sonnet-5.5";
+        let small = "mistralai/ministral-8b-2512";
         for (vendor, region, model, expected) in [
             ("amazon-bedrock", "eu-north-1", claude, "eu.anthropic.claude-sonnet-5-5 eu 2.2"),
             ("amazon-bedrock", "eu-west-2", claude, "eu.anthropic.claude-sonnet-5-5 - 2.2"),

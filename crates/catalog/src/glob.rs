@@ -2,7 +2,8 @@
 
 /// Whether `text` matches `pattern`, where `*` stands for any number of characters. Case does not matter.
 pub(crate) fn matches(pattern: &str, text: &str) -> bool {
-    let (pattern, text) = (pattern.to_lowercase(), text.to_lowercase());
+    let pattern = pattern.to_lowercase();
+    let text = text.to_lowercase();
     let mut parts = pattern.split('*');
     // `split` yields at least one part.
     let first = parts.next().unwrap_or_default();

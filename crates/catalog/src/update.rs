@@ -120,7 +120,8 @@ mod tests {
 
     #[test]
     fn small_changes_are_taken_and_suspicious_ones_wait_for_a_decision() {
-        let (one, cached) = (r#""input_cost_per_token": 1e-6"#, r#""input_cost_per_token": 1e-6, "cache_read_input_token_cost": 1e-7"#);
+        let one = r#""input_cost_per_token": 1e-6"#;
+        let cached = r#""input_cost_per_token": 1e-6, "cache_read_input_token_cost": 1e-7"#;
         let none = Listings::new("2026-01-01", "", []);
         let current = list(
             &[("gpt-a", one), ("gpt-b", one), ("gpt-c", one), ("gpt-d", cached), ("gpt-gone", one), ("gpt-moved", one), ("gpt-same", one)],

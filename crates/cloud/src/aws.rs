@@ -18,11 +18,13 @@ pub(crate) async fn token(
 ) -> Result<Token, String> {
     let (mut keys, mut expires_at) = match source {
         AwsSource::Keys { access_key_id, secret_access_key } => {
-            let (access_key_id, secret_access_key) = (access_key_id.clone(), secret_access_key.0.clone());
+            let access_key_id = access_key_id.clone();
+            let secret_access_key = secret_access_key.0.clone();
             (AwsKeys { access_key_id, secret_access_key, session_token: None, region: region.to_owned(), service: STS }, u64::MAX)
         }
         AwsSource::WebIdentity => {
-            let (role, token) = (variable("AWS_ROLE_ARN")?, read_file(&variable("AWS_WEB_IDENTITY_TOKEN_FILE")?).await?);
+            let role = variable("AWS_ROLE_ARN")?;
+            let token = read_file(&variable("AWS_WEB_IDENTITY_TOKEN_FILE")?).await?;
             sts(&[("Action", "AssumeRoleWithWebIdentity"), ("RoleArn", &role), ("WebIdentityToken", &token)], None, region, now).await?
         }
         AwsSource::PodIdentity => {
@@ -100,7 +102,8 @@ mod tests {
 
     #[test]
     fn the_variables_of_the_sdks_decide_the_address_of_sts() {
-        let (all, own) = (("AWS_ENDPOINT_URL", "https://all.test"), ("AWS_ENDPOINT_URL_STS", "https://sts.test"));
+        let all = ("AWS_ENDPOINT_URL", "https://all.test");
+        let own = ("AWS_ENDPOINT_URL_STS", "https://sts.test");
         for (set, expected) in [
             (&[all][..], all.1),
             (&[all, own], own.1),

@@ -12,7 +12,8 @@ pub(crate) async fn token(
     now: u64,
 ) -> Result<Token, String> {
     let given_or = |given: Option<&str>, name| given.map_or_else(|| variable(name), |given| Ok(given.to_owned()));
-    let (tenant, client) = (given_or(tenant, "AZURE_TENANT_ID")?, given_or(client, "AZURE_CLIENT_ID")?);
+    let tenant = given_or(tenant, "AZURE_TENANT_ID")?;
+    let client = given_or(client, "AZURE_CLIENT_ID")?;
     let assertion;
     let mut fields = vec![("grant_type", "client_credentials"), ("client_id", &client), ("scope", scope)];
     match secret {

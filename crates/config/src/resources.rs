@@ -74,7 +74,8 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
 
 /// The same for a text that has been read.
 pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
-    let (tree, supplied) = (reading.tree.clone(), Supplied::of(&reading));
+    let tree = reading.tree.clone();
+    let supplied = Supplied::of(&reading);
     let (_, mut report) = tidegate_spec::validate(reading, environment, Secrets::Optional, Scope::Part, check);
     for entry in tree.entries() {
         let declarable = Kind::ALL.into_iter().any(|kind| kind != Kind::Key && section_of(kind) == &*entry.key);

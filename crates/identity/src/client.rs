@@ -149,7 +149,8 @@ mod tests {
 
     #[test]
     fn the_secret_goes_where_the_provider_takes_it() {
-        let (header, form) = ((Some("Basic YzphJTIwYg=="), "x=1"), (None, "client_id=c&client_secret=a+b&x=1"));
+        let header = (Some("Basic YzphJTIwYg=="), "x=1");
+        let form = (None, "client_id=c&client_secret=a+b&x=1");
         for (listed, secret, secret_in, expected) in [
             ("", None, SecretIn::Header, (None, "client_id=c&x=1")),
             ("", Some("a b"), SecretIn::Header, header),

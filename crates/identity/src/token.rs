@@ -62,7 +62,8 @@ impl<'a> Unverified<'a> {
         named.peek().ok_or(TokenError::UnknownKey)?;
         let mut validation = Validation::new(header.alg);
         validation.required_spec_claims.clear();
-        (validation.validate_exp, validation.validate_aud) = (false, false);
+        validation.validate_exp = false;
+        validation.validate_aud = false;
         let is_signed = named.any(|(_, key)| jsonwebtoken::decode::<IgnoredAny>(self.text, key, &validation).is_ok());
         if is_signed { Ok(self.claims) } else { Err(TokenError::Signature) }
     }

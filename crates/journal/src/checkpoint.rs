@@ -65,7 +65,8 @@ pub fn encode(rollups: &Rollups, requests: Requests, position: Position, now_ms:
 
 /// Puts the bytes in place of the old file, safe against a crash at any moment.
 pub fn replace(directory: &Path, bytes: &[u8]) -> io::Result<()> {
-    let (path, new) = (directory.join(NAME), directory.join(format!("{NAME}.new")));
+    let path = directory.join(NAME);
+    let new = directory.join(format!("{NAME}.new"));
     let mut file = File::create(&new)?;
     file.write_all(bytes)?;
     file.sync_data()?;

@@ -67,7 +67,8 @@ impl Disk {
         // Bounded: one job runs and one waits. When the disk is slower than that, the sync is requested again later.
         let (jobs, queue) = sync_channel(1);
         let thread = std::thread::Builder::new().name("ledger-sync".to_owned()).spawn({
-            let (directory, metrics) = (Arc::clone(&directory), metrics.clone());
+            let directory = Arc::clone(&directory);
+            let metrics = metrics.clone();
             move || work(&directory, &queue, &metrics)
         })?;
         let mut disk = Self {

@@ -51,7 +51,8 @@ pub fn start(
     let purpose = Purpose::objects(config.waiting_bytes, finished);
     threads.push(files::start(journal, export, purpose, clock, Arc::clone(progress), metrics.clone())?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (progress, bucket) = (Arc::clone(progress), config.bucket.clone());
+    let progress = Arc::clone(progress);
+    let bucket = config.bucket.clone();
     let sender = Sender { store, spool, prefix, news, metrics: metrics.clone(), progress, bucket };
     threads.push(std::thread::Builder::new().name("ledger-store".to_owned()).spawn(move || runtime.block_on(sender.run()))?);
     Ok(())
@@ -101,7 +102,8 @@ impl Sender {
         let mut failing = false;
         loop {
             let (sent, ended) = {
-                let (sending, news) = (send_all(&self.store, &self.spool, &self.prefix, &self.metrics), &mut self.news);
+                let sending = send_all(&self.store, &self.spool, &self.prefix, &self.metrics);
+                let news = &mut self.news;
                 // Both branches are cancel-safe. A message that is lost here is about a file that `send_all` finds anyway, because it ends only when
                 // no file is left. A `send_all` that is dropped sends the same object again when it next runs.
                 tokio::select! {

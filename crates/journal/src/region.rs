@@ -113,7 +113,8 @@ impl RegionLedger {
     async fn rows(&self, series: &[Series], owner: &str, periods: &[Period]) -> Result<Vec<Row>, StoreError> {
         let keys = series.iter().flat_map(|series| periods.iter().map(|period| (*period, self.totals_key(*series, owner, *period))));
         let keys: Vec<(Period, String)> = keys.collect();
-        let (mut rows, mut rest) = (Vec::new(), keys.as_slice());
+        let mut rows = Vec::new();
+        let mut rest = keys.as_slice();
         while !rest.is_empty() {
             let (some, read) = self.first_rows(rest).await?;
             rows.extend(some);
@@ -131,7 +132,8 @@ impl RegionLedger {
         if let Some((_, first)) = keys.first().filter(|_| hashes.is_empty()) {
             hashes.push(self.scan("HSCAN", first).await?);
         }
-        let (mut rows, read) = (Vec::new(), hashes.len().min(keys.len()));
+        let mut rows = Vec::new();
+        let read = hashes.len().min(keys.len());
         for ((period, _), hash) in keys.iter().zip(hashes) {
             let mut words = hash.into_iter();
             rows.extend(row::rows_of(*period, &std::iter::from_fn(|| words.next().zip(words.next())).collect()));
@@ -141,7 +143,8 @@ impl RegionLedger {
 
     /// The members of a set, or the fields and values of a hash. Some may come twice.
     async fn scan(&self, command: &'static str, key: &str) -> Result<Vec<Vec<u8>>, StoreError> {
-        let (mut all, mut cursor) = (Vec::new(), 0_u64);
+        let mut all = Vec::new();
+        let mut cursor = 0_u64;
         loop {
             let response = self.link.run(command, cmd(command).arg(key).arg(cursor).arg("COUNT").arg(SCANNED_AT_ONCE)).await?;
             let (next, page): (u64, Vec<Vec<u8>>) = parsed(command, response)?;
@@ -163,7 +166,9 @@ impl RegionLedger {
     }
 
     fn totals_key(&self, series: Series, owner: &str, period: Period) -> String {
-        let (prefix, series, owner) = (&self.prefix, series.infix(), escaped(owner));
+        let prefix = &self.prefix;
+        let series = series.infix();
+        let owner = escaped(owner);
         match period {
             Period::Hour(number) => format!("{prefix}:{series}sums:h:{number}:{owner}"),
             Period::Day(number) => format!("{prefix}:{series}sums:d:{number}:{owner}"),

@@ -65,11 +65,15 @@ fn request(limits: &Arc<LimitSet>, now: u64) -> ReserveRequest<'_> {
 async fn pairs(address: &str) {
     let store = store(address);
     let organisations: Vec<_> = (0..ORGANISATIONS).map(limits).collect();
-    let (done, nanos) = (AtomicU64::new(0), AtomicU64::new(0));
+    let done = AtomicU64::new(0);
+    let nanos = AtomicU64::new(0);
     let before = server_seconds(address);
     let began = Instant::now();
     join_all((0..CALLERS).map(|caller| {
-        let (store, organisations, done, nanos) = (&store, &organisations, &done, &nanos);
+        let store = &store;
+        let organisations = &organisations;
+        let done = &done;
+        let nanos = &nanos;
         async move {
             let mut number = caller;
             while began.elapsed() < RUN {
@@ -84,7 +88,8 @@ async fn pairs(address: &str) {
         }
     }))
     .await;
-    let (done, seconds) = (done.into_inner(), began.elapsed().as_secs_f64());
+    let done = done.into_inner();
+    let seconds = began.elapsed().as_secs_f64();
     report(&format!(
         "one Redis, six limits, {CALLERS} callers: {:.0} reserve + settle pairs/s ({:.0} script calls/s), mean reserve {:.2} ms",
         done as f64 / seconds,
@@ -106,7 +111,9 @@ async fn hot_key(address: &str) {
     let stop = tokio::sync::Notify::new();
     let limits = limits(ORGANISATIONS + 1);
     let measure = async {
-        let (mut sliced, mut asked, mut busy) = (0_u64, 0_u64, Duration::ZERO);
+        let mut sliced = 0_u64;
+        let mut asked = 0_u64;
+        let mut busy = Duration::ZERO;
         let began = Instant::now();
         while began.elapsed() < RUN {
             // A thousand at once, then room for the worker: as an edge at 50,000 requests per second.

@@ -121,7 +121,8 @@ impl Reservation {
 
     /// The limits whose soft threshold is reached.
     pub fn warnings(&self) -> impl Iterator<Item = &Entry> {
-        let (mode, parts) = (self.mode, self.parts);
+        let mode = self.mode;
+        let parts = self.parts;
         self.entries.iter().filter(move |entry| entry.bucket.limit.warn_at.is_some_and(|percent| entry.reaches(percent, mode, parts)))
     }
 

@@ -74,7 +74,8 @@ impl Denials {
                 shard.clear();
             }
         }
-        let (until, again) = (now.saturating_add(wait.min(LONGEST)), now.saturating_add(wait));
+        let until = now.saturating_add(wait.min(LONGEST));
+        let again = now.saturating_add(wait);
         shard.insert(bucket.key.clone(), Denial { until, again, cost: row.least, amount: row.amount });
     }
 

@@ -75,7 +75,8 @@ impl Edges {
 impl Count {
     fn report(&mut self, edges: u32, now: Micros) {
         if edges >= self.edges || now >= self.confirmed.saturating_add(SHRINKS_AFTER) {
-            (self.edges, self.confirmed) = (edges, now);
+            self.edges = edges;
+            self.confirmed = now;
         }
         self.reported = now;
     }

@@ -51,7 +51,8 @@ pub fn explain(limits: &LimitSet, selection: Selection, topology: Topology) -> V
 fn bound(bucket: &Arc<Bucket>, policy: StoreDown, topology: Topology) -> Bound {
     let limit = &bucket.limit;
     let amount = limit.amount;
-    let (known, most) = (u64::from(topology.known_edges.max(1)), u64::from(topology.most_edges.max(topology.known_edges).max(1)));
+    let known = u64::from(topology.known_edges.max(1));
+    let most = u64::from(topology.most_edges.max(topology.known_edges).max(1));
     let sharing = u64::from(topology.sharing);
     let is_shared = limit.global && sharing > 1;
     let regions = if is_shared { 1 } else { u64::from(topology.regions.max(1)) };

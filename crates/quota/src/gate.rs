@@ -534,7 +534,8 @@ fn unknown_budget(mut decision: Decision, usage: &Usage, now: Micros) -> Decisio
         && refusal.mode != Mode::Local
         && share.is_unknown(bucket.period_start(now), missing(refusal, share, usage))
     {
-        (refusal.kind, refusal.retry_after) = (RefusalKind::Unavailable, Some(LEADER_WAIT));
+        refusal.kind = RefusalKind::Unavailable;
+        refusal.retry_after = Some(LEADER_WAIT);
     }
     decision
 }

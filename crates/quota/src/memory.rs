@@ -60,7 +60,8 @@ impl MemoryStore {
     /// Writes the file on a thread that may block.
     async fn write(&self) -> Result<(), StoreError> {
         let Some(file) = self.file.clone() else { return Ok(()) };
-        let (shards, now) = (Arc::clone(&self.shards), self.clock.now());
+        let shards = Arc::clone(&self.shards);
+        let now = self.clock.now();
         let written = tokio::task::spawn_blocking(move || file.write(&shards, now)).await;
         written.map_err(|error| StoreError::Unavailable { operation: "write", detail: error.to_string() })
     }

@@ -270,7 +270,8 @@ impl RedisStore {
     /// Sends the settlements of the last half minute again: another server may have lost the last of them.
     async fn replay(&self) -> Result<(), StoreError> {
         let settlements = self.recent.lock().all();
-        let (mut repeated, mut restored) = (0_u32, 0_u32);
+        let mut repeated = 0_u32;
+        let mut restored = 0_u32;
         // The newest first, because those are the ones that a fail-over loses.
         let mut calls = settlements.iter().rev().map(|settlement| self.scripts.settle(settlement));
         let mut running = FuturesUnordered::new();

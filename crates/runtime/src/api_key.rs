@@ -103,7 +103,11 @@ impl KeyEnv {
 pub fn public_id(text: &str) -> Result<&str, KeyError> {
     let mut parts = text.split('_');
     let mut next = || parts.next().ok_or(KeyError::Shape);
-    let (prefix, env, id, secret, given) = (next()?, next()?, next()?, next()?, next()?);
+    let prefix = next()?;
+    let env = next()?;
+    let id = next()?;
+    let secret = next()?;
+    let given = next()?;
     let shaped = prefix == PREFIX
         && matches!(env, "live" | "test")
         && [(id, PUBLIC_ID), (secret, SECRET), (given, CHECKSUM)]

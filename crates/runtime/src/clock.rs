@@ -152,7 +152,8 @@ mod tests {
     #[test]
     fn a_movable_clock_passes_time_for_all_its_copies() {
         let (clock, forward) = Clock::movable();
-        let (copy, before) = (clock, clock.unix_seconds());
+        let copy = clock;
+        let before = clock.unix_seconds();
         forward.pass(Duration::from_secs(3600));
         assert!(copy.micros() >= 3_600_000_000 && copy.micros() < 3_700_000_000);
         assert!((3600..3700).contains(&(copy.unix_seconds() - before)));

@@ -40,7 +40,8 @@ impl MemoryLimit {
         // `<number>:<controllers>:<path>`; version 2 has the one line with number 0 and no controllers (cgroups(7)).
         let of = |line: &'_ str| -> Option<(bool, String)> {
             let mut parts = line.splitn(3, ':').skip(1);
-            let (controllers, path) = (parts.next()?, parts.next()?);
+            let controllers = parts.next()?;
+            let path = parts.next()?;
             let second = controllers.is_empty();
             (second || controllers.split(',').any(|name| name == "memory")).then(|| (second, path.trim_start_matches('/').to_owned()))
         };

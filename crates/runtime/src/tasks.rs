@@ -314,7 +314,8 @@ mod tests {
     #[test]
     fn a_child_follows_its_parent_but_not_the_other_way() {
         let parent = Shutdown::new();
-        let (one, two) = (parent.child(), parent.child());
+        let one = parent.child();
+        let two = parent.child();
         one.request();
         assert!(one.is_requested() && !parent.is_requested() && !two.is_requested());
         parent.request();

@@ -68,7 +68,8 @@ mod tests {
 
     #[test]
     fn a_moment_is_shown_while_it_is_there() {
-        let (registry, since) = (Registry::new(), Arc::new(AtomicU64::new(0)));
+        let registry = Registry::new();
+        let since = Arc::new(AtomicU64::new(0));
         let list = {
             let since = Arc::clone(&since);
             move || match since.load(Ordering::Relaxed) {

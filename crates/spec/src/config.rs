@@ -52,7 +52,10 @@ pub fn parse(name: &str, text: impl Into<String>, environment: &Environment, sec
         // Neither the file nor an environment variable says anything: an editor or an unfinished copy may have emptied the file.
         Ok(mut reading) if reading.tree.entries().is_empty() && !reading.report.has_errors() => {
             let problem = Problem::at(&reading.tree, &reading.tree, "the file is empty: an edge would reject every request");
-            reading.report.problems.push(problem.help("`docs/reference/configuration.md` has an example; was the file being written just now?"));
+            reading
+                .report
+                .problems
+                .push(problem.help("`docs/reference/configuration.md` has an example; was the file being written just now?"));
             (None, reading.report)
         }
         Ok(reading) => validate(reading, environment, secrets, Scope::Whole, check),

@@ -62,7 +62,8 @@ impl Search<'_> {
     fn policy(&mut self, node: &Node) {
         node.items().iter().for_each(|item| self.policy(item));
         for entry in node.entries() {
-            let (key, value) = (&*entry.key, &entry.node);
+            let key = &*entry.key;
+            let value = &entry.node;
             if let Some((_, empty, effect)) = ALLOW_LISTS.iter().find(|(name, ..)| *name == key)
                 && (value.is_null() || (*empty == Empty::AllowsAll && is_empty(value)))
             {

@@ -81,7 +81,8 @@ pub fn compile_resources<'r>(
     check: Check,
 ) -> Result<MeshConfig, Vec<Problem>> {
     let mut assembly = Assembly::default();
-    let (mut overrides, mut credentials) = (Vec::new(), Vec::new());
+    let mut overrides = Vec::new();
+    let mut credentials = Vec::new();
     for resource in resources {
         let Some(id) = &resource.id else { continue };
         match id.kind.parse() {

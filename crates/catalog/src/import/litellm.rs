@@ -61,7 +61,9 @@ struct Entry {
 /// Reads the list.
 pub fn read(text: &str, selection: &Selection, validate: Validate) -> Result<Imported, ImportError> {
     let entries = entries(text)?;
-    let (mut imported, mut rows, shipped) = (Imported::default(), Vec::new(), shipped_slugs());
+    let mut imported = Imported::default();
+    let mut rows = Vec::new();
+    let shipped = shipped_slugs();
     for (id, raw) in entries.iter().filter(|(id, _)| *id != "sample_spec") {
         match serde_json::from_str(raw.get()) {
             Ok(entry) => rows.push(Row::of(id, entry, raw, &shipped)),
@@ -110,7 +112,8 @@ struct Row<'a> {
 
 impl<'a> Row<'a> {
     fn of(id: &'a str, entry: Entry, raw: &'a RawValue, shipped: &Slugs) -> Self {
-        let (provider, upstream) = (names::provider(entry.list()), entry.upstream(id));
+        let provider = names::provider(entry.list());
+        let upstream = entry.upstream(id);
         let (slug, profile) = match provider.filter(|provider| is_bedrock(provider)) {
             Some(provider) => {
                 let spelling = Spelling::of(provider, upstream);

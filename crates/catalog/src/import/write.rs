@@ -157,7 +157,8 @@ fn conditions(entry: &Override) -> String {
 
 /// Each price as `name: value`. Those whose names begin with `units.` are in one mapping at the end.
 fn price_fields(prices: &Prices) -> Vec<String> {
-    let (mut fields, mut units) = (Vec::new(), Vec::new());
+    let mut fields = Vec::new();
+    let mut units = Vec::new();
     for (name, rate) in &prices.0 {
         let (list, short) = match name.strip_prefix("units.") {
             Some(unit) => (&mut units, unit),

@@ -80,7 +80,8 @@ pub fn convert(input: &Input<'_>) -> Result<Imported, String> {
     settings::drop_rest(&cx);
 
     let disabled = keys.keys.values().filter(|key| key["disabled"] == true).count();
-    let (entries, endpoints) = (models.entries(), models.endpoints());
+    let entries = models.entries();
+    let endpoints = models.endpoints();
     let summary = format!("models: {}, endpoints: {}, keys: {} ({disabled} disabled)", entries.len(), endpoints.len(), keys.keys.len());
     let document = without_empty(json!({
         "providers": providers.entries,

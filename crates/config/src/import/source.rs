@@ -78,7 +78,8 @@ impl Source {
             self.note(node, Outcome::Dropped, format!("`{}` is {}, and should be a mapping", self.root.path_of(node), node.kind()));
         }
         for entry in node.entries().iter().filter(|entry| !self.taken.borrow().contains(&entry.node.number) && !is_empty(&entry.node)) {
-            let ((outcome, advice), (file, line)) = (hint(&entry.key), self.place(entry.key_span));
+            let (outcome, advice) = hint(&entry.key);
+            let (file, line) = self.place(entry.key_span);
             self.note_line(file, line, outcome, format!("`{}`: {advice}", entry.key));
         }
     }

@@ -70,7 +70,8 @@ fn a_file_and_its_resources_compile_to_the_same_mesh() {
     mesh.providers.sort_by(|a, b| b.info.slug.cmp(&a.info.slug));
     for mesh in [&mut mesh, &mut file] {
         for credential in mesh.providers.iter_mut().flat_map(|provider| &mut provider.credentials) {
-            (credential.secret, credential.secret_ref) = (None, tidegate_spec::value::SecretRef::None);
+            credential.secret = None;
+            credential.secret_ref = tidegate_spec::value::SecretRef::None;
         }
         mesh.endpoints.sort_by(|a, b| a.name.cmp(&b.name));
         mesh.presets.sort_by(|a, b| a.slug.cmp(&b.slug));

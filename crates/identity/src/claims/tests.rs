@@ -42,7 +42,8 @@ fn a_claim_matches_by_value_element_or_scope() {
 #[test]
 fn an_undecided_mapping_is_not_skipped_unless_another_condition_rules_it_out() {
     let omitted = Claims(json!({ "tid": "t1", "_claim_names": { "groups": "src1" } }));
-    let (contractors, tenant) = (("groups", "contractors"), ("tid", "t1"));
+    let contractors = ("groups", "contractors");
+    let tenant = ("tid", "t1");
     assert_eq!(omitted.select(&mappings(&[&[contractors], &[tenant]])), Err(Undecided::Omitted));
     assert_eq!(omitted.select(&mappings(&[&[tenant], &[contractors]])), Ok(Some(0)));
     assert_eq!(omitted.select(&mappings(&[&[contractors, ("tid", "t2")], &[]])), Ok(Some(1)));
@@ -52,7 +53,9 @@ fn an_undecided_mapping_is_not_skipped_unless_another_condition_rules_it_out() {
 #[test]
 fn a_key_gets_the_mapping_that_describes_its_person() {
     let intern = Claims(json!({ "aud": "console", "groups": ["interns"] }));
-    let (scope, interns, staff) = (("scp", "llm.use"), ("groups", "interns"), ("groups", "staff"));
+    let scope = ("scp", "llm.use");
+    let interns = ("groups", "interns");
+    let staff = ("groups", "staff");
     assert_eq!(intern.select_for_key(&mappings(&[&[scope, staff], &[scope, interns], &[]])), Ok(Some(1)));
     assert_eq!(intern.select_for_key(&mappings(&[&[("azp", "ci")], &[]])), Ok(Some(1)));
     assert_eq!(intern.select_for_key(&mappings(&[&[scope], &[staff]])), Ok(Some(0)));

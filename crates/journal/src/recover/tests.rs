@@ -106,7 +106,8 @@ fn a_segment_whose_head_found_no_room_is_no_damage() {
 #[test]
 fn totals_and_the_journal_after_them_are_the_whole() {
     let directory = tempfile::tempdir().unwrap();
-    let (first, second) = (bytes(vec![begun("a"), begun("x"), ended("a")]), bytes(vec![begun("b"), ended("b"), ended("x")]));
+    let first = bytes(vec![begun("a"), begun("x"), ended("a")]);
+    let second = bytes(vec![begun("b"), ended("b"), ended("x")]);
     write(directory.path(), 1, &[first.clone(), second].concat());
     write(directory.path(), 2, &bytes(vec![ended("d"), begun("e")]));
     let from_scratch = recover(directory.path()).unwrap();

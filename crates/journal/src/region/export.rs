@@ -107,7 +107,8 @@ impl Export {
         let mut known: Option<String> = None;
         let mut looked = Instant::now();
         loop {
-            let (stopping, written) = (stop.is_requested(), self.progress.written());
+            let stopping = stop.is_requested();
+            let written = self.progress.written();
             // This needs no Redis, so a new edge reports to control nodes even while Redis is down.
             if self.is_new && self.must_hand_over(series) && self.begin_outbox(Position::default()).await.is_ok() {
                 series = Series::Copy;
@@ -322,7 +323,8 @@ impl Export {
             };
             push(keys.len().to_string().as_bytes());
             push(keep.to_string().as_bytes());
-            let (all, crowd) = (facets, facets.without_client_names());
+            let all = facets;
+            let crowd = facets.without_client_names();
             for facets in [all, &crowd] {
                 push(row::prefix(facets).as_bytes());
                 push(&row::over(facets));
@@ -401,7 +403,8 @@ impl Batch {
         let bytes = record.encode_to_vec();
         let Ok(generation) = Generation::try_from(record) else { return };
         if !is_summed {
-            let (facets, totals) = (Facets::of(&generation), UsageTotals::of(&generation));
+            let facets = Facets::of(&generation);
+            let totals = UsageTotals::of(&generation);
             self.count(Period::hour_of(generation.created_ms), facets.clone(), totals);
             self.count(Period::Total, facets.owner(), totals);
             self.count(Period::day_of(generation.created_ms), facets, totals);

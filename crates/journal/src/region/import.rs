@@ -32,7 +32,8 @@ pub struct OriginalRows<'a> {
 impl RegionLedger {
     /// Reads one row for each key that has original totals.
     pub async fn originals(&self) -> Result<Originals, StoreError> {
-        let (owners, mut requests) = (self.owners(Series::Original).await?, 0);
+        let owners = self.owners(Series::Original).await?;
+        let mut requests = 0;
         let keys: Vec<_> = owners.iter().map(|owner| (Period::Total, self.totals_key(Series::Original, owner, Period::Total))).collect();
         let mut rest = OriginalRows { region: self, keys };
         while let Some(rows) = rest.next().await? {
@@ -51,7 +52,8 @@ impl RegionLedger {
 
     /// Takes or renews the region's lease on importing; false while another edge has it. It only saves work: imports may overlap.
     pub async fn lease_import(&self, holder: &[u8], time: Duration) -> Result<bool, StoreError> {
-        let (key, millis) = (format!("{}:importing", self.prefix), u64::try_from(time.as_millis()).unwrap_or(u64::MAX).max(1));
+        let key = format!("{}:importing", self.prefix);
+        let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX).max(1);
         parsed("import lease", self.link.run("import lease", cmd("EVAL").arg(LEASE).arg(1).arg(key).arg(holder).arg(millis)).await?)
     }
 

@@ -49,7 +49,8 @@ pub(super) fn counters(totals: &UsageTotals) -> Vec<(String, i64)> {
         ("$o", totals.own_key_cost),
         ("$s", totals.cache_savings),
     ] {
-        let (micros, rest) = (amount.picodollars().div_euclid(PICO), amount.picodollars().rem_euclid(PICO));
+        let micros = amount.picodollars().div_euclid(PICO);
+        let rest = amount.picodollars().rem_euclid(PICO);
         counters.push((name.to_owned(), i64::try_from(micros).unwrap_or(i64::MAX)));
         counters.push((format!("{name}."), i64::try_from(rest).unwrap_or(i64::MAX)));
     }
@@ -124,7 +125,8 @@ mod tests {
             first_token: std::array::from_fn(|bucket| bucket as u64),
             ..UsageTotals::default()
         };
-        let (prefix, over) = (prefix(&facets), over(&facets));
+        let prefix = prefix(&facets);
+        let over = over(&facets);
         let texts = counters(&totals).into_iter().map(|(name, value)| (format!("{prefix}{name}"), value.to_string()));
         let mut fields: HashMap<Vec<u8>, Vec<u8>> = texts.map(|(name, value)| (name.into(), value.into())).collect();
         assert!(over.ends_with(b"\xaa\x01\0\xb2\x01\0\xba\x01\0\xc2\x01\0\xca\x01\0"), "as released versions write it");

@@ -84,7 +84,8 @@ impl Collector {
     }
 
     fn run(&self) {
-        let (mut run, mut failing) = (None, false);
+        let mut run = None;
+        let mut failing = false;
         loop {
             let has_ended = self.progress.has_ended();
             let done = match &mut run {
@@ -170,7 +171,8 @@ impl Collector {
 
 impl Run<'_> {
     fn round(&mut self, has_ended: bool) -> io::Result<()> {
-        let (unsent, now_ms) = (&self.collector.unsent, self.collector.clock.unix_millis());
+        let unsent = &self.collector.unsent;
+        let now_ms = self.collector.clock.unix_millis();
         if !self.read()? {
             return Ok(());
         }
@@ -204,7 +206,8 @@ impl Run<'_> {
 
     /// Adds up the records that are written; false when too much waits to read them all.
     fn read(&mut self) -> io::Result<bool> {
-        let (unsent, mut frames) = (&self.collector.unsent, io::Cursor::new(Vec::new()));
+        let unsent = &self.collector.unsent;
+        let mut frames = io::Cursor::new(Vec::new());
         loop {
             let (rows, queued_bytes) = {
                 let state = unsent.state.lock();
@@ -240,11 +243,13 @@ impl Run<'_> {
         let Collector { unsent, region, edge, metrics, .. } = self.collector;
         let open = |(period, facets, totals)| Row { period, facets: Clone::clone(facets), totals: Clone::clone(totals) };
         let rows: Vec<Row> = unsent.state.lock().open.iter().map(open).collect();
-        let (first, unsettled) = (self.sequence + 1, unsent.is_unsettled.load(Ordering::Relaxed));
+        let first = self.sequence + 1;
+        let unsettled = unsent.is_unsettled.load(Ordering::Relaxed);
         let importing = unsent.import() != Import::Done;
         let mut batches = batches_of(&rows, &unsent.source, first, |added| UsageRows { added, ..UsageRows::default() })?;
         if (unsent.reports_line_items)() {
-            let (items, next) = (unsent.state.lock().open.line_items(), first + batches.len() as u64);
+            let items = unsent.state.lock().open.line_items();
+            let next = first + batches.len() as u64;
             batches.extend(batches_of(&items, &unsent.source, next, |line_items| UsageRows { line_items, ..UsageRows::default() })?);
         }
         if batches.is_empty() {
@@ -264,7 +269,9 @@ impl Run<'_> {
             Some(journal) => Some(journal.outbox.append(journal.read, &batches).inspect(|_| journal.tail.done_until(journal.read))?),
             None => None,
         };
-        (self.sequence, self.sealed, self.was_unsettled) = (self.sequence + batches.len() as u64, Some(Instant::now()), unsettled);
+        self.sequence = self.sequence + batches.len() as u64;
+        self.sealed = Some(Instant::now());
+        self.was_unsettled = unsettled;
         self.was_importing = importing;
         metrics.exported.with_label_values(&[Destination::Control.as_str()]).inc_by(std::mem::take(&mut self.records));
         let mut state = unsent.state.lock();

@@ -42,7 +42,8 @@ pub fn create(journal: &Path, from: Position, batches: Vec<UsageBatch>) -> io::R
     if exists(journal) {
         return Ok(());
     }
-    let (new, mut bytes) = (journal.join(format!("{FOLDER}.new")), Vec::new());
+    let new = journal.join(format!("{FOLDER}.new"));
+    let mut bytes = Vec::new();
     let entries = batches.into_iter().map(|batch| vec![batch]).chain([Vec::new()]);
     for (batches, number) in entries.zip(1..) {
         frame::append(&mut bytes, &entry(number, from, batches));
@@ -63,7 +64,8 @@ pub(super) fn acknowledge(journal: &Path, number: u64) -> io::Result<()> {
 }
 
 pub(super) fn acknowledged_batches(journal: &Path) -> io::Result<Vec<UsageBatch>> {
-    let (folder, mut batches) = (journal.join(FOLDER), Vec::new());
+    let folder = journal.join(FOLDER);
+    let mut batches = Vec::new();
     let acknowledged = acknowledged(&folder);
     for first in files(&folder)? {
         batches.extend(read(&folder, first)?.into_iter().filter(|entry| entry.number <= acknowledged).flat_map(|entry| entry.batches));
@@ -74,7 +76,8 @@ pub(super) fn acknowledged_batches(journal: &Path) -> io::Result<Vec<UsageBatch>
 impl Outbox {
     /// Opens an outbox that exists, and returns the entries that are not acknowledged.
     pub(super) fn open(journal: &Path) -> io::Result<(Self, Vec<UsageOutboxEntry>)> {
-        let (folder, mut entries) = (journal.join(FOLDER), Vec::new());
+        let folder = journal.join(FOLDER);
+        let mut entries = Vec::new();
         let acknowledged = acknowledged(&folder);
         for first in files(&folder)?.into_iter().rev() {
             entries.splice(..0, read(&folder, first)?);
@@ -94,7 +97,8 @@ impl Outbox {
     pub(super) fn append(&mut self, position: Position, batches: &[UsageBatch]) -> io::Result<u64> {
         // Otherwise a power loss could leave requests open in the journal that are in a batch, and they would be recorded again.
         sync_journal(&self.journal, position)?;
-        let (folder, number) = (self.journal.join(FOLDER), self.number + 1);
+        let folder = self.journal.join(FOLDER);
+        let number = self.number + 1;
         let open = match self.file.take().filter(|open| open.length < FILE_BYTES && open.since.elapsed() < FILE_AGE) {
             Some(open) => self.file.insert(open),
             None => {
@@ -111,7 +115,8 @@ impl Outbox {
             return Err(error);
         }
         open.length += bytes.len() as u64;
-        (self.number, self.position) = (number, position);
+        self.number = number;
+        self.position = position;
         Ok(number)
     }
 
@@ -119,10 +124,12 @@ impl Outbox {
     /// `clock_jump`.
     pub(super) fn remove_old(&self, clock_jump: Duration) -> io::Result<()> {
         let folder = self.journal.join(FOLDER);
-        let (files, acknowledged) = (files(&folder)?, acknowledged(&folder).min(self.number.saturating_sub(1)));
+        let files = files(&folder)?;
+        let acknowledged = acknowledged(&folder).min(self.number.saturating_sub(1));
         let mut bytes = 0;
         for pair in files.windows(2).rev() {
-            let (path, last) = (path(&folder, pair[0]), pair[1] - 1);
+            let path = path(&folder, pair[0]);
+            let last = pair[1] - 1;
             let facts = fs::metadata(&path)?;
             bytes += facts.len();
             if last <= acknowledged && (bytes > KEPT_BYTES || facts.modified()?.elapsed().is_ok_and(|age| age > KEPT_FOR + clock_jump)) {
@@ -164,7 +171,8 @@ fn path(folder: &Path, first: u64) -> PathBuf {
 
 /// The whole entries of a file. One that a crash has torn was never sent.
 fn read(folder: &Path, first: u64) -> io::Result<Vec<UsageOutboxEntry>> {
-    let (mut file, mut entries) = (BufReader::new(File::open(path(folder, first))?), Vec::new());
+    let mut file = BufReader::new(File::open(path(folder, first))?);
+    let mut entries = Vec::new();
     while let Frame::Whole { payload, .. } = frame::read(&mut file)? {
         entries.push(UsageOutboxEntry::decode(payload.as_slice()).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?);
     }

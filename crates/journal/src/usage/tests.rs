@@ -32,8 +32,10 @@ fn collect(directory: &Path, end: Position, is_wanted: bool) -> Arc<Unsent> {
     let progress = Arc::new(Progress::default());
     progress.advance(end);
     progress.end();
-    let (metrics, clock) = (LedgerMetrics::register(&Registry::new()).unwrap(), Clock::start());
-    let (region, edge) = ("eu".to_owned(), "edge".to_owned());
+    let metrics = LedgerMetrics::register(&Registry::new()).unwrap();
+    let clock = Clock::start();
+    let region = "eu".to_owned();
+    let edge = "edge".to_owned();
     Collector { unsent: Arc::clone(&unsent), start: Start::OwnTotals, region, edge, progress, metrics, clock }
         .spawn()
         .unwrap()
@@ -52,7 +54,8 @@ fn requests(batches: &[UsageBatch]) -> Vec<u64> {
 #[test]
 fn every_record_is_in_one_batch_over_restarts_and_waits_until_it_is_acknowledged() {
     let folder = tempfile::tempdir().unwrap();
-    let (directory, mut totals) = (folder.path(), Rollups::default());
+    let directory = folder.path();
+    let mut totals = Rollups::default();
     (0..7).for_each(|_| totals.add(&record()));
     checkpoint::replace(directory, &checkpoint::encode(&totals, Requests::default(), serve(directory, 7), 0)).unwrap();
     assert!(!collect(directory, serve(directory, 1), false).has_begun() && !outbox::exists(directory), "before the upgrade is finalized");

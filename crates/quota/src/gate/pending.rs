@@ -84,7 +84,8 @@ mod tests {
     async fn whoever_waits_waits_for_those_of_before_and_for_no_later_one() {
         let settlements = Arc::new(PendingSettlements::default());
         settlements.confirmed().await;
-        let (first, second) = (settlements.begin(), settlements.begin());
+        let first = settlements.begin();
+        let second = settlements.begin();
         let soon = std::time::Duration::from_millis(1);
         assert!(tokio::time::timeout(soon, settlements.confirmed()).await.is_err(), "patience ends");
         let later = settlements.begin();

@@ -185,7 +185,8 @@ async fn the_file_is_written_every_two_seconds_while_rates_are_used() {
 #[tokio::test]
 async fn a_file_that_cannot_be_used_is_set_aside_and_rates_begin_anew() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, aside) = (folder.path().join("rates"), folder.path().join("rates.unusable"));
+    let path = folder.path().join("rates");
+    let aside = folder.path().join("rates.unusable");
     let clock = Arc::new(ManualClock(AtomicU64::new(NOON)));
     let limits = set(&[Limit::new(Scope::Key, Dimension::RequestsPerMinute, 6)]);
     let store = MemoryStore::open(&path, clock.clone());

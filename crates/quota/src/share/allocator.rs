@@ -147,7 +147,8 @@ impl Allocator {
     /// The declaration has changed.
     pub fn set_amount(&mut self, amount: u64, regions: &[Arc<str>], now: Micros) {
         if self.amount != amount || self.regions != regions {
-            (self.amount, self.regions) = (amount, regions.to_vec());
+            self.amount = amount;
+            self.regions = regions.to_vec();
             self.allot(now);
         }
     }
@@ -186,7 +187,8 @@ impl Allocator {
         // An edge that is a cell of its own has its part of the region's floor, besides what is free.
         let free = self.free_for(member.cell, now) + if member.cell == member.region { 0 } else { floor };
         let quiet = now < self.quiet.until;
-        let (amount, lease) = (self.amount, counted(SHARE_LEASE));
+        let amount = self.amount;
+        let lease = counted(SHARE_LEASE);
         // The cell is always found: it was made above.
         let Some(cell) = self.cells.get_mut(member.cell) else { return Assign::default() };
         // In the time of silence the target is what an edge has proved to hold, which was within the limit. What is free is not known yet.
@@ -341,7 +343,9 @@ pub(super) const fn counted(lease: Micros) -> Micros {
 /// A moving average: after `SMOOTHING` the new value counts whole.
 fn blend(old: u64, new: u64, passed: Micros) -> u64 {
     let passed = passed.min(SMOOTHING);
-    let (old, new, passed) = (u128::from(old), u128::from(new), u128::from(passed));
+    let old = u128::from(old);
+    let new = u128::from(new);
+    let passed = u128::from(passed);
     let whole = u128::from(SMOOTHING);
     u64::try_from((old * (whole - passed) + new * passed).div_ceil(whole)).unwrap_or(u64::MAX)
 }

@@ -121,10 +121,12 @@ impl BudgetAllocator {
     pub fn agreed(&mut self, cell: &str, total: u64) {
         let Some(cell) = self.cells.get_mut(cell) else { return };
         let grows = total > cell.granted;
-        (cell.granted, cell.usable) = (total, total);
+        cell.granted = total;
+        cell.usable = total;
         if grows {
             self.sequence += 1;
-            (cell.announced, cell.sequence) = (total, self.sequence);
+            cell.announced = total;
+            cell.sequence = self.sequence;
         }
     }
 
@@ -162,7 +164,9 @@ impl BudgetAllocator {
         let free = self.free();
         let starving = free == 0 && self.cells.iter().any(|(other, cell)| **other != *name && cell.lacks());
         let Some(cell) = self.cells.get_mut(name) else { return };
-        let (used, wanted, active) = (cell.spent(), cell.wanted(), cell.is_active());
+        let used = cell.spent();
+        let wanted = cell.wanted();
+        let active = cell.is_active();
         let need = used.saturating_add(wanted);
         let ahead = if active && !starving { slack } else { 0 };
         let desired = need.saturating_add(ahead);
@@ -170,18 +174,22 @@ impl BudgetAllocator {
             // Half of what was granted ahead is used.
             if desired <= cell.usable {
                 self.sequence += 1;
-                (cell.announced, cell.sequence) = (desired, self.sequence);
+                cell.announced = desired;
+                cell.sequence = self.sequence;
             } else {
                 // An amount that was already asked for is not lowered before it is known whether it was agreed on.
                 cell.asked = cell.asked.max(desired.min(cell.holds().saturating_add(free)));
                 if cell.announced < cell.usable {
                     self.sequence += 1;
-                    (cell.announced, cell.sequence) = (cell.usable, self.sequence);
+                    cell.announced = cell.usable;
+                    cell.sequence = self.sequence;
                 }
             }
         } else if cell.announced > need.saturating_add(ahead.saturating_mul(2)) && cell.asked <= cell.granted {
             self.sequence += 1;
-            (cell.announced, cell.asked, cell.sequence) = (desired, desired, self.sequence);
+            cell.announced = desired;
+            cell.asked = desired;
+            cell.sequence = self.sequence;
         }
     }
 

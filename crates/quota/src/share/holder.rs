@@ -78,7 +78,10 @@ impl Holder {
             // A larger assignment that comes before a smaller one is confirmed must wait, too.
             self.confirms_at = now.saturating_add(CONFIRM_AFTER);
         }
-        (self.sequence, self.amount, self.floor, self.until) = (assign.sequence, assign.amount, assign.floor, until);
+        self.sequence = assign.sequence;
+        self.amount = assign.amount;
+        self.floor = assign.floor;
+        self.until = until;
         if less { Taken::Less } else { Taken::More }
     }
 

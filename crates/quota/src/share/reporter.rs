@@ -202,7 +202,8 @@ impl Held {
         // A budget is in use for a while after the last request.
         let in_use = self.share.kind() == Shared::Budget && self.is_in_use(now);
         let demand = demand.max(u64::from(in_use));
-        (self.asked, self.reported) = (asked, Some(now));
+        self.asked = asked;
+        self.reported = Some(now);
         let report = ShareReport { demand, wanted: self.share.wanted(), spent: self.spent, ..report };
         Due { name: self.share.name().in_period(self.period), share: Arc::clone(&self.share), report }
     }

@@ -280,7 +280,8 @@ async fn what_was_spent_of_a_lost_slice_counts_once_also_while_a_request_of_it_r
     let store = Arc::new(RedisStore::new(options(server.address())).unwrap());
     let limits = set("acme", &[Limit::new(Scope::Key, Dimension::Spend(Window::Month), 1_000 * DOLLAR)], StoreDown::Local);
     with_gate(store.clone(), true, async |gate| {
-        let (mut spent, mut running) = (0, None);
+        let mut spent = 0;
+        let mut running = None;
         wait_async("a slice to be spent from", async || {
             let reservation = allowed(gate.reserve(&request(&limits, 1_000)).await);
             if running.is_none() && reservation.mode == Mode::Slice {
@@ -500,12 +501,11 @@ async fn a_cluster_slot_that_moves_under_load_counts_everything_once() {
         let moves = async {
             tokio::time::sleep(Duration::from_millis(300)).await;
             for round in 0..3 {
-                let (from, to) = ((owner + round) % 3, (owner + round + 1) % 3);
+                let from = (owner + round) % 3;
+                let to = (owner + round + 1) % 3;
                 // Nodes tell each other who owns a slot now and then; until then the last round's news may not be everywhere.
-                let (importing, migrating) = (
-                    ["CLUSTER", "SETSLOT", &slot_text, "IMPORTING", &ids[from]],
-                    ["CLUSTER", "SETSLOT", &slot_text, "MIGRATING", &ids[to]],
-                );
+                let importing = ["CLUSTER", "SETSLOT", &slot_text, "IMPORTING", &ids[from]];
+                let migrating = ["CLUSTER", "SETSLOT", &slot_text, "MIGRATING", &ids[to]];
                 let mut refused = 0;
                 while let Err(error) = nodes[to].ask(&importing).and_then(|_| nodes[from].ask(&migrating)) {
                     refused += 1;
@@ -561,7 +561,9 @@ async fn tls_with_a_client_certificate_and_an_acl_user() {
         path.to_str().unwrap().to_owned()
     };
     let (certificate, key) = leaf("localhost");
-    let (ca, certificate, key) = (write("ca", &root.pem()), write("cert", &certificate), write("key", &key));
+    let ca = write("ca", &root.pem());
+    let certificate = write("cert", &certificate);
+    let key = write("key", &key);
     let port = free_port();
     let tls_port = port.to_string();
     let mut arguments = vec!["--tls-port", &tls_port, "--tls-ca-cert-file", &ca, "--tls-cert-file", &certificate, "--tls-key-file", &key];

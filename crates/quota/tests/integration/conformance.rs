@@ -197,7 +197,8 @@ impl<'a> History<'a> {
     }
 
     async fn reserve_slices(&mut self, what: &str) {
-        let (least, mut want) = (self.usage(), self.usage());
+        let least = self.usage();
+        let mut want = self.usage();
         want.requests = self.random.u32(1..60);
         let lifetime = Duration::from_secs(self.random.u64(60..1_200));
         let slots = self.random.u32(1..5);

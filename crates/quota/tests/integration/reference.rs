@@ -321,7 +321,9 @@ impl Reference {
                 (monday, monday + 7)
             }
             Window::Month => {
-                let (mut first, mut year, mut month) = (0, 1970, 0);
+                let mut first = 0;
+                let mut year = 1970;
+                let mut month = 0;
                 loop {
                     let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
                     let length = [31, 28 + i128::from(leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month];
@@ -331,7 +333,8 @@ impl Reference {
                     first += length;
                     month += 1;
                     if month == 12 {
-                        (year, month) = (year + 1, 0);
+                        year = year + 1;
+                        month = 0;
                     }
                 }
             }

@@ -215,7 +215,8 @@ impl World {
     }
 
     fn report(&mut self, index: usize, at: u64) {
-        let (spent, leader) = (self.spent(&self.edges[index].cell), self.leaders.len() - 1);
+        let spent = self.spent(&self.edges[index].cell);
+        let leader = self.leaders.len() - 1;
         // Some control nodes still believe the home before.
         let leader = if leader > 0 && at < self.leaders[leader - 1].acts_until && self.random.bool() { leader - 1 } else { leader };
         let edge = &mut self.edges[index];
@@ -295,10 +296,12 @@ fn seeds(default: u64) -> std::ops::Range<u64> {
 
 #[test]
 fn shares_never_exceed_the_limit_and_follow_demand_when_the_faults_end() {
-    let (mut changes, mut prolonged) = (0, 0);
+    let mut changes = 0;
+    let mut prolonged = 0;
     for seed in seeds(100) {
         let mut world = World::new(seed, Shared::Rate);
-        let (mut at, end) = (0, 120_000 * MS);
+        let mut at = 0;
+        let end = 120_000 * MS;
         while at < end {
             world.step(at);
             let sum = world.in_use(at);
@@ -435,7 +438,8 @@ fn grants_never_exceed_the_budget_whatever_is_spent_where() {
     let mut used = 0.0;
     for seed in seeds(100) {
         let mut world = World::new(seed, Shared::Budget);
-        let (calm, end) = (40_000, 60_000);
+        let calm = 40_000;
+        let end = 60_000;
         for ms in 0..end {
             let at = ms * MS;
             if ms == calm {

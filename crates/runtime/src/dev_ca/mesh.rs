@@ -112,7 +112,8 @@ impl MeshCa {
     pub fn open(dir: &Path) -> Result<Self, MeshCaError> {
         let (cert_path, key_path) = paths(dir);
         let read = |path: &Path| fs::read_to_string(path).map_err(|source| MeshCaError::Missing { dir: dir.to_owned(), source });
-        let (cert_pem, key_pem) = (read(&cert_path)?, read(&key_path)?);
+        let cert_pem = read(&cert_path)?;
+        let key_pem = read(&key_path)?;
         let unusable = |path: &Path, problem: String| MeshCaError::Unusable { path: path.to_owned(), problem };
         let key = KeyPair::from_pem(&key_pem).map_err(|error| unusable(&key_path, format!("not a private key: {error}")))?;
         let described = describe(&cert_path)?;

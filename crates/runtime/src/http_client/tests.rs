@@ -97,7 +97,9 @@ async fn an_https_request_is_never_sent_in_plain_text() {
 #[tokio::test]
 async fn tls_requires_a_trusted_certificate_for_the_host() {
     let certificate = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
-    let (right, other_issuer, other_name) = (certificate("127.0.0.1"), certificate("127.0.0.1"), certificate("localhost"));
+    let right = certificate("127.0.0.1");
+    let other_issuer = certificate("127.0.0.1");
+    let other_name = certificate("localhost");
     for (served, trusted, accepted) in [(&right, &right, true), (&right, &other_issuer, false), (&other_name, &other_name, false)] {
         let ca = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&ca, trusted.cert.pem()).unwrap();

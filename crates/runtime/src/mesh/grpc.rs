@@ -107,7 +107,9 @@ impl Service<Uri> for Connector {
 
     /// The URI is the same for all channels and is not used: the connector knows whom to dial.
     fn call(&mut self, _: Uri) -> Self::Future {
-        let (dial, address, expect) = (Arc::clone(&self.dial), Arc::clone(&self.address), self.expect.clone());
+        let dial = Arc::clone(&self.dial);
+        let address = Arc::clone(&self.address);
+        let expect = self.expect.clone();
         Box::pin(async move { dial.dial(&address, expect).await.map(TokioIo::new) })
     }
 }

@@ -110,7 +110,8 @@ impl Identity {
             report.replaced.push(info);
         }
         if trust_changed {
-            let (listed, retired) = (trust.listed.len(), trust.retired.len());
+            let listed = trust.listed.len();
+            let retired = trust.retired.len();
             tracing::info!(authorities = listed, retired, "the authorities of the mesh changed");
         }
         if trust_changed || leaf.is_some() {

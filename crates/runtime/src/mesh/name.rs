@@ -122,7 +122,11 @@ impl FromStr for MeshName {
         let rest = text.strip_prefix("spiffe://").ok_or_else(shape)?;
         let mut parts = rest.split('/');
         let mut next = || parts.next().ok_or_else(shape);
-        let (trust, word, region, role, name) = (next()?, next()?, next()?, next()?, next()?);
+        let trust = next()?;
+        let word = next()?;
+        let region = next()?;
+        let role = next()?;
+        let name = next()?;
         if word != "region" || parts.next().is_some() {
             return Err(shape());
         }

@@ -111,7 +111,8 @@ mod tests {
         let tasks = Tasks::new();
         assert_eq!(talk(&Security::Plain, &Security::Plain, &tasks).await, None);
 
-        let (dir, clock) = (tempfile::tempdir().unwrap(), Clock::start());
+        let dir = tempfile::tempdir().unwrap();
+        let clock = Clock::start();
         let ca = MeshCa::create(dir.path(), "mesh.test", false, clock.unix_seconds()).unwrap();
         let secured = |role: Role| {
             let name = MeshName::new("mesh.test", "eu", role, role.as_str()).unwrap();
@@ -119,7 +120,8 @@ mod tests {
             let issued = ca.issue(&dir.path().join(role.as_str()), &name, &options, clock.unix_seconds()).unwrap();
             Security::mtls(issued.files, &Registry::new(), clock, &tasks).unwrap()
         };
-        let (control, edge) = (secured(Role::Control), secured(Role::Edge));
+        let control = secured(Role::Control);
+        let edge = secured(Role::Edge);
         assert_eq!(talk(&control, &edge, &tasks).await.as_ref(), edge.name());
         tasks.close(LONG).await.unwrap();
     }

@@ -232,7 +232,8 @@ fn parse<K>(
     kind: &str,
     make: impl Fn(&str, &[u8; KEY]) -> Option<K>,
 ) -> Result<(BTreeMap<String, K>, String), KekError> {
-    let (mut keks, mut current) = (BTreeMap::new(), None);
+    let mut keks = BTreeMap::new();
+    let mut current = None;
     for (number, line) in text.lines().enumerate() {
         let line = line.trim();
         if line.is_empty() || line.starts_with('#') {

@@ -246,7 +246,8 @@ mod tests {
     fn a_new_key_is_asked_for_when_it_is_needed_and_a_source_that_is_away_takes_nothing_away() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("answer");
-        let (old, new) = (Kek::generate("old").unwrap(), Kek::generate("new").unwrap());
+        let old = Kek::generate("old").unwrap();
+        let new = Kek::generate("new").unwrap();
         let by_old = old.public().seal(PLACE, &"one".into()).unwrap();
         let by_new = new.public().seal(PLACE, &"two".into()).unwrap();
         std::fs::write(&path, old.to_line().expose_secret()).unwrap();

@@ -56,7 +56,8 @@ fn another_key_of_the_same_name_opens_nothing_and_a_missing_one_is_named() {
 #[test]
 fn equal_values_do_not_look_equal() {
     let keyring = keyring("k1");
-    let (one, other) = (seal(&keyring, "same"), seal(&keyring, "same"));
+    let one = seal(&keyring, "same");
+    let other = seal(&keyring, "same");
     assert_ne!(one.ciphertext, other.ciphertext);
     assert_ne!(one.wrapped_dek, other.wrapped_dek);
     assert_ne!(one.nonce, other.nonce);
@@ -74,7 +75,8 @@ fn nothing_secret_is_printed() {
 
 #[test]
 fn key_files_read_back_with_the_first_key_current() {
-    let (new, old) = (Kek::generate("2027-01").unwrap(), Kek::generate("2026-07").unwrap());
+    let new = Kek::generate("2027-01").unwrap();
+    let old = Kek::generate("2026-07").unwrap();
     let sealed = old.public().seal(PLACE, &SecretString::from("v")).unwrap();
     let text = format!("# keys of the mesh\n{}\n\n  {}\n", new.to_line().expose_secret(), old.to_line().expose_secret());
     let keyring = Keyring::read(file(&text).path()).unwrap();
@@ -137,8 +139,10 @@ proptest! {
 
     #[test]
     fn rotation_keeps_values_and_touches_no_ciphertext(value in "\\PC{1,100}") {
-        let (old, new) = (Kek::generate("old").unwrap(), Kek::generate("new").unwrap());
-        let (old, new) = (Keyring::of(old), Keyring::of(new));
+        let old = Kek::generate("old").unwrap();
+        let new = Kek::generate("new").unwrap();
+        let old = Keyring::of(old);
+        let new = Keyring::of(new);
         let sealed = seal(&old, &value);
         let rewrapped = old.rewrap(PLACE, &sealed, new.current().unwrap().public()).unwrap();
         prop_assert_eq!(&rewrapped.kek_id, "new");

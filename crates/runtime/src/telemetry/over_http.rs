@@ -37,7 +37,9 @@ impl SpanExporter for HttpExporter {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         let body = ExportTraceServiceRequest { resource_spans: group_spans_by_resource_and_scope(batch, &self.resource) };
         let mut request = Request::new(body.encode_to_vec().into());
-        (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) = (http::Method::POST, self.uri.clone(), self.headers.clone());
+        *request.method_mut() = http::Method::POST;
+        *request.uri_mut() = self.uri.clone();
+        *request.headers_mut() = self.headers.clone();
         let status = self.client.send(request).await.map_err(|error| OTelSdkError::InternalFailure(error.to_string()))?.status();
         if status.is_success() {
             Ok(())

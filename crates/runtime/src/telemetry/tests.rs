@@ -71,7 +71,8 @@ fn spans(registry: &Registry, result: &str) -> u64 {
 
 #[tokio::test]
 async fn what_is_queued_at_the_stop_still_reaches_the_collector() {
-    let (server, exporting) = (Tasks::new(), Tasks::new());
+    let server = Tasks::new();
+    let exporting = Tasks::new();
     let (address, mut bodies) = collector(&server).await;
     let registry = Registry::new();
     let telemetry = Telemetry::start(&config(address), &registry, &exporting).unwrap();
@@ -95,7 +96,8 @@ async fn what_is_queued_at_the_stop_still_reaches_the_collector() {
 
 #[tokio::test]
 async fn spans_of_the_log_take_the_same_road() {
-    let (server, exporting) = (Tasks::new(), Tasks::new());
+    let server = Tasks::new();
+    let exporting = Tasks::new();
     let (address, mut bodies) = collector(&server).await;
     let everything = TelemetryConfig { sample_ratio: 1.0, ..config(address) };
     let telemetry = Telemetry::start(&everything, &Registry::new(), &exporting).unwrap();
@@ -128,7 +130,8 @@ async fn an_unreachable_collector_is_logged_once() {
     let lines = tracing_subscriber::fmt::layer().with_writer(std::sync::Arc::new(log.reopen().unwrap()));
     let _subscriber = tracing::subscriber::set_default(tracing_subscriber::registry().with(lines));
     let closed = TcpListener::bind(("127.0.0.1", 0)).await.unwrap().local_addr().unwrap();
-    let (tasks, registry) = (Tasks::new(), Registry::new());
+    let tasks = Tasks::new();
+    let registry = Registry::new();
     let telemetry = Telemetry::start(&config(closed), &registry, &tasks).unwrap();
     let mut random = fastrand::Rng::with_seed(6);
     for failed in 1..=2 {

@@ -62,7 +62,8 @@ pub(crate) fn leaf_facts(path: &Path, leaf: &CertificateDer<'_>) -> Result<LeafF
     let (_, parsed) = X509Certificate::from_der(leaf).map_err(|error| content(path, format!("not an X.509 certificate: {error}")))?;
     let not_after = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
     let alternatives = parsed.subject_alternative_name().map_err(|error| content(path, format!("subject alternative names: {error}")))?;
-    let (mut names, mut uris) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut uris = Vec::new();
     for name in alternatives.map(|extension| extension.value.general_names.as_slice()).unwrap_or_default() {
         match name {
             GeneralName::DNSName(dns) => names.push(dns.to_ascii_lowercase()),

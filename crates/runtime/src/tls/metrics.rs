@@ -99,7 +99,8 @@ impl Collector for CertificateCollector {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let now = self.clock.unix_seconds() as f64;
-        let (mut replaced, mut refused) = (0, 0);
+        let mut replaced = 0;
+        let mut refused = 0;
         for watched in &self.watched {
             for certificate in watched.certificates() {
                 let path = certificate.path.to_string_lossy();

@@ -37,7 +37,8 @@ impl Supplied {
 
     /// For a file with `catalog: shipped` and these providers, models and endpoints. Other kinds make no difference.
     pub fn of_resources<'r>(resources: impl IntoIterator<Item = (Kind, &'r str, Value)>) -> Self {
-        let (mut file, mut endpoints) = (json!({ "catalog": "shipped" }), Vec::new());
+        let mut file = json!({ "catalog": "shipped" });
+        let mut endpoints = Vec::new();
         for (kind, name, spec) in resources {
             if kind == Kind::Endpoint {
                 endpoints.push(spec);

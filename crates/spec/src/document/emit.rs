@@ -13,7 +13,8 @@ fn block(value: &Value, indent: usize, out: &mut String) {
     let fields = value.as_object().into_iter().flatten().map(|(key, value)| (format!("{}:", scalar(key)), value));
     let items = value.as_array().into_iter().flatten().map(|item| ("-".to_owned(), item));
     for (lead, value) in fields.chain(items) {
-        let (lead, line) = (format!("{:indent$}{lead}", ""), flow(value));
+        let lead = format!("{:indent$}{lead}", "");
+        let line = flow(value);
         let is_collection = (value.is_object() || value.is_array()) && line.len() > 2;
         if !is_collection || (indent > 0 && lead.len() + line.len() < WIDTH) {
             out.push_str(&format!("{lead} {line}\n"));

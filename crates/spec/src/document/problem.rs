@@ -189,7 +189,8 @@ impl Report {
             Some((other, _)) => (primary.start.min(other.start), primary.end.max(other.end)),
             None => (primary.start, primary.end),
         };
-        let (first, last) = (line_of(first), line_of(last));
+        let first = line_of(first);
+        let last = line_of(last);
         let start = lines[first];
         let text = &source.text[start..lines.get(last + 1).copied().unwrap_or(source.text.len())];
         let within = |range: std::ops::Range<usize>| range.start - start..range.end - start;

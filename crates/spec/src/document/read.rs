@@ -99,7 +99,8 @@ pub fn read_file(path: &Path) -> Result<String, Box<Report>> {
     }
     let bytes = std::fs::read(path).map_err(|error| unreadable(format!("cannot read {name}: {error}")))?;
     text_file::decode(bytes).map_err(|error| {
-        let (message, remedy) = (error.to_string(), error.remedy());
+        let message = error.to_string();
+        let remedy = error.remedy();
         let end = error.text[error.at..].chars().next().map_or(error.at, |first| error.at + first.len_utf8());
         report(error.text, error.at..end, message, remedy)
     })

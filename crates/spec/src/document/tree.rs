@@ -182,7 +182,8 @@ impl Node {
 
     /// Key path of the value with this number.
     pub(super) fn path_to(&self, number: u32) -> String {
-        let (mut path, mut node) = (String::new(), self);
+        let mut path = String::new();
+        let mut node = self;
         while node.number < number {
             // The value is inside the last item whose number is not greater.
             match &node.value {

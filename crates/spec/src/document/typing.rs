@@ -22,7 +22,8 @@ pub(super) fn look_alike(text: &str, span: &Span) -> Option<Problem> {
 pub(super) fn decimal_comma(before: &mut Node, key: &Node, value: &Node, text: &str) -> Option<Problem> {
     let digits =
         |node: &Node| node.text().filter(|text| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())).map(str::to_owned);
-    let (whole, fraction) = (digits(before)?, digits(key)?);
+    let whole = digits(before)?;
+    let fraction = digits(key)?;
     let between = text.get(before.span.range().end..key.span.range().start)?;
     if between != "," || !value.is_null() || !value.span.range().is_empty() {
         return None;

@@ -175,7 +175,8 @@ impl Validator<'_> {
         let client = match (&raw.cert, &raw.key) {
             (None, None) => None,
             (Some(cert), Some(key)) => {
-                let (cert, key) = (self.pem(cert, place.get("cert")), self.pem(key, place.get("key")));
+                let cert = self.pem(cert, place.get("cert"));
+                let key = self.pem(key, place.get("key"));
                 cert.zip(key.and_then(|key| String::from_utf8(key).ok()).map(SecretString::from))
             }
             _ => {

@@ -179,7 +179,8 @@ impl Validator<'_> {
             self.error(place.get("region"), "an empty region", "leave the key out when it is unknown");
         }
 
-        let (provider, model) = (provider?, model?);
+        let provider = provider?;
+        let model = model?;
         let upstream_model = if place.is_set("upstream_model") { raw.upstream_model.clone() } else { without_author(&model).to_owned() };
         if let Some(region) = &raw.region {
             self.endpoint_region(region, &upstream_model, place.get("region"));
@@ -226,7 +227,8 @@ impl Validator<'_> {
 
     fn endpoint_region(&mut self, region: &str, upstream_model: &str, place: Place<'_>) {
         if is_within(region, "eu") != is_within_by_name(region, "eu") {
-            let (country, verb) = (country_of(region).unwrap_or_default(), if is_within(region, "eu") { "admits" } else { "excludes" });
+            let country = country_of(region).unwrap_or_default();
+            let verb = if is_within(region, "eu") { "admits" } else { "excludes" };
             let help = "0.1.0 went by the name and did the opposite; see docs/guides/clouds.md";
             self.warning(place, format!("`{region}` is in {country}, so `data_region: eu` {verb} this endpoint"), help);
         }

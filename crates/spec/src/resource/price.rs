@@ -253,14 +253,16 @@ impl Convert<Vec<(Box<str>, Rate)>> for Units {
 
 impl Convert<u32> for Discount {
     fn convert(self) -> Result<u32, String> {
-        let (Self(Decimal(text)), help) = (self, "write 0 to 1 with at most six decimals: `0.25` is a quarter off");
+        let Self(Decimal(text)) = self;
+        let help = "write 0 to 1 with at most six decimals: `0.25` is a quarter off";
         parts_per_million(&text).filter(|ppm| *ppm <= 1_000_000).ok_or_else(|| format!("discount `{text}` is not a share\n{help}"))
     }
 }
 
 impl Convert<u32> for Multiplier {
     fn convert(self) -> Result<u32, String> {
-        let (Self(Decimal(text)), help) = (self, "write a number above 0, up to 100, with at most six decimals: `1.1` adds 10 %");
+        let Self(Decimal(text)) = self;
+        let help = "write a number above 0, up to 100, with at most six decimals: `1.1` adds 10 %";
         let ppm = parts_per_million(&text).filter(|ppm| (1..=100_000_000).contains(ppm));
         ppm.ok_or_else(|| format!("multiplier `{text}` is out of range\n{help}"))
     }

@@ -61,7 +61,8 @@ mod tests {
     #[test]
     fn a_missing_flag_is_no_denial() {
         let entry = |flag| Entry { supports_function_calling: flag, supports_vision: flag, ..Entry::default() };
-        let (yes, no) = (Some(true), Some(false));
+        let yes = Some(true);
+        let no = Some(false);
         for (own, others, tools, images) in [
             (None, &[][..], true, false),
             (None, &[yes, None], true, true),

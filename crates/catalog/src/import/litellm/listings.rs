@@ -62,7 +62,8 @@ fn candidates(entries: &BTreeMap<String, Box<RawValue>>) -> Vec<Candidate<'_>> {
     let mut found = Vec::new();
     for (id, raw) in entries {
         let Ok(entry) = serde_json::from_str::<Entry>(raw.get()) else { continue };
-        let (theirs, id) = (entry.list(), entry.upstream(id));
+        let theirs = entry.list();
+        let id = entry.upstream(id);
         for (provider, rules) in &RULES.providers {
             let Some(list) = rules.lists.iter().position(|list| list == theirs) else { continue };
             if matches!(entry.mode.as_deref(), Some("chat" | "responses" | "embedding" | "rerank")) && RULES.takes(rules, id) {
@@ -121,7 +122,8 @@ impl Candidate<'_> {
             settings["max_output"] = max_output.into();
             // These models reserve room for the response, and the list gives what is left.
             if model.starts_with("openai/") && matches!(max_input, 272_000 | 922_000) {
-                (settings["context_length"], settings["max_input"]) = ((max_input + max_output).into(), max_input.into());
+                settings["context_length"] = (max_input + max_output).into();
+                settings["max_input"] = max_input.into();
             }
         }
         if let Some(quantization) = self.spelling.quantization {

@@ -24,12 +24,14 @@ impl Spelling {
         let (mut scope, upstream) = id.split_once('/').filter(|(zone, _)| super::is_zone(zone)).unwrap_or(("", id));
         let lower = upstream.to_lowercase();
         let mut segments = lower.rsplit('/');
-        let (mut name, mut author) = (segments.next().unwrap_or_default(), segments.next());
+        let mut name = segments.next().unwrap_or_default();
+        let mut author = segments.next();
         if provider.starts_with("amazon-bedrock") {
             // `eu.anthropic.claude-haiku-4-5-20251001-v1:0`
             for profile in PROFILES.iter().map(|(profile, _)| *profile).chain(["global"]) {
                 if let Some(rest) = name.strip_prefix(profile).and_then(|rest| rest.strip_prefix('.')) {
-                    (name, scope) = (rest, if scope.is_empty() { profile } else { scope });
+                    name = rest;
+                    scope = if scope.is_empty() { profile } else { scope };
                 }
             }
             (author, name) = name.split_once('.').map_or((None, name), |(author, name)| (Some(author), name));
@@ -42,7 +44,8 @@ impl Spelling {
         let quantization = ["fp8", "fp16", "bf16", "nvfp4", "int8"].into_iter().find(|format| name.rsplit('-').next() == Some(format));
         let name = quantization.map_or(name, |format| name[..name.len() - format.len()].trim_end_matches('-'));
         let (name, date) = without_date(name);
-        let (author, name) = (RULES.author(author, name).map(str::to_owned), with_dots(name));
+        let author = RULES.author(author, name).map(str::to_owned);
+        let name = with_dots(name);
         Spelling { upstream: upstream.to_owned(), scope: scope.to_owned(), author, name, quantization, date }
     }
 }

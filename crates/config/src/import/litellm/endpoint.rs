@@ -65,7 +65,8 @@ impl<'a> Deployment<'_, 'a> {
             && !account.is_own_server()
             && let Some(offer) = catalog.elsewhere(account, name)
         {
-            let (model, vendor) = (model_of(&offer.endpoint), offer.endpoint["provider"].as_str().unwrap_or_default());
+            let model = model_of(&offer.endpoint);
+            let vendor = offer.endpoint["provider"].as_str().unwrap_or_default();
             self.note(Outcome::Todo, &format!("has the prices of `{model}` at `{vendor}`: compare its `prices` with what you pay"));
             Source::Elsewhere(offer)
         } else {
@@ -130,13 +131,15 @@ impl<'a> Deployment<'_, 'a> {
             let own = whole(self.info.and_then(|info| self.cx.source.take(info, key)));
             own.map(|own| own.or(known.in_price_list(key).as_u64().filter(|tokens| *tokens > 0)))
         };
-        let (input, either) = (of_info("max_input_tokens")?, of_info("max_tokens")?);
+        let input = of_info("max_input_tokens")?;
+        let either = of_info("max_tokens")?;
         let output = of_info("max_output_tokens")?.or(either.filter(|_| input.is_some())).or(endpoint["max_output"].as_u64());
         let listed = endpoint["context_length"].as_u64();
         if let Some(input) = input {
             // LiteLLM limits only the prompt, so the context has room for a response beyond it.
             let room = if kind.is_null() { output.unwrap_or(input.min(UNKNOWN_OUTPUT)) } else { output.unwrap_or(0) };
-            (endpoint["context_length"], endpoint["max_input"]) = (input.saturating_add(room).into(), input.into());
+            endpoint["context_length"] = input.saturating_add(room).into();
+            endpoint["max_input"] = input.into();
         } else if listed.is_none() {
             endpoint["context_length"] = either.unwrap_or(UNKNOWN_CONTEXT).into();
         }
@@ -196,7 +199,8 @@ fn prices_of(output: &Value) -> impl Iterator<Item = (&'static str, &'static str
 
 /// Whether there is a price for what this kind of model mainly charges.
 fn is_complete(prices: &Value, output: &Value) -> bool {
-    let (has, has_unit) = (|name: &str| !prices[name].is_null(), |name: &str| !prices["units"][name].is_null());
+    let has = |name: &str| !prices[name].is_null();
+    let has_unit = |name: &str| !prices["units"][name].is_null();
     match output[0].as_str() {
         None => has("prompt") && has("completion"),
         Some("image") => has_unit("output_images") || has_unit("image_output_tokens"),

@@ -22,7 +22,8 @@ pub(super) struct Guardrails {
 
 impl Guardrails {
     pub(super) fn read(cx: &Context<'_>, providers: &mut Providers) -> Guardrails {
-        let (mut guardrails, mut failed) = (Guardrails::default(), Vec::new());
+        let mut guardrails = Guardrails::default();
+        let mut failed = Vec::new();
         for node in cx.source.list(&cx.source.root, "guardrails") {
             let name = cx.source.take(node, "guardrail_name").and_then(Node::text).filter(|name| !name.is_empty()).unwrap_or("guardrail");
             if let Err(reason) = guardrails.add(cx, (name, node), providers) {
@@ -76,7 +77,8 @@ impl Guardrails {
         };
         let service = service.map(|service| providers.add(name, service)).transpose()?;
         for entry in &mut entries {
-            (entry["scan"], entry["service"]) = (scan.into(), service.clone().into());
+            entry["scan"] = scan.into();
+            entry["service"] = service.clone().into();
             *entry = without_empty(entry.take());
         }
         let checked: Map<String, Value> = entries.iter().enumerate().map(|(at, entry)| (format!("g{at}"), entry.clone())).collect();
@@ -108,7 +110,8 @@ fn presidio(params: &Params<'_, '_>) -> Result<Vec<Value>, String> {
     let entries = ["BLOCK", "MASK"].into_iter().filter_map(|action| {
         let names: Vec<&String> = entities.iter().filter(|(_, wanted)| *wanted == action).map(|(name, _)| name).collect();
         let mut entry = common.clone();
-        (entry["action"], entry["entities"]) = (action.to_ascii_lowercase().into(), json!(names));
+        entry["action"] = action.to_ascii_lowercase().into();
+        entry["entities"] = json!(names);
         (!names.is_empty()).then_some(entry)
     });
     Ok(entries.collect())

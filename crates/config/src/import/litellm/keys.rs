@@ -63,7 +63,8 @@ impl<'a> Keys<'a> {
             note(Outcome::Todo, "the master key is short enough to be guessed from its digest: replace `master-key` by `tidegate key new`");
         }
         note(Outcome::Changed, "the master key became `master-key`, which calls models and manages nothing; only its digest was copied");
-        let (digest, organisation) = (format!("sha256:{}", sha256(key)), self.default_organisation());
+        let digest = format!("sha256:{}", sha256(key));
+        let organisation = self.default_organisation();
         self.digests.insert(digest.clone());
         self.keys.insert("master-key".to_owned(), json!({ "digest": digest, "organisation": organisation }));
     }
@@ -72,9 +73,10 @@ impl<'a> Keys<'a> {
         let lines = (1..).zip(export.text.lines()).filter(|(_, line)| !line.trim().is_empty());
         let rows = lines.map(|(number, line)| match row(line) {
             Ok(row) => Ok((number, row)),
-            Err(problem) => {
-                Err(format!("{}:{number}: {problem}; export the keys with `psql -At` and the query in docs/start/migration.md", export.name))
-            }
+            Err(problem) => Err(format!(
+                "{}:{number}: {problem}; export the keys with `psql -At` and the query in docs/start/migration.md",
+                export.name
+            )),
         });
         let mut rows: Vec<(usize, Value)> = rows.collect::<Result<_, _>>()?;
         if rows.is_empty() {
@@ -111,7 +113,9 @@ impl<'a> Keys<'a> {
     }
 
     fn key(&mut self, row: &Value, shares: &Shares, problems: &mut Vec<String>) -> Value {
-        let (key, team, user) = (&row["key"], &row["team"], &row["user"]);
+        let key = &row["key"];
+        let team = &row["team"];
+        let user = &row["user"];
         let mut limits = self.limits(row, &["key", "key_budget"], key, problems);
         let [all_of_user, in_team] = Shares::ids(row).map(|id| shares.0.get(&id).copied().unwrap_or(1));
         let mut shared = |whose: &str, row: &Value, owner: &Value, keys: usize| {
@@ -128,7 +132,8 @@ impl<'a> Keys<'a> {
         if !is_personal || in_team < all_of_user {
             let mut user = user.clone();
             if !self.user_budget_covers_teams && user.is_object() {
-                (user["max_budget"], user["model_max_budget"]) = (Value::Null, Value::Null);
+                user["max_budget"] = Value::Null;
+                user["model_max_budget"] = Value::Null;
             }
             shared("its user", &user, &user, all_of_user);
         }
@@ -275,7 +280,8 @@ fn unsupported(row: &Value) -> Vec<String> {
     for (id, table) in [("team_id", "team"), ("organization_id", "organization"), ("budget_id", "key_budget")] {
         found.extend((!is_unset(&row["key"][id]) && row[table].is_null()).then(|| format!("its `{table}` does not exist")));
     }
-    let (of_key, of_team) = (&row["key"]["organization_id"], &row["team"]["organization_id"]);
+    let of_key = &row["key"]["organization_id"];
+    let of_team = &row["team"]["organization_id"];
     if !is_unset(of_key) && !is_unset(of_team) && of_key != of_team {
         found.push("it is in another organization than its team".to_owned());
     }

@@ -47,7 +47,8 @@ pub(super) struct Deployment<'c, 'a> {
 
 impl Models {
     pub(super) fn read(cx: &Context<'_>, providers: &mut Providers) -> Models {
-        let (mut models, mut catalog) = (Models::default(), Catalog::default());
+        let mut models = Models::default();
+        let mut catalog = Catalog::default();
         let mut list: Vec<&Node> = cx.source.list(&cx.source.root, "model_list").iter().collect();
         // A name belongs to its own deployments, or else to the most specific pattern.
         list.sort_by_key(|node| name_of(node).contains('*').then(|| std::cmp::Reverse(name_of(node).len())));

@@ -179,7 +179,8 @@ impl<'c, 'a> Params<'c, 'a> {
             account.is_foreign = host != usual && !host.ends_with(&format!(".{usual}"));
             // `openai/` with another address means the dialect, not OpenAI's quirks and APIs.
             if account.is_foreign && vendor == "openai" {
-                (settings["inherits"], account.name) = (Value::Null, host);
+                settings["inherits"] = Value::Null;
+                account.name = host;
             }
         }
         let usual_key = match self.cx.variable(&format!("{stem}_API_KEY")) {
@@ -205,7 +206,8 @@ impl<'c, 'a> Params<'c, 'a> {
         // The v1 API has no versions.
         self.take("api_version");
         if let Some(secret) = self.secret("client_secret")? {
-            let (tenant, client) = (self.text("tenant_id", &[])?, self.text("client_id", &[])?);
+            let tenant = self.text("tenant_id", &[])?;
+            let client = self.text("client_id", &[])?;
             settings["identity"] = without_empty(json!({ "type": "azure-client-secret", "tenant_id": tenant, "client_id": client }));
             settings["credentials"] = json!([secret]);
         } else {

@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn an_id_is_remembered_for_as_long_as_it_was_said_and_then_takes_no_room() {
-        let (mut remembered, id) = (Remembered::default(), Ulid::from_parts(1, 2));
+        let mut remembered = Remembered::default();
+        let id = Ulid::from_parts(1, 2);
         for turn in 0..10_u64 {
             let began = 1_000 + turn * 137;
             remembered.insert(id, began + 60);

@@ -23,7 +23,8 @@ async fn a_hot_key_is_paid_from_slices_and_settled_to_the_last_micro_dollar() {
             Limit::new(Scope::Organisation, Dimension::Spend(Window::Month), 1_000_000_000),
             Limit::new(Scope::Key, Dimension::Concurrent, 1_000),
         ]);
-        let (mut sliced, mut spent) = (0, 0);
+        let mut sliced = 0;
+        let mut spent = 0;
         let mut running = std::collections::VecDeque::new();
         for number in 0..3_000_u64 {
             let request = bench.request(&limits, usage(1_000));
@@ -96,7 +97,8 @@ async fn a_hot_key_mostly_waits_for_nobody_and_for_one_call_at_most() {
             pause(5).await;
         }
         waits.sort();
-        let (p50, p99) = (waits[waits.len() / 2], waits[waits.len() * 99 / 100]);
+        let p50 = waits[waits.len() / 2];
+        let p99 = waits[waits.len() * 99 / 100];
         println!("{} calls for {} requests; p50 {p50:?}, p99 {p99:?}, longest {:?}", bench.calls(), waits.len(), waits[waits.len() - 1]);
         assert_eq!(p50, Duration::ZERO, "no round trip");
         assert!(p99 <= ROUND_TRIP, "{p99:?}: more than one round trip");
@@ -110,7 +112,8 @@ async fn four_edges_refuse_next_to_nothing_while_a_twentieth_of_the_limit_is_lef
     let remote = Remote::new(clock.clone());
     let (stop, stopped) = tokio::sync::watch::channel(false);
     let limits = set(&[Limit::new(Scope::Key, Dimension::RequestsPerMinute, 6_000)]);
-    let (mut workers, mut edges) = (Vec::new(), Vec::new());
+    let mut workers = Vec::new();
+    let mut edges = Vec::new();
     for edge in 0..4_u64 {
         let (gate, worker) = Gate::new(remote.clone(), clock.clone(), GateOptions::default(), &Registry::new()).unwrap();
         gate.set_live_edges(4);
@@ -118,10 +121,12 @@ async fn four_edges_refuse_next_to_nothing_while_a_twentieth_of_the_limit_is_lef
         workers.push(worker.run(async move {
             let _ = stopped.wait_for(|stopped| *stopped).await;
         }));
-        let (limits, clock) = (&limits, &clock);
+        let limits = &limits;
+        let clock = &clock;
         edges.push(async move {
             let mut random = fastrand::Rng::with_seed(edge);
-            let (mut asked, mut refused) = (0_u32, 0_u32);
+            let mut asked = 0_u32;
+            let mut refused = 0_u32;
             let began = Instant::now();
             // A quarter of 95 requests a second each, by chance earlier or later.
             while began.elapsed() < Duration::from_secs(60) {
@@ -180,8 +185,10 @@ async fn the_keys_of_a_large_organisation_ask_their_store_seldom_because_they_ar
         .collect();
     // The n-th key is used an n-th as much as the first, as keys are: from 240 requests per second and edge down to 2.4.
     let harmonic: f64 = (1..=KEYS).map(|number| 1.0 / number as f64).sum();
-    let (asked, waited) = (AtomicU64::new(0), AtomicU64::new(0));
-    let (mut workers, mut callers) = (Vec::new(), Vec::new());
+    let asked = AtomicU64::new(0);
+    let waited = AtomicU64::new(0);
+    let mut workers = Vec::new();
+    let mut callers = Vec::new();
     for edge in 0..EDGES {
         let (gate, worker) = Gate::new(remote.clone(), clock.clone(), GateOptions::default(), &Registry::new()).unwrap();
         gate.set_live_edges(u32::try_from(EDGES).unwrap());
@@ -190,7 +197,10 @@ async fn the_keys_of_a_large_organisation_ask_their_store_seldom_because_they_ar
             let _ = stopped.wait_for(|stopped| *stopped).await;
         }));
         for (number, limits) in (0..KEYS).zip(&limits) {
-            let (gate, clock, asked, waited) = (gate.clone(), &clock, &asked, &waited);
+            let gate = gate.clone();
+            let clock = &clock;
+            let asked = &asked;
+            let waited = &waited;
             callers.push(async move {
                 let mut random = fastrand::Rng::with_seed(edge * KEYS + number);
                 let mean = EDGES as f64 * harmonic * (number + 1) as f64 / PER_SECOND * 1e6;
@@ -230,7 +240,9 @@ async fn the_keys_of_a_large_organisation_ask_their_store_seldom_because_they_ar
         calls
     };
     let (calls, _) = tokio::join!(all, futures_util::future::join_all(workers));
-    let (asked, waited, seconds) = (asked.into_inner(), waited.into_inner(), WINDOW.as_secs());
+    let asked = asked.into_inner();
+    let waited = waited.into_inner();
+    let seconds = WINDOW.as_secs();
     println!(
         "{} requests/s of {KEYS} keys over {EDGES} edges: {} calls/s at the store, {:.3} per request; {:.1} % of the requests waited for one",
         asked / seconds,
@@ -302,7 +314,8 @@ async fn what_a_long_request_ends_with_goes_back_while_another_one_runs() {
             Limit::new(Scope::Key, Dimension::Spend(Window::Month), 1_000_000_000),
             Limit::new(Scope::Key, Dimension::Concurrent, 1_000),
         ]);
-        let (mut long, mut spent) = (Vec::new(), 0);
+        let mut long = Vec::new();
+        let mut spent = 0;
         for number in 0..600 {
             let Decision::Allowed(reservation) = bench.gate.reserve(&bench.request(&limits, usage(1_000))).await else { panic!("refused") };
             if (500..504).contains(&number) {
@@ -319,7 +332,8 @@ async fn what_a_long_request_ends_with_goes_back_while_another_one_runs() {
         for (ended, reservation) in long.into_iter().enumerate() {
             // Idle for long enough to give back what is free, each time.
             pause(5_000).await;
-            let (used, running) = (bench.used(&limits).await, 4 - ended as u64);
+            let used = bench.used(&limits).await;
+            let running = 4 - ended as u64;
             assert_eq!(used, [spent + running * 1_000, running], "after {ended} of them");
             bench.gate.settle(reservation, &usage(300));
             spent += 300;

@@ -124,7 +124,8 @@ impl Pair {
 
     async fn with_options(server: Arc<Identity>, admit: Admit, client: Arc<Identity>, options: MtlsOptions) -> Self {
         let tasks = Tasks::new();
-        let (accepting, dialing) = (Metrics::new(), Metrics::new());
+        let accepting = Metrics::new();
+        let dialing = Metrics::new();
         let socket = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let listener = MtlsListener::start(socket, server, admit, accepting.metrics.clone(), options, &tasks).unwrap();
         let dialer = MtlsDialer::new(client, dialing.metrics.clone(), options);
@@ -155,10 +156,12 @@ fn edges() -> Admit {
 #[tokio::test]
 async fn two_members_of_one_mesh_talk_and_know_each_other() {
     let ca = CertificateAuthority::new("one");
-    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
+    let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let (dialled, accepted) = tokio::join!(pair.dial(control()), pair.listener.accept());
-    let (mut ours, (mut theirs, peer)) = (dialled.unwrap(), accepted.unwrap());
+    let mut ours = dialled.unwrap();
+    let (mut theirs, peer) = accepted.unwrap();
     assert_eq!(peer.name.unwrap().to_string(), EU_EDGE);
     ours.write_all(b"ping").await.unwrap();
     ours.flush().await.unwrap();
@@ -174,7 +177,8 @@ async fn two_members_of_one_mesh_talk_and_know_each_other() {
 #[tokio::test]
 async fn a_handshake_that_began_before_the_stop_is_finished() {
     let ca = CertificateAuthority::new("one");
-    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
+    let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let socket = tokio::net::TcpStream::connect(pair.listener.local_addr()).await.unwrap();
     let state = client.load().state();
@@ -264,7 +268,8 @@ async fn a_certificate_must_have_exactly_one_name() {
 
 #[tokio::test]
 async fn another_ca_is_not_believed_by_either_side() {
-    let (ours, other) = (CertificateAuthority::new("ours"), CertificateAuthority::new("other"));
+    let ours = CertificateAuthority::new("ours");
+    let other = CertificateAuthority::new("other");
     // The server does not trust the client.
     let server = PeerFiles::new(&ours, &[EU_CONTROL], &[&ours]);
     let client = PeerFiles::new(&other, &[EU_EDGE], &[&ours, &other]);
@@ -292,7 +297,8 @@ async fn another_ca_is_not_believed_by_either_side() {
 #[tokio::test]
 async fn an_expired_certificate_is_refused_and_named() {
     let ca = CertificateAuthority::new("one");
-    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
+    let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     ca.issue(client.dir.path(), &[EU_EDGE], now() - DAY);
     assert!(matches!(client.load_at(now()), Err(TlsError::Expired { .. })));
     // It was good when this process started, and was never renewed.
@@ -306,15 +312,18 @@ async fn an_expired_certificate_is_refused_and_named() {
 #[tokio::test]
 async fn a_certificate_that_expires_ends_nothing_that_is_open() {
     let ca = CertificateAuthority::new("one");
-    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
+    let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     let ends = now() + 3;
     for (member, uri) in [(&server, EU_CONTROL), (&client, EU_EDGE)] {
         ca.issue(member.dir.path(), &[uri], ends);
     }
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let (near, far) = tokio::join!(pair.dial(control()), pair.listener.accept());
-    let (mut near, (mut far, _)) = (near.unwrap(), far.unwrap());
-    let (listener, tasks) = (Arc::clone(&pair.listener), pair.tasks.clone());
+    let mut near = near.unwrap();
+    let (mut far, _) = far.unwrap();
+    let listener = Arc::clone(&pair.listener);
+    let tasks = pair.tasks.clone();
     tasks.spawn("accept", async move {
         while let Ok((io, _)) = listener.accept().await {
             drop(io);
@@ -418,7 +427,8 @@ async fn who_shows_no_certificate_is_refused() {
 async fn grpc_knows_its_peer_and_why_it_was_refused() {
     use crate::mesh::grpc::tests::{call, serve};
     let ca = CertificateAuthority::new("one");
-    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
+    let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     serve(Arc::clone(&pair.listener) as _, &pair.tasks);
     let address = pair.listener.local_addr().to_string();
@@ -439,7 +449,8 @@ async fn grpc_knows_its_peer_and_why_it_was_refused() {
 #[tokio::test]
 async fn a_silent_caller_delays_nobody() {
     let ca = CertificateAuthority::new("one");
-    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
+    let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let silent = tokio::net::TcpStream::connect(pair.listener.local_addr()).await.unwrap();
     let (dialled, accepted) = tokio::join!(pair.dial(control()), pair.listener.accept());
@@ -452,11 +463,13 @@ async fn a_silent_caller_delays_nobody() {
 #[tokio::test]
 async fn a_connection_ends_at_its_age() {
     let ca = CertificateAuthority::new("one");
-    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
+    let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     let options = MtlsOptions { timeout: LONG, max_age: Duration::from_millis(20) };
     let pair = Pair::with_options(server.load(), edges(), client.load(), options).await;
     let (dialled, accepted) = tokio::join!(pair.dial(control()), pair.listener.accept());
-    let (mut ours, _theirs) = (dialled.unwrap(), accepted.unwrap());
+    let mut ours = dialled.unwrap();
+    let _theirs = accepted.unwrap();
     let error = tokio::time::timeout(LONG, ours.read_u8()).await.unwrap().unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::TimedOut);
     pair.tasks.close(LONG).await.unwrap();
@@ -464,7 +477,8 @@ async fn a_connection_ends_at_its_age() {
 
 #[test]
 fn a_renewal_is_checked_like_a_stranger() {
-    let (ca, other) = (CertificateAuthority::new("one"), CertificateAuthority::new("other"));
+    let ca = CertificateAuthority::new("one");
+    let other = CertificateAuthority::new("other");
     let member = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     let identity = member.load();
     let before = identity.certificate();
@@ -500,7 +514,8 @@ fn a_renewal_is_checked_like_a_stranger() {
 
 #[test]
 fn a_ca_that_left_the_files_counts_for_a_while() {
-    let (old, new) = (CertificateAuthority::new("old"), CertificateAuthority::new("new"));
+    let old = CertificateAuthority::new("old");
+    let new = CertificateAuthority::new("new");
     let member = PeerFiles::new(&old, &[EU_EDGE], &[&old]);
     let identity = member.load();
     let peer_of_old = PeerFiles::new(&old, &[EU_CONTROL], &[&old]).load().state();
@@ -551,13 +566,17 @@ fn a_secret_is_renewed_behind_its_symlinks() {
 /// old authority goes. Nothing that is open breaks, and no dial fails in between.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaf_and_ca_rotate_under_traffic() {
-    let (old, new) = (CertificateAuthority::new("old"), CertificateAuthority::new("new"));
-    let (server, client) = (PeerFiles::new(&old, &[EU_CONTROL], &[&old]), PeerFiles::new(&old, &[EU_EDGE], &[&old]));
-    let (server_identity, client_identity) = (server.load(), client.load());
+    let old = CertificateAuthority::new("old");
+    let new = CertificateAuthority::new("new");
+    let server = PeerFiles::new(&old, &[EU_CONTROL], &[&old]);
+    let client = PeerFiles::new(&old, &[EU_EDGE], &[&old]);
+    let server_identity = server.load();
+    let client_identity = client.load();
     let pair = Arc::new(Pair::new(Arc::clone(&server_identity), edges(), Arc::clone(&client_identity)).await);
     let tasks = Tasks::new();
     // Every accepted connection echoes until its caller leaves.
-    let (listener, echoes) = (Arc::clone(&pair.listener), tasks.clone());
+    let listener = Arc::clone(&pair.listener);
+    let echoes = tasks.clone();
     tasks.spawn("accept", async move {
         while let Ok((mut io, _)) = listener.accept().await {
             echoes.spawn("echo", async move {
@@ -579,8 +598,11 @@ async fn leaf_and_ca_rotate_under_traffic() {
     let mut open = pair.dial(control()).await.unwrap();
     echo(&mut open).await.unwrap();
 
-    let (stop, dials) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let (dialing, stopping, counting) = (Arc::clone(&pair), Arc::clone(&stop), Arc::clone(&dials));
+    let stop = Arc::new(AtomicBool::new(false));
+    let dials = Arc::new(AtomicU64::new(0));
+    let dialing = Arc::clone(&pair);
+    let stopping = Arc::clone(&stop);
+    let counting = Arc::clone(&dials);
     let (failed_in, failed) = tokio::sync::oneshot::channel();
     tasks.spawn("traffic", async move {
         let mut first_failure = None;

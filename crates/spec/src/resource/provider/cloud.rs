@@ -141,7 +141,8 @@ mod tests {
 
     #[test]
     fn a_setting_that_would_have_no_effect_is_an_error() {
-        let (aws, key) = ("inherits: amazon-bedrock, region: r", "credentials: [env:SECRET]");
+        let aws = "inherits: amazon-bedrock, region: r";
+        let key = "credentials: [env:SECRET]";
         for (provider, path) in [
             (format!("inherits: openai, {key}, region: eu"), "region"),
             (format!("inherits: azure, {key}, resource: other.test/x"), "resource"),

@@ -91,7 +91,8 @@ impl Validator<'_> {
 /// The kind, the name and the model of each.
 fn services(providers: &[ProviderConfig]) -> impl Iterator<Item = (ServiceKind, &str, String)> {
     providers.iter().filter_map(|provider| {
-        let (kind, name) = (provider.service?, provider.info.slug.as_str());
+        let kind = provider.service?;
+        let name = provider.info.slug.as_str();
         Some((kind, name, format!("{}/{name}", kind.author()?)))
     })
 }

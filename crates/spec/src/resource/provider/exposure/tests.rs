@@ -80,13 +80,15 @@ fn the_free_texts_of_quirks_are_only_names_of_fields() {
 
 #[test]
 fn every_replicated_setting_that_names_a_file_or_a_secret_is_known() {
-    let (mut found, mut unread) = (BTreeSet::new(), vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src/resource"))]);
+    let mut found = BTreeSet::new();
+    let mut unread = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src/resource"))];
     while let Some(path) = unread.pop() {
         if path.is_dir() {
             unread.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
             continue;
         }
-        let (module, text) = (path.file_stem().unwrap().to_str().unwrap(), std::fs::read_to_string(&path).unwrap());
+        let module = path.file_stem().unwrap().to_str().unwrap();
+        let text = std::fs::read_to_string(&path).unwrap();
         let fields =
             text.lines().filter_map(|line| line.trim().strip_prefix("pub ")?.split_once(": ")).filter(|(name, _)| !name.contains('('));
         let naming = fields.filter(|(_, kind)| kind.contains("PathBuf") || kind.contains("SecretRef"));
@@ -172,7 +174,8 @@ fn a_control_node_reads_no_file() {
     let path = directory.path().join("empty");
     std::fs::write(&path, "").unwrap();
     // Whoever read one of these would report it.
-    let (credential, tls) = (format!("file:{}", path.display()), json!({ "extra_roots": [path, "/absent"], "only_extra_roots": true }));
+    let credential = format!("file:{}", path.display());
+    let tls = json!({ "extra_roots": [path, "/absent"], "only_extra_roots": true });
     let resources = mesh_of(&json!({ "base_url": "https://a.test", "credentials": [credential], "tls": tls }));
     check_resources(&Proposal { resources, ..Default::default() }, |_| Ok(()), |_, _, _| Ok(())).unwrap();
 }
@@ -193,7 +196,8 @@ fn a_list_of_allowed_files_also_holds_for_cas() {
 #[test]
 fn an_edge_sends_a_sealed_credential_only_where_it_is_bound() {
     let spec = |url: &str| json!({ "base_url": url, "credentials": [{ "name": "main", "secret": "sealed" }] });
-    let (here, there) = (spec("http://localhost:1"), spec("http://localhost:2"));
+    let here = spec("http://localhost:1");
+    let there = spec("http://localhost:2");
     for (bound, is_sent) in [(vec![], true), (vec![&here], true), (vec![&there, &here], true), (vec![&there], false)] {
         let destinations = bound.into_iter().map(destination_of).collect();
         let sealed = SealedCredential { provider: "p".into(), credential: "main".into(), destinations, ..Default::default() };
