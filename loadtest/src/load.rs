@@ -220,10 +220,12 @@ pub(crate) fn requests(
 /// The requests that `agents` coding agents send to `target` in turn, each for `turns` turns.
 pub(crate) fn agent_requests(
     target: &Target,
-    (api, model): (Dialect, &str),
+    api: Dialect,
+    model: &str,
     headers: &[(String, String)],
     bytes: usize,
-    (agents, turns): (usize, usize),
+    agents: usize,
+    turns: usize,
 ) -> Arc<[Bytes]> {
     let each: Vec<_> = (0..agents).map(|agent| body::agent_requests(api, model, bytes, turns, agent as u64 + 1)).collect();
     (0..turns).flat_map(|turn| each.iter().map(move |one| request(target, &api.stream_path(model), true, headers, &one[turn]))).collect()

@@ -66,7 +66,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         &arguments.binary,
         directory.path(),
         NODES,
-        (endpoints, keys),
+        endpoints,
+        keys,
         &cluster::More { mesh: cluster::pools(), node: String::new() },
     )?;
     let traffic = Arc::new(Traffic::new(endpoints, keys, rate));

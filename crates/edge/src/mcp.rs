@@ -66,7 +66,7 @@ pub(crate) async fn respond(
     let challenge = protected_resource::challenge(&worker.shared.config, &state, connection, &request.head);
     let mut client = None;
     let mut id = None;
-    let served = Box::pin(serve(worker, connection, &arrived, request, (&mut client, &mut id))).await;
+    let served = Box::pin(serve(worker, connection, &arrived, request, &mut client, &mut id)).await;
     if !client.as_ref().is_some_and(|client| client.has_record()) {
         let end = match &served {
             Ok(reply) => (reply.status.as_u16(), ""),
@@ -77,8 +77,9 @@ pub(crate) async fn respond(
                 failure.label()
             }
         };
-        shared.metrics.request(Api::Mcp, "", end.0, end.1);
-        shared.access_log.line(|line| access_line::plain(line, arrived.created_ms, &arrived.id, Some(Api::Mcp), end, None));
+        let (status, error_type) = end;
+        shared.metrics.request(Api::Mcp, "", status, error_type);
+        shared.access_log.line(|line| access_line::plain(line, arrived.created_ms, &arrived.id, Some(Api::Mcp), status, error_type, None));
     }
     let mut reply = served.unwrap_or_else(|failure| failure.to_reply(id.as_ref()));
     if reply.status == StatusCode::UNAUTHORIZED {
@@ -93,7 +94,8 @@ async fn serve(
     connection: &ConnectionInfo,
     arrived: &Arrived,
     request: Request,
-    (known, id): (&mut Option<Arc<Client>>, &mut Option<Value>),
+    known: &mut Option<Arc<Client>>,
+    id: &mut Option<Value>,
 ) -> Result<Reply> {
     let shared = &worker.shared;
     let head = &request.head;

@@ -51,7 +51,7 @@ pub(crate) async fn respond(
             not_received.0
         })?;
     let rejected = |error: &EdgeError| shared.rejected(&arrived, Some(&caller), None, error);
-    let route = Route::of(&state, (&caller, &account), &head, is_own).inspect_err(rejected)?;
+    let route = Route::of(&state, &caller, &account, &head, is_own).inspect_err(rejected)?;
     let deadline = received + timeout;
     let mut call = Call { worker, state: &state, caller: &caller, account, id: &arrived.id, route: &route, deadline, timeout };
     let admitted = admit(&mut call).await.inspect_err(rejected)?;
@@ -142,7 +142,7 @@ struct Route {
 }
 
 impl Route {
-    fn of(state: &RoutingState, (caller, account): (&Caller, &Account), head: &Head, is_own: fn(&str) -> bool) -> Result<Self, EdgeError> {
+    fn of(state: &RoutingState, caller: &Caller, account: &Account, head: &Head, is_own: fn(&str) -> bool) -> Result<Self, EdgeError> {
         let below = head.path().strip_prefix(Api::PassThrough.path()).and_then(|below| below.strip_prefix('/')).unwrap_or_default();
         let (name, path) = below.split_at(below.find('/').unwrap_or(below.len()));
         let is_granted = |config: &PassThrough| {
@@ -257,7 +257,7 @@ impl Admissible for Call<'_> {
             id: self.id,
             timeout: self.timeout,
         };
-        Ok(self.worker.shared.quotas.reserve_fixed((self.caller, &self.account), demand).await?)
+        Ok(self.worker.shared.quotas.reserve_fixed(self.caller, &self.account, demand).await?)
     }
 
     fn route(&mut self) -> Result<Box<Plan>, EdgeError> {

@@ -96,14 +96,15 @@ pub(crate) fn arrive(shared: &Shared, api: Api) -> Arrived {
 pub(crate) async fn call(
     worker: &Arc<Worker>,
     sender: Sender<'_>,
-    (arrived, id): (Arrived, &mut Arc<str>),
+    arrived: Arrived,
+    id: &mut Arc<str>,
     http: Request,
 ) -> Result<Reply, EdgeError> {
     let api = arrived.api;
     let framing = arrived.path.framing;
     // Boxed, because it nearly always ends without waiting: the next request then gets the same memory, which is still in the core's cache.
     // Memory of the connection's own would be cold each time.
-    let Attempting { attempts, streamed, body_bytes, mut headers } = match Box::pin(begin(worker, sender, (arrived, id), http)).await? {
+    let Attempting { attempts, streamed, body_bytes, mut headers } = match Box::pin(begin(worker, sender, arrived, id, http)).await? {
         Begun::Attempting(attempting) => attempting,
         Begun::Responded(reply) => return Ok(*reply),
     };
@@ -120,13 +121,8 @@ pub(crate) async fn call(
 }
 
 /// The phases up to the first attempt, in their order.
-async fn begin(
-    worker: &Arc<Worker>,
-    sender: Sender<'_>,
-    (arrived, id): (Arrived, &mut Arc<str>),
-    http: Request,
-) -> Result<Begun, EdgeError> {
-    let mut request = read::run(worker, sender, (arrived, http), Purpose::Generate).await?;
+async fn begin(worker: &Arc<Worker>, sender: Sender<'_>, arrived: Arrived, id: &mut Arc<str>, http: Request) -> Result<Begun, EdgeError> {
+    let mut request = read::run(worker, sender, arrived, http, Purpose::Generate).await?;
     let Admitted { permit, route, held, guard } = admit(&mut request).await.map_err(|error| request.rejected(error, id))?;
     if let Some(guard) = guard {
         request.guard_response(guard).map_err(|error| request.rejected(error, id))?;

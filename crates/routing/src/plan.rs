@@ -125,6 +125,14 @@ struct Running {
     watch: Watch,
 }
 
+/// The candidate that an attempt goes to, and how it was chosen.
+struct Selection<'a> {
+    slot: Slot,
+    chosen: &'a Chosen,
+    considered: &'a Considered,
+    ruling: Ruling,
+}
+
 impl Plan {
     /// Filters the endpoints of the intent's models, or says why nothing is left.
     pub fn new(snapshot: &Snapshot, intent: Intent) -> Result<Plan, NoRoute> {
@@ -256,7 +264,7 @@ impl Plan {
         choice.chosen = Some(chosen);
         self.decision.attempts.push(choice);
         let considered = self.decision.considered[first + at];
-        Next::Attempt(self.start(slot, &chosen, &considered, ruling, (snapshot, health), now))
+        Next::Attempt(self.start(Selection { slot, chosen: &chosen, considered: &considered, ruling }, snapshot, health, now))
     }
 
     /// Learns the time to first token as soon as it is known, instead of when a long response ends. Optional.
@@ -401,7 +409,7 @@ impl Plan {
         let mut accounts = SmallVec::<[gather::Usable; 4]>::new();
         cell.with(|state| {
             state.limiter.count_attempt();
-            self.accounts(state, considered.endpoint, (snapshot, health), now, |one| accounts.push(one))
+            self.accounts(state, considered.endpoint, snapshot, health, now, |one| accounts.push(one))
         })?;
         let credential = self.choose_account(&accounts, snapshot.settings());
         if let Some(account) = health.account(credential)
@@ -474,15 +482,8 @@ impl Plan {
         is_new && !is_strained && can_absorb_failover(snapshot.settings(), target)
     }
 
-    fn start(
-        &mut self,
-        slot: Slot,
-        chosen: &Chosen,
-        considered: &Considered,
-        ruling: Ruling,
-        (snapshot, health): (&Snapshot, &Health),
-        now: Timestamp,
-    ) -> AttemptPlan {
+    fn start(&mut self, selection: Selection<'_>, snapshot: &Snapshot, health: &Health, now: Timestamp) -> AttemptPlan {
+        let Selection { slot, chosen, considered, ruling } = selection;
         self.attempts += 1;
         self.same_endpoint = None;
         let mut latest = self.decision.considered.iter().rev().take(self.candidates.len());

@@ -150,13 +150,8 @@ impl Validator<'_> {
             keys: self.keys(&file.keys, &names, root.get("keys")),
             presets: self.presets(&file.presets, root.get("presets")),
             policies: Policies {
-                experiments: self.experiments(
-                    (&file.experiments, &file.workspaces),
-                    (&models, &endpoints),
-                    &names,
-                    root.get("experiments"),
-                ),
-                pools: self.pools((&file.pools, &file.workspaces), (&providers, &endpoints), &names, root.get("pools")),
+                experiments: self.experiments(&file.experiments, &file.workspaces, &models, &endpoints, &names, root.get("experiments")),
+                pools: self.pools(&file.pools, &file.workspaces, &providers, &endpoints, &names, root.get("pools")),
                 ..self.policies(file, services, &names, root)
             },
             issuers: self.issuers(&file.issuers, &file.workspaces, &names, root.get("issuers")),

@@ -170,7 +170,7 @@ impl<'a> Validator<'a> {
     }
 
     /// Reports a name that is not among the `known` ones, unless its entry in `section` has an error of its own.
-    pub(crate) fn reference(&mut self, name: &str, known: &[String], (what, section): (&str, &'static str), place: Place<'_>) {
+    pub(crate) fn reference(&mut self, name: &str, known: &[String], what: &str, section: &'static str, place: Place<'_>) {
         let is_reported = self.report.has_errors() && self.is_dangling(section, name);
         if !known.iter().any(|known| known == name) && !is_reported {
             let near = suggest::nearest(name, known.iter().map(String::as_str));

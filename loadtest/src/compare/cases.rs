@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use bytes::Bytes;
 
 use super::fleet::{Contender, Kind};
-use super::measure::{AGENT, AGENT_BODY, AGENT_TURNS, ONE_CHUNK};
+use super::measure::{AGENT, AGENT_BODY, AGENT_CONVERSATIONS, AGENT_TURNS, ONE_CHUNK};
 use super::tidegate::{ANTHROPIC, GEMINI, HTTP2, RESPONSES, SAME_DIALECT, TLS};
 use crate::dialect::Dialect;
 use crate::load::{self, Plan, RequestStyle};
@@ -99,7 +99,7 @@ impl Case {
         if let Some(api) = self.agent {
             let target = if self.tls { one.secure_through.clone()? } else { one.plain.clone() };
             let model = format!("{}/{}", self.author, self.scenario);
-            let requests = load::agent_requests(&target, (api, &model), &one.headers, self.body, AGENT_TURNS);
+            let requests = load::agent_requests(&target, api, &model, &one.headers, self.body, AGENT_CONVERSATIONS, AGENT_TURNS);
             // Paced streams take long, so many of them run at the same time.
             let connections = if self.scenario == AGENT { AGENTS } else { CONNECTIONS };
             return Some(Plan { target, tls: self.tls.then(|| Arc::clone(tls)), requests, connections, ..plan });

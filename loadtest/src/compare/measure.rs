@@ -85,8 +85,10 @@ pub(crate) const ONE_CHUNK: Scenario = Scenario::sse(1, 0);
 pub(crate) const AGENT: Scenario = Scenario::sse(300, 20);
 /// Size of a coding agent's request, bytes.
 pub(crate) const AGENT_BODY: usize = 150_000;
-/// Different conversations, and requests in each.
-pub(crate) const AGENT_TURNS: (usize, usize) = (16, 8);
+/// Different conversations.
+pub(crate) const AGENT_CONVERSATIONS: usize = 16;
+/// Requests in each conversation.
+pub(crate) const AGENT_TURNS: usize = 8;
 /// Agents that work at the same time. LiteLLM gets fewer, as it needs a core for some twenty of them.
 const AGENTS: usize = 200;
 const AGENTS_OF_LITELLM: usize = 4;
@@ -327,7 +329,7 @@ impl Bench<'_> {
         for &(keys, endpoints) in SIZES {
             let models = endpoints.div_ceil(ENDPOINTS_PER_MODEL);
             let size = Size { keys, extra_models: models - 1, all_models: false };
-            let name = sized((keys, endpoints));
+            let name = sized(keys, endpoints);
             console::progress(format!("starting {name}: {endpoints} endpoints, {keys} keys"));
             running.push((self.ground.start_as(Kind::Tidegate, &name, size)?, keys, models));
         }
@@ -383,7 +385,15 @@ impl Bench<'_> {
                 let model = format!("{author}/{AGENT}");
                 let plan = Plan {
                     tls: target.tls.then(|| Arc::clone(&self.tls)),
-                    requests: load::agent_requests(&target, (Dialect::Openai, &model), &one.headers, AGENT_BODY, AGENT_TURNS),
+                    requests: load::agent_requests(
+                        &target,
+                        Dialect::Openai,
+                        &model,
+                        &one.headers,
+                        AGENT_BODY,
+                        AGENT_CONVERSATIONS,
+                        AGENT_TURNS,
+                    ),
                     target,
                     connections: if one.kind == Kind::Litellm { AGENTS_OF_LITELLM } else { AGENTS },
                     requests_per_connection: Some(AGENT_REQUESTS_PER_CONNECTION),
@@ -407,7 +417,7 @@ impl Bench<'_> {
         for (name, api, author) in APIS {
             self.turns(&format!("apis/{name}"), who, |bench, one| {
                 let model = format!("{author}/{ONE_CHUNK}");
-                let requests = load::agent_requests(&one.plain, (api, &model), &one.headers, AGENT_BODY, (VARIANTS, 2));
+                let requests = load::agent_requests(&one.plain, api, &model, &one.headers, AGENT_BODY, VARIANTS, 2);
                 Ok(Plan { connections: 16, requests, ..bench.plan(one, ONE_CHUNK) })
             })?;
         }
@@ -464,7 +474,7 @@ impl Bench<'_> {
 }
 
 /// Name of the contender that is Tidegate with so many keys and endpoints.
-pub(crate) fn sized((keys, endpoints): (usize, usize)) -> String {
+pub(crate) fn sized(keys: usize, endpoints: usize) -> String {
     format!("tidegate-{endpoints}x{keys}")
 }
 

@@ -68,7 +68,7 @@ fn tables() -> Vec<Table> {
         plain(&title, "json/frontier", metric, 0)
     });
     let bodies: Vec<_> = BODIES.iter().map(|(name, _)| *name).collect();
-    let [smallest, one_each] = [SIZES[0], ONE_EACH].map(sized);
+    let [smallest, one_each] = [SIZES[0], ONE_EACH].map(|(keys, endpoints)| sized(keys, endpoints));
     let stalls = ["json", "sse"].into_iter().flat_map(|response| {
         let scenario = format!("stall/{response}");
         let slowest = Column { scale: 1e-3, ..plain("slowest, ms", &scenario, "max_us", 1) };

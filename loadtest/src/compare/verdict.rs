@@ -188,7 +188,7 @@ pub(crate) fn all(results: &Results) -> Vec<Verdict> {
         (SAME_TRAFFIC, SIZES[0], 1.05, "the same traffic"),
         (SPREAD_TRAFFIC, ONE_EACH, 1.15, "the same traffic, spread over 256 keys and models"),
     ] {
-        let measured = results.ratio(scenario, cpu, &sized(many), &sized(few));
+        let measured = results.ratio(scenario, cpu, &sized(many.0, many.1), &sized(few.0, few.1));
         let figure = format!("CPU, {} endpoints × {} keys over {} × {}, {traffic}", many.1, many.0, few.1, few.0);
         verdicts.push(judge("G15", figure, AtMost(must), Some(AtMost(1.0)), " ×", measured));
     }

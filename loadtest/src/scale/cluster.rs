@@ -41,7 +41,7 @@ struct Node {
 
 impl Cluster {
     /// Starts `count` nodes. `more` is appended to their configuration.
-    pub(super) fn start(binary: &Path, directory: &Path, count: u64, (endpoints, keys): (u64, u64), more: &More) -> Result<Self> {
+    pub(super) fn start(binary: &Path, directory: &Path, count: u64, endpoints: u64, keys: u64, more: &More) -> Result<Self> {
         let binary = binary.canonicalize().with_context(|| format!("find {}", binary.display()))?;
         fs::write(directory.join("mesh.yaml"), mesh(endpoints) + &more.mesh)?;
         fs::write(directory.join("policy.json"), r#"{"limits": [{"spend_per_month": 100}, {"requests_per_minute": 600}]}"#)?;

@@ -38,7 +38,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let Arguments { days, rows, endpoints, regions, .. } = *arguments;
     let directory = tempfile::tempdir().context("create a temporary folder")?;
     console::progress(format!("starting 3 control nodes with {endpoints} endpoints and {KEYS} keys"));
-    let cluster = Cluster::start(&arguments.binary, directory.path(), NODES, (endpoints, KEYS), &super::cluster::More::default())?;
+    let cluster = Cluster::start(&arguments.binary, directory.path(), NODES, endpoints, KEYS, &super::cluster::More::default())?;
     let (runtime, _fleet) = join(&cluster, &Arc::new(Traffic::new(endpoints, KEYS, 100)), regions, "start of the edges")?;
     console::progress(format!("reporting {days} days of {rows} usage rows"));
     runtime.block_on(report_history(cluster.sync_addresses()[0], arguments))?;

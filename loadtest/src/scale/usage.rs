@@ -92,7 +92,7 @@ fn report(arguments: &Arguments) -> Result<String> {
     }
     let directory = tempfile::tempdir().context("create a temporary folder")?;
     let node = arguments.buffer.as_ref().map(|size| format!("usage: {{buffer_bytes: {size:?}}}\n")).unwrap_or_default();
-    let cluster = Cluster::start(&arguments.binary, directory.path(), 1, (ENDPOINTS, keys), &More { node, mesh: String::new() })?;
+    let cluster = Cluster::start(&arguments.binary, directory.path(), 1, ENDPOINTS, keys, &More { node, mesh: String::new() })?;
     console::progress(format!("reporting {rows} rows"));
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(&cluster, all, requests, rows))
 }

@@ -89,15 +89,15 @@ impl Dial for Dialer {
             let (near, far) = tokio::io::duplex(BUFFER);
             let (far_in, far_out) = split(far);
             // Both end with the connection, or with the runtime of the node that has dialled.
-            drop(tokio::spawn(pass(self.between.clone(), (self.from, to), far_in, io_out)));
-            drop(tokio::spawn(pass(self.between.clone(), (to, self.from), io_in, far_out)));
+            drop(tokio::spawn(pass(self.between.clone(), self.from, to, far_in, io_out)));
+            drop(tokio::spawn(pass(self.between.clone(), to, self.from, io_in, far_out)));
             Ok(Box::new(near) as Io)
         })
     }
 }
 
 /// Carries bytes one way, each chunk after its time.
-async fn pass(between: Between, (from, to): (u16, u16), mut input: impl AsyncRead + Unpin, mut output: impl AsyncWrite + Unpin) {
+async fn pass(between: Between, from: u16, to: u16, mut input: impl AsyncRead + Unpin, mut output: impl AsyncWrite + Unpin) {
     let (sender, mut chunks) = tokio::sync::mpsc::unbounded_channel::<(Instant, BytesMut)>();
     let read = async {
         loop {

@@ -8,7 +8,7 @@ use crate::params::Params;
 use crate::ui;
 
 /// A field has what `form` has sent, or else what `spec` stores. `file` is the one that manages it, which makes it read-only.
-pub(crate) fn render(field: &Field, (spec, form): (&Value, &Params), file: Option<&str>, example: Option<&str>) -> Markup {
+pub(crate) fn render(field: &Field, spec: &Value, form: &Params, file: Option<&str>, example: Option<&str>) -> Markup {
     let name = field.name();
     let value = field.sent(form).unwrap_or_else(|| field.stored(spec));
     let placeholder = example.unwrap_or(&field.default);

@@ -8,17 +8,17 @@ use crate::pages::fields::{items, plain, text};
 /// One for each setting, in the order of the schema. A small object gets one for each of its own.
 pub(crate) fn fields(root: &Value) -> Vec<Field> {
     let mut fields = Vec::new();
-    add(root, root, ("", true), &mut fields);
+    add(root, root, "", true, &mut fields);
     fields
 }
 
-fn add(root: &Value, object: &Value, (prefix, is_required): (&str, bool), fields: &mut Vec<Field>) {
+fn add(root: &Value, object: &Value, prefix: &str, is_required: bool, fields: &mut Vec<Field>) {
     for (name, property) in object["properties"].as_object().into_iter().flatten() {
         let path = format!("{prefix}{name}");
         let own = resolved(root, property);
         let is_required = is_required && items(&object["required"]).iter().any(|required| required == name);
         if own["properties"].as_object().is_some_and(|inner| inner.len() <= MOST_NESTED) && path.matches('.').count() < 2 {
-            add(root, own, (&format!("{path}."), is_required), fields);
+            add(root, own, &format!("{path}."), is_required, fields);
             continue;
         }
         let about = [property, own].into_iter().find_map(|schema| schema["description"].as_str()).unwrap_or_default().replace('\n', " ");

@@ -39,7 +39,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 }
 
 /// A link to the filled form of a split, for those who may start one. Without `workspaces`, it suggests the viewer's, or all.
-pub(super) fn split_button(cx: &Context<'_>, model: &str, (candidate, provider): (&str, Option<&str>), workspaces: &[String]) -> Markup {
+pub(super) fn split_button(cx: &Context<'_>, model: &str, candidate: &str, provider: Option<&str>, workspaces: &[String]) -> Markup {
     let workspaces = if workspaces.is_empty() { cx.scope.workspace.as_deref().unwrap_or("*").to_owned() } else { workspaces.join("\n") };
     let words =
         [candidate.rsplit('/').next(), provider].into_iter().flatten().flat_map(|name| name.split(|c: char| !c.is_ascii_alphanumeric()));

@@ -160,10 +160,10 @@ impl Admin {
             let not_staged = match review.moves_with_new_secret() {
                 _ if is_at_once => None,
                 Some(id) => Some(format!("the new secret of {id} must not reach its old destination")),
-                None => self.is_inseparable((&state, &edges), &plan.changes, &secrets).await?.then(|| INSEPARABLE.to_owned()),
+                None => self.is_inseparable(&state, &edges, &plan.changes, &secrets).await?.then(|| INSEPARABLE.to_owned()),
             };
             let immediate = is_at_once || not_staged.is_some();
-            with_missing(missing, self.validate((&state, &edges), &plan.changes, &secrets, immediate).await)?;
+            with_missing(missing, self.validate(&state, &edges, &plan.changes, &secrets, immediate).await)?;
             self.reject_permissive(&state, &plan.changes)?;
             let name = |new: &&SecretInput| CredentialName { provider: new.provider.clone(), credential: new.credential.clone() };
             let mut response = ChangeResponse {

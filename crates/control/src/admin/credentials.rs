@@ -73,7 +73,7 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewCredential>
     let mut refusal = None;
     for _ in 0..ATTEMPTS {
         let state = admin.read(context.consistency).await?;
-        admin.validate_secrets((&state, &edges), &secrets).await?;
+        admin.validate_secrets(&state, &edges, &secrets).await?;
         let review = Review { inspect: &admin.parts.inspect, state: &state, changes: &Changes::new(), secrets: &secrets };
         let destinations = review.destinations_of_new(&body.provider, &body.credential, Staging::Staged);
         let sealed = SealedCredential { destinations, ..seal(&admin.parts, &state, &body.provider, &body.credential, &body.secret)? };

@@ -268,7 +268,7 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
     managers.retain(|id, _| !stay.contains_key(id));
     let mut plan = PlanView::new(&state, &wanted, &managers, &stay, request.dry_run);
     let mut completed = false;
-    if let Err(problems) = admin.validate((&state, &edges), &wanted, &Secrets::new(), !request.staged).await {
+    if let Err(problems) = admin.validate(&state, &edges, &wanted, &Secrets::new(), !request.staged).await {
         // The revision may need changes that a rollout has not brought to every edge yet: these are then added.
         let unsettled = state.unsettled();
         if request.staged || unsettled.is_empty() {
@@ -277,7 +277,7 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
         for (id, newest) in unsettled {
             wanted.entry(id).or_insert(newest);
         }
-        admin.validate((&state, &edges), &wanted, &Secrets::new(), true).await?;
+        admin.validate(&state, &edges, &wanted, &Secrets::new(), true).await?;
         completed = true;
     }
     let review = Review { inspect: &admin.parts.inspect, state: &state, changes: &wanted, secrets: &Secrets::new() };

@@ -63,13 +63,14 @@ impl Admin {
     /// Their settings must also be within the feature level.
     pub(super) async fn validate(
         &self,
-        (state, edges): (&State, &Connected),
+        state: &State,
+        edges: &Connected,
         changes: &Changes,
         secrets: &Secrets,
         immediate: bool,
     ) -> Result<()> {
         if changes.is_empty() {
-            return self.validate_secrets((state, edges), secrets).await;
+            return self.validate_secrets(state, edges, secrets).await;
         }
         let is_rolling_out = state.newest().digest() != state.settled().digest();
         self.check(edges.proposal(state.newest(), changes, secrets)).await?;
@@ -91,7 +92,7 @@ impl Admin {
 
     /// Whether the part of a change that is never staged refers to the other part, as a team does to its new webhook. Edges that a rollout has
     /// not reached would reject that part alone.
-    pub(super) async fn is_inseparable(&self, (state, edges): (&State, &Connected), changes: &Changes, secrets: &Secrets) -> Result<bool> {
+    pub(super) async fn is_inseparable(&self, state: &State, edges: &Connected, changes: &Changes, secrets: &Secrets) -> Result<bool> {
         let at_once = never_staged(changes);
         let is_mixed = !at_once.is_empty() && at_once.len() < changes.len();
         Ok(is_mixed && !self.problems(edges.proposal(state.settled(), &at_once, secrets)).await?.is_empty())
@@ -121,7 +122,7 @@ impl Admin {
     }
 
     /// Rejects only the problems that these secrets cause, so that several missing ones can be put one by one.
-    pub(super) async fn validate_secrets(&self, (state, edges): (&State, &Connected), secrets: &Secrets) -> Result<()> {
+    pub(super) async fn validate_secrets(&self, state: &State, edges: &Connected, secrets: &Secrets) -> Result<()> {
         self.validate_secrets_in(state.newest(), edges, secrets).await?;
         if state.newest().digest() != state.settled().digest() {
             self.validate_secrets_in(state.settled(), edges, secrets).await?;

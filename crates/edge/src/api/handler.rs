@@ -139,7 +139,7 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
     let mut id = Arc::clone(&arrived.id);
     let created_ms = arrived.created_ms;
     let from_a_page = request.head.fields.get("origin").is_some();
-    let mut reply = respond(worker, connection, (arrived, &mut id), request)
+    let mut reply = respond(worker, connection, arrived, &mut id, request)
         .await
         .unwrap_or_else(|error| refusal(shared, called, &error, &id, created_ms));
     // Not where callers need no key: there, any web page that somebody visits could read responses.
@@ -153,14 +153,15 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
 async fn respond(
     worker: &Arc<Worker>,
     connection: &ConnectionInfo,
-    (mut arrived, id): (Arrived, &mut Arc<str>),
+    mut arrived: Arrived,
+    id: &mut Arc<str>,
     request: Request,
 ) -> Result<Reply, EdgeError> {
     let method = &request.head.method;
     let path = request.head.path();
     let below = below(path);
     if below == Some(arrived.api.path()) && method == Method::POST {
-        return pipeline::call(worker, Sender::Client(connection), (arrived, id), request).await;
+        return pipeline::call(worker, Sender::Client(connection), arrived, id, request).await;
     }
     let shared = &worker.shared;
     if path.strip_prefix(Api::Mcp.path()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
@@ -194,11 +195,11 @@ async fn respond(
                 Action::Deployment(api) => (arrived.api, arrived.path.model) = (api, detect_api::model_in(&segments)),
                 _ => {}
             }
-            return pipeline::call(worker, Sender::Client(connection), (arrived, id), request).await;
+            return pipeline::call(worker, Sender::Client(connection), arrived, id, request).await;
         }
         Action::Adapted(adapter) => {
             let model = detect_api::model_in(&segments);
-            return Ok(Box::pin(adapted::respond((adapter, model), worker, connection, arrived, request)).await);
+            return Ok(Box::pin(adapted::respond(adapter, model, worker, connection, arrived, request)).await);
         }
         Action::PassThrough => return Box::pin(pass_through::respond(worker, connection, arrived, request, find::is_served)).await,
         Action::Realtime => return Box::pin(voice::realtime(worker, connection, arrived, request)).await,

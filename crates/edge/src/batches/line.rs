@@ -97,7 +97,7 @@ pub(super) async fn send(worker: &Arc<Worker>, batch: &Batch, body: Bytes, progr
     let (arrived, request) = request_of(worker, batch, body);
     let api = arrived.api;
     let mut id = Arc::clone(&arrived.id);
-    let reply = Box::pin(pipeline::call(worker, Sender::Batch(&line), (arrived, &mut id), request)).await;
+    let reply = Box::pin(pipeline::call(worker, Sender::Batch(&line), arrived, &mut id, request)).await;
     let setback = reply.as_ref().err().map(Setback::of).or_else(|| line.deferral.setback.get().cloned());
     let (response, wait) = response_of(reply, api, &id, &mut generation);
     match setback {

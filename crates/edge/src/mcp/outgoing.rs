@@ -146,7 +146,7 @@ impl Admissible for Outgoing<'_> {
         let provider = Some(self.server.name());
         let price = Money::from_picodollars(model.ceiling.request.into());
         let demand = FixedDemand { model, provider, price, tokens: (0, 0), id, timeout: *timeout };
-        Ok(quotas.reserve_fixed((caller, &self.account), demand).await.map_err(EdgeError::from)?)
+        Ok(quotas.reserve_fixed(caller, &self.account, demand).await.map_err(EdgeError::from)?)
     }
 
     fn route(&mut self) -> Result<Box<Plan>> {

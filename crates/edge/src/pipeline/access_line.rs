@@ -66,7 +66,8 @@ pub(crate) fn plain(
     created_ms: u64,
     id: &str,
     api: Option<Api>,
-    (status, error_type): (u16, &str),
+    status: u16,
+    error_type: &str,
     nowhere: Option<(&str, &str)>,
 ) {
     let mut fields = Fields::begin(line);
@@ -176,7 +177,7 @@ mod tests {
     #[test]
     fn who_asks_for_what_there_is_not_is_logged_with_method_and_path() {
         let mut line = Vec::new();
-        plain(&mut line, 7, "gen-1", None, (400, "invalid_request"), Some(("POST", "/v1/\"files")));
+        plain(&mut line, 7, "gen-1", None, 400, "invalid_request", Some(("POST", "/v1/\"files")));
         let expected = r#"{"ts_ms":7,"id":"gen-1","status":400,"error_type":"invalid_request","method":"POST","path":"/v1/\"files"}"#;
         assert_eq!(String::from_utf8(line).unwrap(), expected);
     }

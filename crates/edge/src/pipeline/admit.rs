@@ -93,11 +93,11 @@ type Scanned = (Box<Guard>, Box<Texts>);
 
 async fn before_limits<R: Admissible>(request: &mut R) -> Result<Option<Scanned>, R::Error> {
     let Subject { worker, state, caller, account, user, .. } = request.subject();
-    if let Some(own) = own_account(&worker.shared, state, (caller, account), user).await? {
+    if let Some(own) = own_account(&worker.shared, state, caller, account, user).await? {
         request.charge_to(own);
     }
     let Subject { worker, state, caller, account, id, model, .. } = request.subject();
-    let Some(mut guard) = Guard::of(worker, state, (caller, account), id, &model.cloned().unwrap_or_default()) else { return Ok(None) };
+    let Some(mut guard) = Guard::of(worker, state, caller, account, id, &model.cloned().unwrap_or_default()) else { return Ok(None) };
     let mut texts = request.texts().await?;
     guard.scan_request(&mut texts).await?;
     Ok(Some((guard, Box::new(texts))))

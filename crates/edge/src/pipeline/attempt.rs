@@ -227,12 +227,12 @@ pub(crate) async fn prepare(
     let bytes = ask.call.as_sent().len();
     let shared = &generation.worker.shared;
     let encoded = if bytes < LARGE_DOCUMENT {
-        encode_attempt(shared, &generation.context.state, ask, (&attempt, adaptation))
+        encode_attempt(shared, &generation.context.state, ask, &attempt, adaptation)
     } else {
         let shared = Arc::clone(shared);
         let state = Arc::clone(&generation.context.state);
         let ask = Arc::clone(ask);
-        Box::pin(offload(bytes, move |_| encode_attempt(&shared, &state, &ask, (&attempt, adaptation)))).await
+        Box::pin(offload(bytes, move |_| encode_attempt(&shared, &state, &ask, &attempt, adaptation))).await
     };
     let (mut encoded, form) = encoded.map_err(not_encodable)?;
     let state = &*generation.context.state;
@@ -279,7 +279,7 @@ async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared: &Prepared)
         return read_whole(shared, ask, body, prepared, rate).await;
     }
     if let Call::Media(call) = &ask.call {
-        return Box::pin(media::open_stream(shared, call, (&head.fields, body), prepared, rate)).await;
+        return Box::pin(media::open_stream(shared, call, &head.fields, body, prepared, rate)).await;
     }
     // Converse responds whole to a request with tools that the model cannot stream.
     if is_json(&head.fields) && prepared.form.dialect != Dialect::BedrockConverse {
@@ -332,7 +332,7 @@ async fn open_stream(
 ) -> Result<Found, Box<AttemptFailure>> {
     let target = prepared.target();
     let mut reader = StreamReader::for_call(&ask.call, prepared.form, prepared.stamp.clone());
-    let sampling = Sampling::of(shared, (&prepared.context, &ask.call), target, true, Timestamp(shared.clock.micros()));
+    let sampling = Sampling::of(shared, &prepared.context, &ask.call, target, true, Timestamp(shared.clock.micros()));
     if (sampling.is_any() || prepared.context.is_recorded) && ask.call.has_tools() {
         reader.gather_calls();
     }
@@ -479,7 +479,8 @@ fn encode_attempt(
     shared: &Shared,
     state: &RoutingState,
     ask: &AttemptInput,
-    (attempt, adaptation): (&AttemptPlan, Adaptation),
+    attempt: &AttemptPlan,
+    adaptation: Adaptation,
 ) -> Result<(UpstreamRequest, ResponseForm), RequestError> {
     let target = state.target(attempt.endpoint);
     let corrected = shared.learned_quirks.corrected(target, || shared.clock.unix_seconds());

@@ -31,7 +31,7 @@ pub(crate) async fn respond(
     arrived: Arrived,
     http: Request,
 ) -> Result<Reply, EdgeError> {
-    let request = read::run(worker, Sender::Client(connection), (arrived, http), Purpose::CountTokens).await?;
+    let request = read::run(worker, Sender::Client(connection), arrived, http, Purpose::CountTokens).await?;
     let mut count = Count { request, server: None };
     let Admitted { permit, route, mut held, guard } =
         admit(&mut count).await.map_err(|error| count.request.rejected(error, &mut Arc::default()))?;

@@ -35,7 +35,8 @@ impl Guard {
     pub(crate) fn of(
         worker: &Arc<Worker>,
         state: &Arc<RoutingState>,
-        (caller, account): (&Arc<Caller>, &Account),
+        caller: &Arc<Caller>,
+        account: &Account,
         id: &Arc<str>,
         model: &Arc<str>,
     ) -> Option<Box<Self>> {
@@ -137,7 +138,7 @@ impl Guard {
     pub(crate) async fn filter(&mut self, filter: &mut StreamFilter, chunk: Option<&Bytes>, out: &mut BytesMut) -> Result<(), EdgeError> {
         let bytes = chunk.map_or(filter.waiting_bytes(), Bytes::len);
         if bytes < LONG_SCAN {
-            filter_events(filter, chunk, (&self.guardrails.responses, &mut self.redactor), out)?;
+            filter_events(filter, chunk, &self.guardrails.responses, &mut self.redactor, out)?;
             return self.verdict();
         }
         // Nothing reads the stand-in: the filter comes back, or the stream is dropped.
@@ -148,7 +149,7 @@ impl Guard {
         let mut ready = out.split();
         let filtered;
         (filtered, *filter, self.redactor, *out) = Box::pin(offload(bytes, move |_| {
-            (filter_events(&mut taken, chunk.as_ref(), (&guardrails.responses, &mut redactor), &mut ready), taken, redactor, ready)
+            (filter_events(&mut taken, chunk.as_ref(), &guardrails.responses, &mut redactor, &mut ready), taken, redactor, ready)
         }))
         .await;
         filtered.and_then(|()| self.verdict())
@@ -198,7 +199,8 @@ fn blocked(message: String) -> EdgeError {
 fn filter_events(
     filter: &mut StreamFilter,
     chunk: Option<&Bytes>,
-    (scanner, redactor): (&Scanner, &mut Redactor),
+    scanner: &Scanner,
+    redactor: &mut Redactor,
     out: &mut BytesMut,
 ) -> Result<(), EdgeError> {
     match chunk {

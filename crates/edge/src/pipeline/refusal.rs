@@ -19,17 +19,25 @@ pub(crate) fn refusal(shared: &Shared, api: Option<Api>, error: &EdgeError, id: 
         EdgeError::NoSuchRoute { method, path, .. } | EdgeError::NotHere { method, path, .. } => Some((method.as_str(), path.as_str())),
         _ => None,
     };
-    note(shared, api, id, created_ms, (fault.status, fault.label()), nowhere);
+    note(shared, api, id, created_ms, fault.status, fault.label(), nowhere);
     fault.into_reply(api.unwrap_or_default()).with_id(id)
 }
 
 /// Counts and logs a request that was served.
 pub(crate) fn served(shared: &Shared, id: &str, created_ms: u64, reply: Reply) -> Reply {
-    note(shared, None, id, created_ms, (reply.status.as_u16(), ""), None);
+    note(shared, None, id, created_ms, reply.status.as_u16(), "", None);
     reply
 }
 
-fn note(shared: &Shared, api: Option<Api>, id: &str, created_ms: u64, end: (u16, &'static str), nowhere: Option<(&str, &str)>) {
-    shared.metrics.request(api.unwrap_or_default(), "", end.0, end.1);
-    shared.access_log.line(|line| access_line::plain(line, created_ms, id, api, end, nowhere));
+fn note(
+    shared: &Shared,
+    api: Option<Api>,
+    id: &str,
+    created_ms: u64,
+    status: u16,
+    error_type: &'static str,
+    nowhere: Option<(&str, &str)>,
+) {
+    shared.metrics.request(api.unwrap_or_default(), "", status, error_type);
+    shared.access_log.line(|line| access_line::plain(line, created_ms, id, api, status, error_type, nowhere));
 }

@@ -23,7 +23,8 @@ impl Sampling {
     #[inline]
     pub(crate) fn of(
         shared: &Shared,
-        (context, call): (&RequestContext, &Call),
+        context: &RequestContext,
+        call: &Call,
         target: &Target,
         may_have_calls: bool,
         now: Timestamp,

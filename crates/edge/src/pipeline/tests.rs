@@ -73,7 +73,7 @@ impl Fixture {
         let connection = ConnectionInfo { peer: SocketAddr::from(([127, 0, 0, 1], 1)), is_tls: false };
         let arrived = arrive(&worker.shared, Api::Chat);
         let http = Request { head: Box::new(head), body: RequestBody::Whole(body.to_string().into()) };
-        read::run(worker, Sender::Client(&connection), (arrived, http), Purpose::Generate).await.unwrap()
+        read::run(worker, Sender::Client(&connection), arrived, http, Purpose::Generate).await.unwrap()
     }
 }
 

@@ -17,7 +17,8 @@ use crate::spend::quota::{Bound, Budgets, MeshRegion, Spent, restore};
 pub(crate) async fn own_account(
     shared: &Shared,
     state: &RoutingState,
-    (caller, account): (&Arc<Caller>, &Arc<Account>),
+    caller: &Arc<Caller>,
+    account: &Arc<Account>,
     named: Option<&str>,
 ) -> Result<Option<Arc<Account>>, EdgeError> {
     let is_per_user = account.limits.as_deref().is_some_and(LimitSet::has_user_limits);
@@ -37,7 +38,7 @@ pub(crate) async fn own_account(
         None => {
             let own = name.map(|name| caller.account_of_user(&state.owners, name)).transpose().map_err(EdgeError::Auth)?;
             let accounts = [Arc::clone(account), own.map_or_else(|| Arc::clone(account), Arc::new)];
-            users.add((key, name.unwrap_or_default()), accounts, most, now).ok_or_else(|| EdgeError::Policy {
+            users.add(key, name.unwrap_or_default(), accounts, most, now).ok_or_else(|| EdgeError::Policy {
                 error_type: ErrorType::RateLimitExceeded,
                 reason: "too_many_users",
                 message: format!("This API key has named {most} distinct users within a day. Ask the operator to raise `rules.max_users`."),

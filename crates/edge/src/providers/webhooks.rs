@@ -80,7 +80,7 @@ impl Sender {
                 }
                 let state = self.shared.state.load_full();
                 let now = self.shared.clock.unix_seconds();
-                post(&self.pool, &state, now, (webhook, id, body)).await.map(|()| "sent")
+                post(&self.pool, &state, now, webhook, id, body).await.map(|()| "sent")
             };
             match attempt.await {
                 Ok(result) => {
@@ -119,10 +119,10 @@ impl Sender {
 pub(crate) async fn send_test(shared: &Shared, state: &RoutingState, webhook: &str) -> Result<(), String> {
     let id = format!("evt_{:032x}", fastrand::u128(..));
     let body = envelope("test", &id, "This is a test of the webhook.", &json!({}), shared.clock.unix_millis());
-    post(&Pool::new(Tasks::new()), state, shared.clock.unix_seconds(), (webhook, &id, &body)).await
+    post(&Pool::new(Tasks::new()), state, shared.clock.unix_seconds(), webhook, &id, &body).await
 }
 
-async fn post(pool: &Arc<Pool>, state: &RoutingState, now: u64, (webhook, id, body): (&str, &str, &str)) -> Result<(), String> {
+async fn post(pool: &Arc<Pool>, state: &RoutingState, now: u64, webhook: &str, id: &str, body: &str) -> Result<(), String> {
     let service = state.services.get(webhook).ok_or("there is no such webhook")?;
     let credentials = &service.config.provider.credentials;
     let secret = |name: &str| Some(credentials.iter().find(|one| one.name == name)?.secret.as_ref()?.expose_secret());

@@ -65,7 +65,7 @@ impl Default for Alerts {
 impl Alerts {
     /// Queues an alert for the webhooks of the limit's owner and of the levels above it.
     #[cold]
-    pub(crate) fn raise(&self, level: Level, (bucket, remaining): (&Arc<Bucket>, i64), limits: &LimitSet, caller: &Caller, now_us: u64) {
+    pub(crate) fn raise(&self, level: Level, bucket: &Arc<Bucket>, remaining: i64, limits: &LimitSet, caller: &Caller, now_us: u64) {
         let limit = &bucket.limit;
         let account = caller.account();
         let subject = limits.subject();

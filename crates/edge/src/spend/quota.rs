@@ -157,7 +157,8 @@ impl Quotas {
     /// Reserves a request that uses no tokens and costs nothing, or refuses it.
     pub(crate) async fn reserve_request(
         self: &Arc<Self>,
-        (caller, account): (&Caller, &Account),
+        caller: &Caller,
+        account: &Account,
         model: ForModel<'_>,
         id: &str,
     ) -> Result<ReservationGuard, Box<Refused>> {
@@ -173,7 +174,8 @@ impl Quotas {
     /// Reserves one request whose estimate is known, or refuses it.
     pub(crate) async fn reserve_fixed(
         self: &Arc<Self>,
-        (caller, account): (&Caller, &Account),
+        caller: &Caller,
+        account: &Account,
         FixedDemand { model, provider, price, tokens: (input_tokens, output_tokens), id, timeout }: FixedDemand<'_>,
     ) -> Result<ReservationGuard, Box<Refused>> {
         let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model.as_limited(), provider)));
@@ -193,9 +195,11 @@ impl Quotas {
     /// Reserves money alone, for work that rate limits do not apply to: a vendor's own batch, or the transcription in a voice session.
     pub(crate) async fn reserve_spend(
         self: &Arc<Self>,
-        (caller, account): (&Caller, &Account),
+        caller: &Caller,
+        account: &Account,
         (model, provider): (ForModel<'_>, &str),
-        (id, lifetime): (Ulid, Duration),
+        id: Ulid,
+        lifetime: Duration,
         micro_dollars: u64,
     ) -> Result<ReservationGuard, Box<Refused>> {
         let selected = account.limits.as_ref().map(|limits| (limits, limits.select_spend(model, Some(provider))));
@@ -235,7 +239,7 @@ impl Quotas {
             Decision::Refused(refusal) => {
                 let is_spent = refusal.kind == RefusalKind::Funds && !refusal.too_big && refusal.mode != Mode::Local;
                 if let Some(bucket) = refusal.bucket.as_ref().filter(|_| is_spent) {
-                    self.alerts.raise(Level::Exhausted, (bucket, refusal.remaining), request.limits, caller, micros_of(request.id));
+                    self.alerts.raise(Level::Exhausted, bucket, refusal.remaining, request.limits, caller, micros_of(request.id));
                 }
                 let budget = refusal.bucket.as_ref().filter(|_| refusal.kind == RefusalKind::Funds);
                 let about_budget =
@@ -277,7 +281,7 @@ impl Quotas {
         }
         for entry in reservation.warnings() {
             let limit = &entry.bucket.limit;
-            self.alerts.raise(Level::Warning, (&entry.bucket, entry.remaining), request.limits, caller, micros_of(request.id));
+            self.alerts.raise(Level::Warning, &entry.bucket, entry.remaining, request.limits, caller, micros_of(request.id));
             self.metrics.noticed("warning", limit.dimension.as_str());
             if self.metrics.may_say(&entry.bucket.key) {
                 tracing::warn!(key = %caller.name, scope = %limit.scope, limit = %limit.dimension, remaining = entry.remaining, amount = limit.amount, "a limit's warning threshold is reached");

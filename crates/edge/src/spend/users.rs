@@ -40,7 +40,7 @@ impl Users {
     }
 
     /// Adds a user. `None` if the key has had `most` others within a day.
-    pub(crate) fn add(&self, (key, user): (&Arc<str>, &str), [base, account]: [Arc<Account>; 2], most: u32, now: u64) -> Option<Arc<User>> {
+    pub(crate) fn add(&self, key: &Arc<str>, user: &str, [base, account]: [Arc<Account>; 2], most: u32, now: u64) -> Option<Arc<User>> {
         let mut all = self.0.lock();
         let of_key = all.entry(Arc::clone(key)).or_default();
         let is_full = |of_key: &OfKey| of_key.users.len() >= most as usize && !of_key.users.contains_key(user);

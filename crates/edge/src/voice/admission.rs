@@ -99,7 +99,7 @@ impl Client {
         let account = caller.account();
         let place = (self.state.model(demand.model).as_limited(), &*self.state.target(demand.endpoint?).provider.info.slug);
         let id = request_id(&arrive(shared, Api::Realtime).id);
-        let held = shared.quotas.reserve_spend((caller, &account), place, (id, LIFETIME), 0).await;
+        let held = shared.quotas.reserve_spend(caller, &account, place, id, LIFETIME, 0).await;
         let deadline = Timestamp(shared.clock.micros()) + self.state.config.defaults.deadline;
         let admitted = Admitted {
             permit: Permit::WITHOUT_CLIENT_DATA,
@@ -275,14 +275,10 @@ impl Admissible for Turn<'_> {
         if let Some(provider) = provider.filter(|_| self.is_transcription()) {
             let most = micro_dollars(self.account.fee.most(price));
             let place = (model.as_limited(), provider);
-            return Ok(worker
-                .shared
-                .quotas
-                .reserve_spend((&self.caller, &self.account), place, (request_id(self.id), LIFETIME), most)
-                .await?);
+            return Ok(worker.shared.quotas.reserve_spend(&self.caller, &self.account, place, request_id(self.id), LIFETIME, most).await?);
         }
         let demand = FixedDemand { model, provider, price, tokens, id: self.id, timeout: LIFETIME };
-        Ok(worker.shared.quotas.reserve_fixed((&self.caller, &self.account), demand).await?)
+        Ok(worker.shared.quotas.reserve_fixed(&self.caller, &self.account, demand).await?)
     }
 
     fn route(&mut self) -> Result<Box<Plan>, EdgeError> {

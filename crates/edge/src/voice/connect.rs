@@ -84,7 +84,7 @@ pub(super) async fn connect(client: &Arc<Client>, arrived: Arrived, mut asked: A
         };
         let credential = resumed.as_ref().map_or(&**state.credential_name(attempt.credential), |resumed| &resumed.credential).to_owned();
         let settings_bytes = frame.as_ref().map_or(0, String::len);
-        let opening = Box::pin(open(client, &relayed, (&attempt, &credential), asked.version, frame));
+        let opening = Box::pin(open(client, &relayed, &attempt, &credential, asked.version, frame));
         let timed_out =
             |_| Err(AttemptFailure::of(AttemptEnd::FirstTokenTimeout, seen(FailureKind::Timeout, "the session did not begin in time")));
         match tokio::time::timeout(attempt.first_token_timeout.min(TIMEOUT), opening).await.unwrap_or_else(timed_out) {
@@ -129,7 +129,8 @@ async fn first_frame(
 async fn open(
     client: &Client,
     relayed: &Relayed,
-    (plan, credential): (&AttemptPlan, &str),
+    plan: &AttemptPlan,
+    credential: &str,
     version: &str,
     settings: Option<String>,
 ) -> Result<(WebSocket, Message), Box<AttemptFailure>> {

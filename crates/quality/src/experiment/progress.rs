@@ -155,7 +155,7 @@ impl Progress {
         self.feedback_ms = now_ms;
         let tally = self.change(slice.as_ref());
         if !name.is_empty() && slice.is_some() {
-            tally.widen(name, (value, value));
+            tally.widen(name, value, value);
         }
         let group = tally.group(feedback.variant, feedback.group);
         let sum = if name.is_empty() { &mut group.complaints } else { group.scores.entry(name.to_owned()).or_default() };

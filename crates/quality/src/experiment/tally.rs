@@ -121,13 +121,13 @@ impl Tally {
         }
         self.eligible += other.eligible;
         self.eligible_cost += other.eligible_cost;
-        other.ranges.iter().for_each(|(name, range)| self.widen(name, *range));
+        other.ranges.iter().for_each(|(name, (low, high))| self.widen(name, *low, *high));
         self.skipped += other.skipped;
         self.spent += other.spent;
         self.exhausted_budget = self.exhausted_budget.max(other.exhausted_budget);
     }
 
-    pub(super) fn widen(&mut self, score: &str, (low, high): (f64, f64)) {
+    pub(super) fn widen(&mut self, score: &str, low: f64, high: f64) {
         let range = self.ranges.entry(score.to_owned()).or_insert((low, high));
         *range = (range.0.min(low), range.1.max(high));
     }

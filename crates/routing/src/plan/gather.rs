@@ -171,7 +171,7 @@ impl Plan {
             return reading;
         }
         let mut best = 0.0_f32;
-        entry.gate = match self.accounts(state, entry.endpoint, (snapshot, health), now, |one| best = best.max(one.remaining)) {
+        entry.gate = match self.accounts(state, entry.endpoint, snapshot, health, now, |one| best = best.max(one.remaining)) {
             Ok(()) => {
                 entry.remaining = best;
                 if snapshot.endpoint(entry.endpoint).pinned { Gate::Open } else { health_gate(state, snapshot, now) }
@@ -228,7 +228,8 @@ impl Plan {
         &self,
         state: &State,
         index: EndpointIndex,
-        (snapshot, health): (&Snapshot, &Health),
+        snapshot: &Snapshot,
+        health: &Health,
         now: Timestamp,
         mut visit: impl FnMut(Usable),
     ) -> Result<(), Gate> {

@@ -84,7 +84,7 @@ impl Plan {
     pub(super) fn can_fail_over(&self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
         let mut others = self.candidates.iter().filter(|one| one.endpoint != attempt.endpoint && one.state == CandidateState::Untried);
         others.any(|one| {
-            let has_account = |state: &mut State| self.accounts(state, one.endpoint, (snapshot, health), now, |_| ()).is_ok();
+            let has_account = |state: &mut State| self.accounts(state, one.endpoint, snapshot, health, now, |_| ()).is_ok();
             health.cell(one.endpoint).is_some_and(|cell| cell.with(has_account))
         })
     }

@@ -123,6 +123,12 @@ impl Watch {
     }
 }
 
+/// The fields of [`Progress::Streaming`].
+struct Stream {
+    last_chunk: Timestamp,
+    idle_timeout: Duration,
+}
+
 impl Plan {
     /// Pauses of a stream below this need not be reported.
     pub const NOTABLE_PAUSE: Duration = Duration::from_secs(1);
@@ -165,7 +171,7 @@ impl Plan {
             }
             Progress::Waiting => self.check_start(&mut watch, snapshot, health, attempt, &scopes, now),
             Progress::Streaming { last_chunk, idle_timeout } => {
-                let check = self.check_stream(&mut watch, snapshot, health, attempt, (last_chunk, idle_timeout), now);
+                let check = self.check_stream(&mut watch, snapshot, health, attempt, Stream { last_chunk, idle_timeout }, now);
                 self.store(attempt, watch);
                 return check;
             }
@@ -237,10 +243,12 @@ impl Plan {
         snapshot: &Snapshot,
         health: &Health,
         attempt: &AttemptPlan,
-        (last_chunk, idle_timeout): (Timestamp, Duration),
+        stream: Stream,
         now: Timestamp,
     ) -> Check {
-        let (Some(scopes), silent) = (health.scopes(attempt.endpoint), now.since(last_chunk)) else { return Check::Wait(idle_timeout) };
+        let Stream { last_chunk, idle_timeout } = stream;
+        let Some(scopes) = health.scopes(attempt.endpoint) else { return Check::Wait(idle_timeout) };
+        let silent = now.since(last_chunk);
         // Images and audio come in a few large chunks, so only their own timeout applies.
         let usual = health.baseline(attempt.endpoint, WaitKind::PAUSE).filter(|_| !self.intent.needs.buffered);
         let overdue_after =

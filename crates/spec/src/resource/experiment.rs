@@ -89,8 +89,10 @@ impl ExperimentConfig {
 impl Validator<'_> {
     pub(crate) fn experiments(
         &mut self,
-        (experiments, workspaces): (&Named<ExperimentConfig>, &Named<WorkspaceConfig>),
-        (models, endpoints): (&[ModelConfig], &[EndpointConfig]),
+        experiments: &Named<ExperimentConfig>,
+        workspaces: &Named<WorkspaceConfig>,
+        models: &[ModelConfig],
+        endpoints: &[EndpointConfig],
         names: &Names,
         section: Place<'_>,
     ) -> Vec<Experiment> {
@@ -113,7 +115,7 @@ impl Validator<'_> {
                 self.error(place.get("workspaces"), "no request would take part", "list workspaces, or write `[\"*\"]` for all requests");
             }
             for (index, workspace) in raw.workspaces.iter().enumerate() {
-                self.reference(workspace, &workspaces, ("workspace", "workspaces"), place.get("workspaces").item(index));
+                self.reference(workspace, &workspaces, "workspace", "workspaces", place.get("workspaces").item(index));
             }
             self.bounds(raw, place);
             let one = raw.named(name);

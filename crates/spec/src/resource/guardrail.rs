@@ -135,7 +135,7 @@ impl Validator<'_> {
         let kind = checking().find(|service| Some(&service.provider.info.slug) == raw.service.as_ref()).map(|service| service.kind);
         if let (Some(slug), None) = (&raw.service, kind) {
             let known: Vec<String> = checking().map(|service| service.provider.info.slug.clone()).collect();
-            self.reference(slug, &known, ("provider with `service: guardrail` or `presidio` named", "providers"), place.get("service"));
+            self.reference(slug, &known, "provider with `service: guardrail` or `presidio` named", "providers", place.get("service"));
             return None;
         }
         let applies = |field: &str| match field {

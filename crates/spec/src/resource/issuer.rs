@@ -124,12 +124,7 @@ impl Validator<'_> {
         let each = issuers.0.iter().map(|(name, raw)| {
             self.slug_of(name, "an issuer", place);
             for (index, workspace) in raw.mappings.iter().enumerate().filter_map(|(index, one)| Some((index, one.workspace.as_ref()?))) {
-                self.reference(
-                    workspace,
-                    &known,
-                    ("workspace", "workspaces"),
-                    place.get(name).get("mappings").item(index).get("workspace"),
-                );
+                self.reference(workspace, &known, "workspace", "workspaces", place.get(name).get("mappings").item(index).get("workspace"));
             }
             self.issuer(name, raw, names, place.get(name))
         });

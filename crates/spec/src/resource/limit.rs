@@ -138,8 +138,8 @@ impl Validator<'_> {
                 self.known_model(fallback, names, at);
             }
         }
-        self.patterns(("model", "models"), names.map(|names| names.models.values()), place);
-        self.patterns(("provider", "providers"), names.map(|names| names.providers.iter()), place);
+        self.patterns("model", "models", names.map(|names| names.models.values()), place);
+        self.patterns("provider", "providers", names.map(|names| names.providers.iter()), place);
         if limit.fallback.as_ref().is_some_and(|fallback| limit.provider.is_some() || limit.counts_model(fallback)) {
             let help = "give the limit `model` or `models` that leave the fallback out, and no provider";
             self.error(place.get("fallback"), "this fallback would never be used", help);
@@ -152,7 +152,7 @@ impl Validator<'_> {
         limit
     }
 
-    fn patterns<'k>(&mut self, (one, list): (&str, &str), known: Option<impl Iterator<Item = &'k String> + Clone>, place: Place<'_>) {
+    fn patterns<'k>(&mut self, one: &str, list: &str, known: Option<impl Iterator<Item = &'k String> + Clone>, place: Place<'_>) {
         if place.is_set(one) && place.texts(list).next().is_some() {
             self.error(place.get(list), "both one name and a list", "move the name into the list");
         }

@@ -158,8 +158,10 @@ impl PoolConfig {
 impl Validator<'_> {
     pub(crate) fn pools(
         &mut self,
-        (pools, workspaces): (&Named<PoolConfig>, &Named<WorkspaceConfig>),
-        (providers, endpoints): (&[ProviderConfig], &[EndpointConfig]),
+        pools: &Named<PoolConfig>,
+        workspaces: &Named<WorkspaceConfig>,
+        providers: &[ProviderConfig],
+        endpoints: &[EndpointConfig],
         names: &Names,
         section: Place<'_>,
     ) -> Vec<(String, PoolConfig)> {
@@ -172,9 +174,9 @@ impl Validator<'_> {
             }
             self.slug_of(name, "a pool", section);
             self.pool_limits(raw, place);
-            self.pool_members(raw, (providers, endpoints), names, place);
+            self.pool_members(raw, providers, endpoints, names, place);
             for workspace in raw.shares.keys() {
-                self.reference(workspace, &workspaces, ("workspace", "workspaces"), place.get("shares").get(workspace));
+                self.reference(workspace, &workspaces, "workspace", "workspaces", place.get("shares").get(workspace));
             }
             let has = |pool: &PoolConfig, endpoint: &EndpointConfig| pool.has_endpoint(&endpoint.provider, &endpoint.model, &endpoint.name);
             let earlier = pools.0[..at]
@@ -193,7 +195,8 @@ impl Validator<'_> {
     fn pool_members(
         &mut self,
         raw: &PoolConfig,
-        (providers, endpoints): (&[ProviderConfig], &[EndpointConfig]),
+        providers: &[ProviderConfig],
+        endpoints: &[EndpointConfig],
         names: &Names,
         place: Place<'_>,
     ) {

@@ -99,7 +99,7 @@ impl Validator<'_> {
 
         let (identity, credentials) = match &raw.identity_spec {
             Some(identity) => {
-                self.provider_identity((raw, identity), &info, place).map(|(config, credential)| (Some(config), vec![credential]))?
+                self.provider_identity(raw, identity, &info, place).map(|(config, credential)| (Some(config), vec![credential]))?
             }
             None => (None, self.credentials(raw, &info, place)?),
         };

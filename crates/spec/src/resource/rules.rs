@@ -71,11 +71,11 @@ impl Validator<'_> {
     pub(crate) fn rules(&mut self, raw: &Rules, names: Option<&Names>, place: Place<'_>) {
         if let Some(names) = names {
             for (index, name) in raw.guardrails.iter().enumerate() {
-                self.reference(name, &names.guardrails, ("guardrail", "guardrails"), place.get("guardrails").item(index));
+                self.reference(name, &names.guardrails, "guardrail", "guardrails", place.get("guardrails").item(index));
             }
             self.webhooks(&raw.alerts, names, place.get("alerts"));
             if let Some(name) = &raw.default_class {
-                self.reference(name, &names.classes, ("class", "classes"), place.get("default_class"));
+                self.reference(name, &names.classes, "class", "classes", place.get("default_class"));
             }
         }
         self.tags(raw, place);
@@ -93,7 +93,7 @@ impl Validator<'_> {
 
     pub(super) fn webhooks(&mut self, slugs: &[String], names: &Names, place: Place<'_>) {
         for (index, slug) in slugs.iter().enumerate() {
-            self.reference(slug, &names.webhooks, ("provider with `service: webhook` named", "providers"), place.item(index));
+            self.reference(slug, &names.webhooks, "provider with `service: webhook` named", "providers", place.item(index));
         }
     }
 

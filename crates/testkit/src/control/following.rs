@@ -47,7 +47,7 @@ impl Topology {
     #[must_use]
     pub fn under_control(self) -> Following {
         let (clock, forward) = Clock::movable();
-        self.following(ControlNode::new(), "test", (clock, forward)).declared()
+        self.following(ControlNode::new(), "test", clock, forward).declared()
     }
 
     /// Starts the same topology once per region, each with its own providers, and a control node for each. They share one log, which the
@@ -61,13 +61,13 @@ impl Topology {
                 Some(first) => first.node.beside(region),
                 None => ControlNode::leading(region, Shared::new(clock)),
             };
-            let following = topology().following(node, region, (clock, forward));
+            let following = topology().following(node, region, clock, forward);
             all.push(if all.is_empty() { following.declared() } else { following });
         }
         all
     }
 
-    fn following(self, node: ControlNode, region: &str, (clock, forward): (Clock, Forward)) -> Following {
+    fn following(self, node: ControlNode, region: &str, clock: Clock, forward: Forward) -> Following {
         let Parts { mut edge, mesh, sims, .. } = self.build();
         region.clone_into(&mut edge.region);
         let endpoint = ControlEndpoint { address: node.address(), region: None };

@@ -157,7 +157,7 @@ async fn serve(args: &DevArgs, board: LiveView, output: &mut Output) -> anyhow::
         model: DEFAULT_MODEL,
     })?;
     if let Some(path) = &args.ready_file {
-        addresses.write_ready(path, (key.expose(), &link), &certificates.ca_cert_path, &simulated)?;
+        addresses.write_ready(path, key.expose(), &link, &certificates.ca_cert_path, &simulated)?;
     }
     let registry = server.edge().registry().clone();
     // Losing a branch is safe: both only wait and draw, and a reload that is cut short is one atomic change.
@@ -213,7 +213,7 @@ impl Addresses {
         Self { http: listener("http", args.http), https: listener("https", args.https), ops: bound.operations.unwrap_or(args.ops) }
     }
 
-    fn write_ready(&self, path: &Path, (key, console): (&str, &str), ca: &Path, simulated: &[Simulated]) -> anyhow::Result<()> {
+    fn write_ready(&self, path: &Path, key: &str, console: &str, ca: &Path, simulated: &[Simulated]) -> anyhow::Result<()> {
         let sims: Vec<_> = simulated
             .iter()
             .map(|simulated| {

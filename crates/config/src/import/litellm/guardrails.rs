@@ -26,7 +26,7 @@ impl Guardrails {
         let mut failed = Vec::new();
         for node in cx.source.list(&cx.source.root, "guardrails") {
             let name = cx.source.take(node, "guardrail_name").and_then(Node::text).filter(|name| !name.is_empty()).unwrap_or("guardrail");
-            if let Err(reason) = guardrails.add(cx, (name, node), providers) {
+            if let Err(reason) = guardrails.add(cx, name, node, providers) {
                 cx.source.note(node, Outcome::Todo, format!("the guardrail `{name}` is left out and checks nothing: {reason}"));
                 failed.push(name);
             }
@@ -35,7 +35,7 @@ impl Guardrails {
         guardrails
     }
 
-    fn add<'a>(&mut self, cx: &Context<'a>, (name, node): (&str, &'a Node), providers: &mut Providers) -> Result<(), String> {
+    fn add<'a>(&mut self, cx: &Context<'a>, name: &str, node: &'a Node, providers: &mut Providers) -> Result<(), String> {
         let own = cx.source.take(node, "litellm_params").ok_or("it has no `litellm_params`")?;
         let params = Params::of(cx, own)?;
         let flag = |key: &str| params.take(key).map(|node| cx.flag(node)).transpose();

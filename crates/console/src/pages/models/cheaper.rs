@@ -38,7 +38,7 @@ pub(super) fn card(cx: &Context<'_>, model: &str, cheaper: &[Item]) -> Markup {
                     @for rate in [item.prompt, item.completion] { td.num { (format::rate(rate)) } }
                     td.num { (quality::share(item.valid_responses)) }
                     td.num { (quality::cost(item.valid_responses)) }
-                    td.num { (experiments::split_button(cx, model, (&item.slug, None), &[])) }
+                    td.num { (experiments::split_button(cx, model, &item.slug, None, &[])) }
                 }
             }
         }

@@ -72,7 +72,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let regions = cx.region_names();
     let recent = cx.recent().await;
     let endpoints =
-        endpoints(&catalog, &model.slug, &regions, (&Present::for_viewer(cx, &health).with(&recent), &health.table.quality), &history);
+        endpoints(&catalog, &model.slug, &regions, &Present::for_viewer(cx, &health).with(&recent), &health.table.quality, &history);
     let data = Model {
         weeks_ms: breakdown::starts_ms(&weeks),
         weekly_tokens_by_endpoint: breakdown::series(
@@ -112,7 +112,8 @@ fn endpoints<'a>(
     catalog: &'a Catalog,
     model: &str,
     regions: &[String],
-    (present, quality): (&Present<'_>, &QualityTable),
+    present: &Present<'_>,
+    quality: &QualityTable,
     history: &Uptime,
 ) -> Vec<EndpointRow<'a>> {
     let mut offers: Vec<Offer<'a>> = catalog.offers_of(model).collect();

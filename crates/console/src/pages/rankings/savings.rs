@@ -110,7 +110,7 @@ pub(super) fn card(cx: &Context<'_>, savings: &[Saving], window: &str) -> Markup
                     td title=(row.alternative) { (row.alternative_provider) small { (format::percent(row.cheaper_by)) " cheaper for these tokens" } }
                     td.muted.clip { (format::list(&row.keys, 1)) }
                     td.num { strong.gain { (ui::money(row.saving)) } }
-                    td.num { (experiments::split_button(cx, &row.model, (&row.model, Some(&row.alternative_slug)), &row.workspaces)) }
+                    td.num { (experiments::split_button(cx, &row.model, &row.model, Some(&row.alternative_slug), &row.workspaces)) }
                 }
             }
         }

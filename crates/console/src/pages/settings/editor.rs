@@ -69,7 +69,7 @@ fn form(cx: &Context<'_>, target: &Target, spec: &Value) -> Markup {
     let field = |field: &Field| {
         let example = section.examples.1.iter().find(|(path, _)| *path == field.path).map(|(_, example)| *example);
         let is_set = !field.path.split('.').fold(spec, |value, name| &value[name]).is_null();
-        form::render(field, (spec, entered(cx, target)), managers.file_of(&field.path).filter(|_| is_set), example)
+        form::render(field, spec, entered(cx, target), managers.file_of(&field.path).filter(|_| is_set), example)
     };
     html! {
         form.card method="post" action=(target.link(cx, "/plan")) {

@@ -27,7 +27,8 @@ use crate::worker::Worker;
 
 /// `model` is the one in the path, if it has one. Errors are in the adapter's format too.
 pub(super) async fn respond(
-    (adapter, model): (Adapter, String),
+    adapter: Adapter,
+    model: String,
     worker: &Arc<Worker>,
     connection: &ConnectionInfo,
     arrived: Arrived,
@@ -36,7 +37,7 @@ pub(super) async fn respond(
     let mut id = Arc::clone(&arrived.id);
     let created_ms = arrived.created_ms;
     let api = adapter.api();
-    let reply = Box::pin(serve((adapter, model), worker, connection, (Arrived { api, ..arrived }, &mut id), request)).await;
+    let reply = Box::pin(serve(adapter, model, worker, connection, Arrived { api, ..arrived }, &mut id, request)).await;
     let mut reply = in_format_of(adapter, reply.unwrap_or_else(|error| refusal(&worker.shared, Some(api), &error, &id, created_ms)));
     if adapter.is_of_bedrock() {
         reply.headers.extend(HeaderValue::from_str(&id).ok().map(|id| (HeaderName::from_static("x-amzn-requestid"), id)));
@@ -55,10 +56,12 @@ pub(super) fn in_format_of(adapter: Adapter, reply: Reply) -> Reply {
 }
 
 async fn serve(
-    (adapter, model): (Adapter, String),
+    adapter: Adapter,
+    model: String,
     worker: &Arc<Worker>,
     connection: &ConnectionInfo,
-    (mut arrived, id): (Arrived, &mut Arc<str>),
+    mut arrived: Arrived,
+    id: &mut Arc<str>,
     request: Request,
 ) -> Result<Reply, EdgeError> {
     let shared = &worker.shared;
@@ -100,13 +103,13 @@ async fn serve(
         }
         AdaptedAction::Call => {
             drop(body);
-            Box::pin(pipeline::call(worker, Sender::Client(connection), (arrived, id), inner)).await?
+            Box::pin(pipeline::call(worker, Sender::Client(connection), arrived, id, inner)).await?
         }
     };
     if reply.status != StatusCode::OK {
         return Ok(reply);
     }
-    let mut reply = rewrite(reply, (api, responder), started, shared.config.limits.keep_alive_comment).await;
+    let mut reply = rewrite(reply, api, responder, started, shared.config.limits.keep_alive_comment).await;
     if !extras.changed.is_empty() {
         let earlier = reply.headers.get_all(CHANGED).iter().filter_map(|names| names.to_str().ok().map(str::to_owned));
         let all = HeaderValue::try_from(earlier.chain(extras.changed).collect::<Vec<_>>().join(", ")).ok();
@@ -115,7 +118,7 @@ async fn serve(
     Ok(reply)
 }
 
-async fn rewrite(reply: Reply, (api, mut responder): (Api, Box<dyn Responder>), started: Instant, keep_alive: Duration) -> Reply {
+async fn rewrite(reply: Reply, api: Api, mut responder: Box<dyn Responder>, started: Instant, keep_alive: Duration) -> Reply {
     if let (Content::Json, Kind::Full(body)) = (reply.content, &reply.body.kind) {
         let body = body.clone();
         return match offload_if_large(body.len(), move || responder.rewrite(body, started.elapsed())).await {

@@ -151,7 +151,7 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
     }
     let (body, conversation) = offload_if_large(size, move || create.request(earlier)).await;
     let source = if generates {
-        let call = pipeline::call(worker, Sender::Client(connection), (arrived, &mut id), Request::on_behalf_of(head, [], body));
+        let call = pipeline::call(worker, Sender::Client(connection), arrived, &mut id, Request::on_behalf_of(head, [], body));
         let mut reply = Box::pin(call).await.unwrap_or_else(|error| refusal(shared, Some(Api::Responses), &error, &id, created_ms));
         if reply.status != StatusCode::OK {
             let body = reply.body.next_chunk().await.unwrap_or_default();

@@ -135,7 +135,7 @@ impl<'a> Asked<'a> {
     }
 
     /// The IDs in a folder that come after the one in the query parameter `after`.
-    async fn ids(&self, folder: &str, (after, prefix): (&'static str, &str), is_ascending: bool) -> Result<Vec<String>, EdgeError> {
+    async fn ids(&self, folder: &str, after: &'static str, prefix: &str, is_ascending: bool) -> Result<Vec<String>, EdgeError> {
         let bad = || EdgeError::BadParameter { name: after, reason: "it must be an ID of this list" };
         let after = self.query().get(after).map(|id| own_id(&id, prefix).ok_or_else(bad)).transpose()?;
         let mut ids: Vec<String> =
@@ -181,7 +181,7 @@ async fn first_of(
     Ok((data, has_more))
 }
 
-fn page((data, has_more): (Vec<Value>, bool)) -> Value {
+fn page(data: Vec<Value>, has_more: bool) -> Value {
     let [first, last] = [data.first(), data.last()].map(|item| item.map(|item| item["id"].clone()));
     json!({ "object": "list", "data": data, "first_id": first, "last_id": last, "has_more": has_more })
 }

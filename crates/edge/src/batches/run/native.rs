@@ -240,7 +240,7 @@ impl Run<'_> {
         let place = (ForModel { slug, is_free: false }, provider);
         let id = ulid::Ulid::from_parts(shared.clock.unix_millis(), fastrand::u128(..));
         let lifetime = Duration::from_secs((self.batch.expires_at + LATE_RESULTS).saturating_sub(shared.clock.unix_seconds()));
-        match shared.quotas.reserve_spend((&caller, &caller.resolve(&state.owners)), place, (id, lifetime), job.highest_cost).await {
+        match shared.quotas.reserve_spend(&caller, &caller.resolve(&state.owners), place, id, lifetime, job.highest_cost).await {
             Ok(held) => (job.reservation, job.held) = (held.to_remember(), Some(held)),
             Err(refused) if let Some(Setback::OverBudget(bucket, wanted)) = Setback::of_budget(&refused) => {
                 return Ok(Err((bucket, wanted)));

@@ -25,7 +25,8 @@ pub(super) fn options(target: &Target) -> MediaOptions {
 pub(super) async fn open_stream(
     shared: &Shared,
     call: &MediaCall,
-    (fields, mut body): (&Fields, ResponseBody),
+    fields: &Fields,
+    mut body: ResponseBody,
     prepared: &Prepared,
     rate: Option<RateHint>,
 ) -> Result<Found, Box<AttemptFailure>> {

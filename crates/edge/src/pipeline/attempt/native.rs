@@ -20,7 +20,7 @@ pub(crate) fn encode(
     ask: &AttemptInput,
     attempt: &AttemptPlan,
 ) -> Result<(String, Vec<u8>), RequestError> {
-    let (encoded, _) = encode_attempt(shared, state, ask, (attempt, Adaptation::default()))?;
+    let (encoded, _) = encode_attempt(shared, state, ask, attempt, Adaptation::default())?;
     Ok((encoded.path, encoded.body.concat()))
 }
 

@@ -164,13 +164,7 @@ impl Generation {
 
     /// Hands the generation to whoever waits for it. `span` is its own, which is exported here.
     #[cold]
-    pub(super) fn conclude(
-        &self,
-        observed: Observed,
-        (end, facts, bill): (End, &Facts, &Bill),
-        span: Option<FinishedSpan>,
-        now: Timestamp,
-    ) {
+    pub(super) fn conclude(&self, observed: Observed, end: End, facts: &Facts, bill: &Bill, span: Option<FinishedSpan>, now: Timestamp) {
         let Observed { recording, sampling, part, traced_for, has_stalled, .. } = observed;
         let shared = &self.worker.shared;
         let recording = recording.map(Arc::new);
@@ -204,7 +198,7 @@ impl Generation {
         // A hit of the response cache says nothing about a model.
         let Some(part) = part.filter(|_| self.plan.is_some()) else { return };
         let state = &self.context.state;
-        let mut outcome = self.outcome(enrollment.as_ref(), (end, facts, bill), now);
+        let mut outcome = self.outcome(enrollment.as_ref(), end, facts, bill, now);
         outcome.is_error |= has_stalled;
         let ended = Ended { outcome, recording, is_cut: facts.finish_reason == Some(FinishReason::Length) };
         if let Part::Eligible(enrollment) | Part::Original(enrollment, _) = &*part {
@@ -246,7 +240,7 @@ impl Generation {
         })
     }
 
-    fn outcome(&self, enrollment: Option<&Enrollment>, (end, facts, bill): (End, &Facts, &Bill), now: Timestamp) -> Outcome {
+    fn outcome(&self, enrollment: Option<&Enrollment>, end: End, facts: &Facts, bill: &Bill, now: Timestamp) -> Outcome {
         let state = &self.context.state;
         let served_at = self.attempts.last().map(|note| note.plan.endpoint);
         let is_fallback = enrollment.zip(served_at).is_some_and(|(enrollment, endpoint)| !enrollment.is_own(endpoint, state));

@@ -113,7 +113,7 @@ impl Generation {
         }
         let span = trace::export_attempts(self, end, facts, bill, elapsed);
         match self.observed.take() {
-            Some(observed) => self.conclude(*observed, (end, facts, bill), span, now),
+            Some(observed) => self.conclude(*observed, end, facts, bill, span, now),
             None => span.into_iter().for_each(|span| self.worker.shared.telemetry.record(span)),
         }
         let plan = self.plan.take();

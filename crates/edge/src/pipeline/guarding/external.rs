@@ -41,7 +41,7 @@ pub(super) async fn ask(
         let edit = |(number, text)| Some((number, guard.redactor.edit_spans(&config.name, config.action, text, found.get(text)?)?));
         passages.iter().enumerate().filter_map(edit).collect()
     } else {
-        generic(guard, &inquiry, (config, check), &passages, direction).await?
+        generic(guard, &inquiry, config, check, &passages, direction).await?
     };
     for (number, text) in edits {
         if !passages.replace(number, texts, &text) {
@@ -55,7 +55,8 @@ pub(super) async fn ask(
 async fn generic(
     guard: &mut Guard,
     inquiry: &Inquiry<'_>,
-    (config, check): (&GuardrailConfig, &ExternalCheck),
+    config: &GuardrailConfig,
+    check: &ExternalCheck,
     passages: &Passages,
     direction: Direction,
 ) -> Result<Vec<(usize, String)>, String> {

@@ -68,7 +68,7 @@ fn sampling(generation: &Generation, call: &Call, response: &UpstreamResponse) -
         UpstreamResponse::Complete(complete) => {
             let has_calls = complete.0.facts().tool_calls > 0;
             let now = generation.times().first_response_at?;
-            Sampling::of(&generation.worker.shared, (&generation.context, call), generation.target()?, has_calls, now)
+            Sampling::of(&generation.worker.shared, &generation.context, call, generation.target()?, has_calls, now)
         }
     })
 }

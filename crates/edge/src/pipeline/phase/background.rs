@@ -123,7 +123,7 @@ impl Writer {
                     Some(429) => "rate_limit_exceeded",
                     _ => "server_error",
                 };
-                self.state.response = failed(&self.state.response, (code, self.error.as_deref().unwrap_or("The response ended early.")));
+                self.state.response = failed(&self.state.response, code, self.error.as_deref().unwrap_or("The response ended early."));
                 write_failure(&self.state.response, self.sequence, &mut self.pending);
                 self.state.alive_at = None;
             } else if self.state.alive_at.is_some() && self.log.is_cancelled(shared).await {

@@ -37,7 +37,8 @@ pub(crate) struct Encoded {
 
 /// `None` if no vendor's batch can serve the line.
 pub(crate) async fn encode(worker: &Arc<Worker>, line: &BatchLine, http: (Arrived, Request)) -> Result<Option<Encoded>, EdgeError> {
-    let mut request = read::run(worker, Sender::Batch(line), http, Purpose::Generate).await?;
+    let (arrived, http) = http;
+    let mut request = read::run(worker, Sender::Batch(line), arrived, http, Purpose::Generate).await?;
     let state = Arc::clone(&request.state);
     let call = &request.call;
     let model = call.model().and_then(|name| state.resolve(ModelName::parse(name).slug)).map(|(model, _)| model);
@@ -85,7 +86,8 @@ pub(crate) async fn collect(
     &Agreed { endpoint, credential, .. }: &Agreed,
     body: Bytes,
 ) -> Result<Reply, EdgeError> {
-    let mut request = read::run(worker, Sender::Batch(line), http, Purpose::Generate).await?;
+    let (arrived, http) = http;
+    let mut request = read::run(worker, Sender::Batch(line), arrived, http, Purpose::Generate).await?;
     let model = request.state.endpoint(endpoint).model();
     request.models = smallvec![model];
     request.hints.is_native_batch = true;
@@ -155,7 +157,7 @@ impl Admissible for Served<'_> {
         let ModelRequest { worker, state, caller, account, arrived, models, .. } = &self.request;
         let quotas = &worker.shared.quotas;
         let place = (state.model(models[0]).as_limited(), &*state.target(self.endpoint).provider.info.slug);
-        let held = quotas.reserve_spend((caller, account), place, (request_id(&arrived.id), Duration::ZERO), 0).await;
+        let held = quotas.reserve_spend(caller, account, place, request_id(&arrived.id), Duration::ZERO, 0).await;
         Ok(held.unwrap_or_else(|_| ReservationGuard::nothing(quotas)))
     }
 

@@ -31,7 +31,8 @@ pub(crate) enum Purpose {
 pub(crate) async fn run<'a>(
     worker: &'a Arc<Worker>,
     sender: Sender<'_>,
-    (arrived, http): (Arrived, Request),
+    arrived: Arrived,
+    http: Request,
     purpose: Purpose,
 ) -> Result<ModelRequest<'a>, EdgeError> {
     let shared = &worker.shared;

@@ -26,7 +26,7 @@ pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<ReservationGua
 pub(crate) async fn without_usage(request: &ModelRequest<'_>) -> Result<ReservationGuard, EdgeError> {
     let ModelRequest { worker, state, caller, account, arrived, models, .. } = request;
     let model = models.first().map_or(ForModel { slug: "", is_free: false }, |model| state.model(*model).as_limited());
-    Ok(worker.shared.quotas.reserve_request((caller, account), model, &arrived.id).await?)
+    Ok(worker.shared.quotas.reserve_request(caller, account, model, &arrived.id).await?)
 }
 
 #[inline]

@@ -51,7 +51,11 @@ impl EventLog {
     pub(crate) async fn state(&self, shared: &Shared) -> Result<Option<State>, String> {
         let state = self.stored_state(shared).await?;
         Ok(state.map(|state| {
-            if state.is_lost(shared) { State { response: failed(&state.response, LOST), alive_at: None, ..state } } else { state }
+            if state.is_lost(shared) {
+                State { response: failed(&state.response, "server_error", LOST), alive_at: None, ..state }
+            } else {
+                state
+            }
         }))
     }
 
@@ -139,7 +143,7 @@ impl Reader {
             if state.chunks <= self.chunk {
                 self.is_over = state.alive_at.is_none() || state.is_lost(&shared);
                 if state.is_lost(&shared) {
-                    write_failure(&failed(&state.response, LOST), self.sequence, out);
+                    write_failure(&failed(&state.response, "server_error", LOST), self.sequence, out);
                 }
                 return Ok(self.is_over);
             }
@@ -164,7 +168,7 @@ pub(crate) fn with_fields(response: &RawValue, changes: &serde_json::Value) -> B
     to_raw_value(&fields).unwrap_or_default()
 }
 
-pub(crate) fn failed(response: &RawValue, (code, message): (&str, &str)) -> Box<RawValue> {
+pub(crate) fn failed(response: &RawValue, code: &str, message: &str) -> Box<RawValue> {
     with_fields(response, &json!({ "status": "failed", "error": { "code": code, "message": message } }))
 }
 
@@ -189,6 +193,6 @@ pub(super) const REPEATED_FIELDS: [&str; 10] = [
     "top_p",
 ];
 const POLL: Duration = Duration::from_millis(100);
-const LOST: (&str, &str) = ("server_error", "The edge that ran this response was lost. Send the request again.");
+const LOST: &str = "The edge that ran this response was lost. Send the request again.";
 const GONE: &str = "The events of this response are no longer stored. Read it without `stream`.";
 const UNAVAILABLE: &str = "Stored responses cannot be reached at the moment. Resume the stream with `starting_after`.";

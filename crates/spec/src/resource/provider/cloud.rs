@@ -62,7 +62,8 @@ impl Validator<'_> {
     /// The identity, and the one credential that stands for it in health and metrics. `None` is a reported error.
     pub(crate) fn provider_identity(
         &mut self,
-        (raw, identity): (&ProviderConfig, &Identity),
+        raw: &ProviderConfig,
+        identity: &Identity,
         info: &ProviderInfo,
         place: Place<'_>,
     ) -> Option<(IdentityConfig, CredentialConfig)> {

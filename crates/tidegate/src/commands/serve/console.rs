@@ -63,7 +63,8 @@ impl ConsolePlan {
         &self,
         api: PublicUrl,
         is_fixed: bool,
-        (tokens, source): (Vec<Token>, Arc<dyn Source>),
+        tokens: Vec<Token>,
+        source: Arc<dyn Source>,
         tasks: &Tasks,
     ) -> anyhow::Result<(Console, Option<Reloader>)> {
         let mut server_tls = None;

@@ -153,7 +153,7 @@ impl Server {
 
         let api = console.api_url(edge.bound().listeners.first().map_or(0, |(_, address)| address.port()))?;
         let session_key = console.config.session_key.clone();
-        let (console, console_certificate) = console.start(api.clone(), options.is_console_fixed, (tokens, source), &background)?;
+        let (console, console_certificate) = console.start(api.clone(), options.is_console_fixed, tokens, source, &background)?;
         let addresses = Addresses {
             api: api.to_string(),
             console: console.url().to_string(),

@@ -42,9 +42,9 @@ pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
         return Err(AdminError::bad_request(format!("\"{}\" is a percentage. Write at most 100.", WARN_AT.1)));
     }
     let mut spec = json!({ "organisation": organisation });
-    let of_team = budget(("spend_per_month", dollars(form, MONTHLY)?), (WARN_AT, warn_at.map(Value::from)), MONTHLY)?;
+    let of_team = budget("spend_per_month", dollars(form, MONTHLY)?, WARN_AT, warn_at.map(Value::from), MONTHLY)?;
     let mut of_person =
-        budget(("spend_per_day", dollars(form, PER_PERSON)?), (MAX_GRANT, dollars(form, MAX_GRANT)?.map(Value::from)), PER_PERSON)?;
+        budget("spend_per_day", dollars(form, PER_PERSON)?, MAX_GRANT, dollars(form, MAX_GRANT)?.map(Value::from), PER_PERSON)?;
     of_person.iter_mut().for_each(|limit| limit["per_user"] = true.into());
     if of_team.is_some() || of_person.is_some() {
         spec["limits"] = of_team.into_iter().chain(of_person).collect();
@@ -56,7 +56,7 @@ pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
 }
 
 /// A limit with one option, which means nothing without the amount of the field `of`.
-fn budget((unit, amount): (&str, Option<String>), (option, value): (Name, Option<Value>), of: Name) -> Result<Option<Value>> {
+fn budget(unit: &str, amount: Option<String>, option: Name, value: Option<Value>, of: Name) -> Result<Option<Value>> {
     match (amount, value) {
         (Some(amount), Some(value)) => Ok(Some(json!({ unit: amount, option.0: value }))),
         (Some(amount), None) => Ok(Some(json!({ unit: amount }))),

@@ -26,7 +26,7 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
     let account = caller.account();
     // A person's counters learn what was spent before a restart at their first request, which may be this one.
     if caller.is_person() {
-        Box::pin(own_account(shared, reading.state, (caller, &account), None)).await?;
+        Box::pin(own_account(shared, reading.state, caller, &account, None)).await?;
     }
     let preferences = &account.restrictions.preferences;
     // A store that gives no response leaves out what is left; what was used comes from the ledger.

@@ -130,7 +130,7 @@ pub(super) async fn list(asked: &Asked<'_>, format: Format) -> Result<Value, Edg
             if asked.query().get("before_id").is_some() { "before_id" } else { "after_id" },
         ),
     };
-    let ids = asked.ids(&Batch::name_of(&asked.owner, format, ""), (after, format.id_prefix()), after == "before_id").await?;
+    let ids = asked.ids(&Batch::name_of(&asked.owner, format, ""), after, format.id_prefix(), after == "before_id").await?;
     let batches = stream::iter(ids).map(|id| async move {
         Ok(Batch::read(asked.files, &Batch::name_of(&asked.owner, format, &id), asked.now).await?.map(|batch| shown(asked, &batch)))
     });
@@ -138,7 +138,7 @@ pub(super) async fn list(asked: &Asked<'_>, format: Format) -> Result<Value, Edg
     if after == "before_id" {
         data.reverse();
     }
-    Ok(page((data, has_more)))
+    Ok(page(data, has_more))
 }
 
 pub(super) fn shown(asked: &Asked<'_>, batch: &Batch) -> Value {

@@ -125,11 +125,12 @@ pub(super) async fn list(asked: &Asked<'_>) -> Result<Value, EdgeError> {
         Some("asc") => true,
         Some(_) => return Err(EdgeError::BadParameter { name: "order", reason: "it must be `asc` or `desc`" }),
     };
-    let files = stream::iter(asked.ids(&asked.owner.file(""), ("after", FILE_PREFIX), is_ascending).await?).map(|id| async move {
+    let files = stream::iter(asked.ids(&asked.owner.file(""), "after", FILE_PREFIX, is_ascending).await?).map(|id| async move {
         let file = asked.files.file(&asked.owner, &id, asked.now).await?;
         Ok(file.filter(|file| purpose.as_ref().is_none_or(|purpose| *purpose == file.purpose)).as_ref().map(shown))
     });
-    Ok(page(first_of(files, limit).await?))
+    let (data, has_more) = first_of(files, limit).await?;
+    Ok(page(data, has_more))
 }
 
 pub(super) async fn delete(asked: &Asked<'_>, id: &str) -> Result<Value, EdgeError> {

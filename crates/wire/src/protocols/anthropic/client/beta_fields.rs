@@ -55,9 +55,11 @@ pub(super) fn applies_to(target: &Target<'_>) -> bool {
 
 /// Adds the edits, and marks the top-level `fields` that are to be `removed`.
 pub(super) fn drop(
-    (body, fields): (&Body, &[JsonField]),
+    body: &Body,
+    fields: &[JsonField],
     target: &Target<'_>,
-    (removed, edits): (&mut [bool], &mut Edits),
+    removed: &mut [bool],
+    edits: &mut Edits,
 ) -> Result<Vec<Change>, ScanError> {
     let api = target.quirks.cloud_api;
     // Microsoft Foundry has all other flags.

@@ -119,7 +119,7 @@ pub(crate) fn encode(
         }
     }
     if beta_fields::applies_to(target) {
-        let left_out = beta_fields::drop((body, &source.fields), target, (&mut removed, &mut edits));
+        let left_out = beta_fields::drop(body, &source.fields, target, &mut removed, &mut edits);
         changed.extend(left_out.map_err(|error| RequestError::invalid("messages", error.to_string()))?);
     }
     remove(&source.fields, &removed, &mut edits);
