@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use tidegate_routing::residency::is_within;
-use tidegate_wire::ProviderCatalog;
+use tidegate_wire_core::ProviderCatalog;
 
 use crate::{Listing, Listings};
 

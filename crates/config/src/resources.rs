@@ -19,7 +19,7 @@ use tidegate_spec::resource::provider::credential::{default_name, well_known};
 use tidegate_spec::resource::section_of;
 use tidegate_spec::value::SecretRef;
 use tidegate_spec::{Check, Environment, File, Report, Scope, Secrets};
-use tidegate_wire::{AuthScheme, ProviderCatalog};
+use tidegate_wire_core::{AuthScheme, ProviderCatalog};
 
 /// What a file declares.
 #[derive(Debug, Default)]

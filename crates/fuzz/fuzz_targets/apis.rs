@@ -7,7 +7,7 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use serde::de::IgnoredAny;
 use serde_json::Value;
-use tidegate_wire::{Api, Call, Dialect, ModelName, ProviderCatalog, ReadLimits, Target, encode};
+use tidegate_wire::{Api, Call, ClientApi, Dialect, ModelName, ProviderCatalog, ReadLimits, Target, encode};
 
 /// A provider of each dialect, with a model that takes nearly all, and one that takes little.
 const UPSTREAMS: [(Dialect, &str, &str); 7] = [

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use serde::de::IgnoredAny;
 use serde_json::Value;
-use tidegate_wire::{Api, Dialect, Framing, InPath, ModelName, ReadLimits, Target, encode, providers};
+use tidegate_wire::{Api, ClientApi, Dialect, Framing, InPath, ModelName, ReadLimits, Target, encode, providers};
 
 fuzz_target!(|body: &[u8]| {
     let stream = body.len().is_multiple_of(2);

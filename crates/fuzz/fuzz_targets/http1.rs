@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidegate_http::{Bounds, Framing, Rest, may_end, read_response, read_request};
+use tidegate_http::{Bounds, Framing, Rest, may_end, read_request, read_response};
 
 const BOUNDS: Bounds = Bounds { bytes: 8 * 1024, fields: 100 };
 
@@ -14,7 +14,10 @@ fuzz_target!(|input: &[u8]| {
     let cut = bytes.len() * usize::from(*cut) / 256;
     request(bytes, cut);
     if let Ok(Some(response)) = read_response(bytes) {
-        assert!(matches!(read_response(&bytes[..response.length]), Ok(Some(again)) if again.framing == response.framing), "a head ends where it says");
+        assert!(
+            matches!(read_response(&bytes[..response.length]), Ok(Some(again)) if again.framing == response.framing),
+            "a head ends where it says"
+        );
         assert!(matches!(read_response(&bytes[..response.length - 1]), Ok(None)), "and not before");
         same_in_parts(response.framing, &bytes[response.length..], cut);
     }

@@ -3,9 +3,9 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidegate_wire::Api;
 use tidegate_wire::mcp::events::Parser;
 use tidegate_wire::mcp::message::Message;
+use tidegate_wire::{Api, ApiTexts};
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(message) = Message::read(bytes) {

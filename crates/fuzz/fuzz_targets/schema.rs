@@ -12,7 +12,7 @@ use libfuzzer_sys::{
     fuzz_target,
 };
 use serde_json::{Map, Value, json};
-use tidegate_wire::{Api, Dialect, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits, Target, ToolCalls, ToolVerdict, encode};
+use tidegate_wire::{Api, ClientApi, Dialect, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits, Target, ToolVerdict, encode};
 
 fuzz_target!(|bytes: &[u8]| {
     let _ = run(&mut Generator { input: Unstructured::new(bytes), budget: MAX_SCHEMAS });
@@ -55,7 +55,7 @@ fn run(generator: &mut Generator<'_>) -> Result<()> {
     let tools = json!([{ "type": "function", "function": { "name": "f", "parameters": schema } }]);
     let tool_call = json!({ "id": "c", "function": { "name": "f", "arguments": arguments.to_string() } });
     let response = json!({ "choices": [{ "message": { "tool_calls": [tool_call] } }] });
-    let verdict = ToolVerdict::of(&tools.to_string(), &ToolCalls::of_response(Api::Chat, response.to_string().as_bytes()));
+    let verdict = ToolVerdict::of(&tools.to_string(), &Api::Chat.tool_calls(response.to_string().as_bytes()));
     assert!(matches!(verdict, Some(ToolVerdict::Valid | ToolVerdict::SchemaMismatch)), "{verdict:?}");
     Ok(())
 }

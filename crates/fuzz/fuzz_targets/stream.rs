@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
 use serde::de::IgnoredAny;
-use tidegate_wire::{Api, Call, Closing, Cost, Dialect, Facts, FailureKind, ReadLimits, Stamp, StreamReader, ToolVerdict};
+use tidegate_wire::{Api, Call, ClientApi, Closing, Cost, Dialect, Facts, FailureKind, ReadLimits, Stamp, StreamReader, ToolVerdict};
 
 fuzz_target!(|input: (u8, u16, &[u8])| {
     let (dialect, split, body) = input;

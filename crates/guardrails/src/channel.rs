@@ -1,6 +1,6 @@
 //! One text that arrives in deltas. Only what may be the start of a value or a placeholder is held back.
 
-use tidegate_wire::Signing;
+use tidegate_wire_core::Signing;
 
 use crate::detect::{Field, LOOK_BEHIND, Siblings};
 use crate::quoting::{Quoting, escaped};
@@ -51,7 +51,7 @@ impl Channel {
     }
 
     pub(crate) fn prefetch(&self) {
-        tidegate_wire::prefetch(&*self.text.text);
+        tidegate_wire_core::prefetch(&*self.text.text);
     }
 
     /// Takes a delta, and returns what may be sent in its place.

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use tidegate_wire::{TextForm, TextRole, Texts};
+use tidegate_wire_core::{TextForm, TextRole, Texts};
 
 /// The passages of a document, or of a complete stream. In a stream, one passage is all deltas of a block.
 #[derive(Debug, Default)]
@@ -85,7 +85,7 @@ fn is_identifier(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tidegate_wire::Api;
+    use tidegate_wire::{Api, ApiTexts};
 
     use super::*;
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tidegate_wire::{TextForm, TextRef, TextRole, Texts};
+use tidegate_wire_core::{TextForm, TextRef, TextRole, Texts};
 
 use crate::builtin::Builtin;
 use crate::detect::{self, Field, Siblings};

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use tidegate_json::scan::{ScanError, Span};
-use tidegate_wire::{Api, EventTemplate, Framing, TextForm, TextInfo, TextRole, Texts, prefetch};
+use tidegate_wire_core::{Api, EventTemplate, Framing, TextForm, TextInfo, TextRole, Texts, prefetch};
 
 use crate::channel::Channel;
 use crate::quoting::Quoting;
@@ -22,6 +22,7 @@ use crate::scanner::{Scan, Scanner};
 /// The state of one stream.
 pub struct StreamFilter {
     api: Api,
+    read: ReadTexts,
     framing: Framing,
     waiting: VecDeque<Event>,
     /// The number of the first event in `waiting`.
@@ -60,17 +61,19 @@ struct Open {
     last: Option<(usize, usize, String)>,
 }
 
+type ReadTexts = fn(Api, Bytes) -> Result<Texts, ScanError>;
+
 /// Role, choice and block.
 type Id = (TextRole, u32, u32);
 
 impl StreamFilter {
-    /// For a stream of this API.
-    pub fn new(api: Api, framing: Framing) -> Self {
+    /// For a stream of this API. `read` is `ApiTexts::stream_texts`, which is passed in so that this crate depends on no dialect.
+    pub fn new(api: Api, framing: Framing, read: ReadTexts) -> Self {
         let (waiting, channels, texts, unsigned) = Default::default();
-        Self { api, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None }
+        Self { api, read, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None }
     }
 
-    /// An event may be about to come: see [`tidegate_wire::prefetch()`].
+    /// An event may be about to come: see [`tidegate_wire_core::prefetch()`].
     pub fn prefetch(&self) {
         let Some(template) = &self.template else { return };
         template.prefetch();
@@ -89,7 +92,7 @@ impl StreamFilter {
         for event in self.framing.events(chunk) {
             self.waiting_bytes += event.len();
             if let Err(event) = self.take_matching(event, scanner, redactor) {
-                self.take(self.api.stream_texts(event)?.with_other_strings(), scanner, redactor);
+                self.take((self.read)(self.api, event)?.with_other_strings(), scanner, redactor);
             }
             self.release(redactor, out);
         }

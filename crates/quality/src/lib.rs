@@ -1,6 +1,6 @@
-//! Finds unusable responses, decides which endpoints produce too many of them, and compares the variants of an experiment.
+//! Decides which endpoints produce too many unusable responses, and compares the variants of an experiment.
 //!
-//! An edge inspects a few responses, and puts the [`Sample`]s and the tallies of its experiments into a [`Report`]. One [`Analysis`]
+//! An edge inspects a few responses (`tidegate-inspection`), and puts the [`Sample`]s and the tallies of its experiments into a [`Report`]. One [`Analysis`]
 //! takes all reports: that of the Raft leader, or that of an edge without one. Its [`Directives`] tell edges what to avoid and which experiments
 //! have stopped. Nothing here does I/O or asks for the time. Times are Unix milliseconds.
 
@@ -11,12 +11,10 @@ mod analysis;
 mod experiment;
 mod finding;
 mod hash;
-mod inspect;
 mod interval;
 mod monitor;
 mod record;
 mod sample;
-mod transcript;
 mod validity;
 
 pub use analysis::{Analysis, Directives, Report};
@@ -26,10 +24,8 @@ pub use experiment::{
 };
 pub use finding::{Action, Example, Finding};
 pub use hash::mix;
-pub use inspect::{Inspection, Response, inspect, is_unanswered};
 pub use interval::Estimate;
 pub use monitor::Monitor;
 pub use record::Record;
 pub use sample::{Check, Defect, Inspected, Sample, TurnKind};
-pub use transcript::{Message, Transcript};
 pub use validity::ValidResponses;

@@ -1,7 +1,7 @@
 //! What an edge reports of one response. It has no text of the request or the response.
 
 use serde::{Deserialize, Serialize};
-use tidegate_wire::{Call, ResponseFormat};
+use tidegate_wire_core::{RequestFacts, ResponseFormat};
 
 /// One response.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ pub struct TurnKind {
 impl TurnKind {
     /// The kind of a request.
     #[must_use]
-    pub fn of(call: &Call) -> Self {
+    pub fn of(call: &RequestFacts) -> Self {
         let length = (0..LENGTHS).filter(|doubled| call.prompt_tokens_estimate() >= LEAST_LENGTH << doubled).count() as u8;
         Self { length, follows_result: call.turn().follows_result }
     }
@@ -142,7 +142,7 @@ pub enum Defect {
 impl Check {
     /// The kind of a request.
     #[must_use]
-    pub fn of(call: &Call) -> Self {
+    pub fn of(call: &RequestFacts) -> Self {
         match call.response_format() {
             _ if call.has_tools() => Self::Tools,
             Some(ResponseFormat::JsonObject | ResponseFormat::JsonSchema) => Self::Schema,

@@ -390,7 +390,7 @@ fn an_object_store_is_named_whole_and_asked_safely() {
 
 #[test]
 fn vertex_is_asked_at_the_host_of_its_location() {
-    let shipped = &tidegate_wire::ProviderCatalog::shipped().get("google-vertex").unwrap().base_url;
+    let shipped = &tidegate_wire_core::ProviderCatalog::shipped().get("google-vertex").unwrap().base_url;
     for (location, host) in [("global", "aiplatform.googleapis.com"), ("europe-west4", "europe-west4-aiplatform.googleapis.com")] {
         let address = shipped.replace("{location}", location).replace("{project}", "tides");
         let text = format!("providers: {{google-vertex: {{base_url: '{address}', credentials: [env:TOKEN]}}}}\n");

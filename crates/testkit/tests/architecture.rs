@@ -148,7 +148,7 @@ fn the_top_level_modules_of_the_edge_form_no_cycle() -> TestResult {
 #[test]
 fn wire_has_three_layers_and_no_protocol_imports_another() -> TestResult {
     let imports = imports_of("wire")?.between_siblings();
-    let layer = |module: &[String]| ["prefetch", "model", "protocols", "translate"].iter().position(|layer| *layer == module[0]);
+    let layer = |module: &[String]| ["model", "protocols", "translate"].iter().position(|layer| *layer == module[0]);
     let mut wrong = Vec::new();
     for (from, to) in &imports {
         let allowed = match from.as_slice() {
@@ -170,6 +170,19 @@ fn wire_has_three_layers_and_no_protocol_imports_another() -> TestResult {
 "
         )
     );
+    Ok(())
+}
+
+/// So that an edit of a dialect does not rebuild them.
+#[test]
+fn the_control_plane_and_the_console_do_not_depend_on_wire() -> TestResult {
+    let edges = internal_edges()?;
+    let mut reached = BTreeSet::new();
+    let mut open = vec!["control", "console", "config"];
+    while let Some(name) = open.pop() {
+        open.extend(edges[name].iter().map(String::as_str).filter(|target| reached.insert(*target)));
+    }
+    assert!(reached.contains("wire-core") && !reached.contains("wire"), "{reached:?}");
     Ok(())
 }
 

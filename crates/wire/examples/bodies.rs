@@ -15,7 +15,9 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tidegate_wire::{Api, Dialect, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits, Target, UpstreamRequest, encode};
+use tidegate_wire::{
+    Api, ClientApi, Dialect, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits, Target, UpstreamRequest, encode,
+};
 
 fn main() {
     let mut words: Vec<String> = std::env::args().skip(1).collect();

@@ -5,13 +5,13 @@
 //! request is a function from bytes to bytes, and a stream is a state machine that gets chunks. This crate only reports what the provider said
 //! ([`Failure`]); it does not decide what a failure *means for routing*.
 //!
-//! The crate has three layers, and each imports only those before it: `model`, `protocols`, `translate`.
+//! The crate has three layers, and each imports only those before it: `model`, `protocols`, `translate`. Most of `model` is the crate
+//! `tidegate-wire-core`.
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod model;
-mod prefetch;
 mod protocols;
 mod translate;
 
@@ -43,7 +43,6 @@ pub use model::{
     tools::{ToolCalls, ToolVerdict, violates_schema},
     visit::{EventTemplate, ReplaceError, Signing, TemplateMatch, TextForm, TextInfo, TextRef, TextRole, Texts},
 };
-pub use prefetch::prefetch;
 pub use protocols::openai_chat::provider::text_completion::to_text_completion;
 pub use protocols::{
     mcp,
@@ -53,4 +52,7 @@ pub use protocols::{
     retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},
     voice,
 };
-pub use translate::{Call, NativeCall, OfferedTools, Progress, StreamReader, adapt_to_cloud, adapter, encode, read_completion};
+pub use tidegate_wire_core::prefetch;
+pub use translate::{
+    ApiTexts, Call, ClientApi, NativeCall, OfferedTools, Progress, StreamReader, adapt_to_cloud, adapter, encode, read_completion,
+};

@@ -14,7 +14,9 @@ mod tool_calls;
 mod visit;
 
 pub use self::{
+    api::ClientApi,
     call::{Call, NativeCall, OfferedTools},
     dialect::{adapt_to_cloud, encode, read_completion},
     stream::{Progress, StreamReader},
+    visit::ApiTexts,
 };

@@ -1,6 +1,6 @@
 //! Names of providers and models across lists.
 
-use tidegate_wire::ProviderCatalog;
+use tidegate_wire_core::ProviderCatalog;
 
 use crate::rules::RULES;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::header::RETRY_AFTER;
 use http::{HeaderName, HeaderValue, StatusCode};
-use tidegate_wire::{Api, Availability, ErrorBody, ErrorType, PreviousError};
+use tidegate_wire::{Api, Availability, ClientApi, ErrorBody, ErrorType, PreviousError};
 
 use crate::net::reply::{Content, Reply};
 use crate::spend::quota::LimitHeaders;
@@ -117,7 +117,7 @@ impl Fault {
     /// The response to a caller of this API, before any byte was sent.
     pub(crate) fn into_reply(self, api: Api) -> Reply {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let mut reply = Reply::whole(status, Content::Json, self.with_body(|body| body.to_json(api)));
+        let mut reply = Reply::whole(status, Content::Json, self.with_body(|body| api.error_json(body)));
         reply.close = self.close;
         let headers = &mut reply.headers;
         // Without a time to wait, our own attempts are used up: a retry at once would only multiply the load.

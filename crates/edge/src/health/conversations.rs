@@ -176,7 +176,7 @@ mod tests {
     use std::collections::HashSet;
 
     use serde_json::{Value, json};
-    use tidegate_wire::ReadLimits;
+    use tidegate_wire::{ClientApi, ReadLimits};
 
     use super::*;
 

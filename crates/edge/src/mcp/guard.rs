@@ -1,7 +1,7 @@
 //! Applies the caller's guardrails to the messages of a server.
 
 use tidegate_wire::mcp::message::Object;
-use tidegate_wire::{Api, Texts};
+use tidegate_wire::{Api, ApiTexts, Texts};
 
 use super::failure::Result;
 use crate::net::offload::offload_if_large;

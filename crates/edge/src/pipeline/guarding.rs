@@ -142,7 +142,10 @@ impl Guard {
             return self.verdict();
         }
         // Nothing reads the stand-in: the filter comes back, or the stream is dropped.
-        let mut taken = std::mem::replace(filter, StreamFilter::new(tidegate_wire::Api::Chat, tidegate_wire::Framing::Events));
+        let mut taken = std::mem::replace(
+            filter,
+            StreamFilter::new(tidegate_wire::Api::Chat, tidegate_wire::Framing::Events, tidegate_wire::ApiTexts::stream_texts),
+        );
         let guardrails = Arc::clone(&self.guardrails);
         let mut redactor = self.redactor.clone();
         let chunk = chunk.cloned();

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use tidegate_inspection::{Response, inspect, is_unanswered};
 use tidegate_proto::FeatureLevel;
-use tidegate_quality::{Check, Inspected, Response, Sample, TurnKind, inspect, is_unanswered};
+use tidegate_quality::{Check, Inspected, Sample, TurnKind};
 use tidegate_routing::{AttemptPlan, Timestamp};
 use tidegate_wire::{Facts, FinishReason, ToolVerdict};
 

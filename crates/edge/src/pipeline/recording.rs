@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use tidegate_guardrails::Redactor;
-use tidegate_quality::Transcript;
-use tidegate_wire::ToolCalls;
+use tidegate_inspection::Transcript;
+use tidegate_wire::{ClientApi, ToolCalls};
 
 use self::events::Events;
 use super::attempt_input::AttemptInput;
@@ -100,7 +100,7 @@ impl Recording {
         match &self.calls {
             Some(calls) => look(calls),
             None if self.input.call.stream() => look(&ToolCalls::default()),
-            None => look(&ToolCalls::of_response(self.input.call.api(), &self.body().unwrap_or_default())),
+            None => look(&self.input.call.api().tool_calls(&self.body().unwrap_or_default())),
         }
     }
 

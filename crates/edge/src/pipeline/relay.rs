@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use tidegate_ledger::Ending;
 use tidegate_routing::{AttemptEnd, Check, Plan, RateHint, Timestamp};
-use tidegate_wire::{Api, Closing, Facts, Failure, FailureKind, Stamp, StreamReader, prefetch};
+use tidegate_wire::{Api, ClientApi, Closing, Facts, Failure, FailureKind, Stamp, StreamReader, prefetch};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::active_config::auth::AuthFailure;

@@ -5,9 +5,10 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use tidegate_quality::{Tally, Transcript, Variant};
+use tidegate_inspection::Transcript;
+use tidegate_quality::{Tally, Variant};
 use tidegate_routing::ModelIndex;
-use tidegate_wire::{Api, Call, ReadLimits};
+use tidegate_wire::{Api, Call, ClientApi, ReadLimits};
 use tokio::sync::oneshot;
 
 use super::attempt_input::AttemptInput;

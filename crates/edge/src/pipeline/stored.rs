@@ -21,7 +21,7 @@ use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 use tidegate_proto::FeatureLevel;
-use tidegate_wire::{Api, Call, ErrorType, Framing, InPath, RequestError};
+use tidegate_wire::{Api, Call, ClientApi, ErrorType, Framing, InPath, RequestError};
 
 use crate::active_config::auth::{Account, Caller};
 use crate::error::EdgeError;

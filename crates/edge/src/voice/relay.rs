@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
 use serde_json::json;
 use tidegate_wire::voice::{ClientFrame, Configuration, Transcription, VoiceApi};
-use tidegate_wire::{Api, ErrorType, RequestError};
+use tidegate_wire::{Api, ClientApi, ErrorType, RequestError};
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
@@ -153,7 +153,7 @@ impl Opened {
 
 /// The event for an error, in an API that has one.
 fn error_event(api: VoiceApi, error: &EdgeError, clients_event: Option<String>) -> Option<String> {
-    let body = (api == VoiceApi::Realtime).then(|| error.plain_fault(false).with_body(|body| body.to_json(Api::Responses)))?;
+    let body = (api == VoiceApi::Realtime).then(|| error.plain_fault(false).with_body(|body| Api::Responses.error_json(body)))?;
     let mut error = tidegate_json::tree(&body, MAX_VALUES).ok()?["error"].take();
     error["event_id"] = clients_event.into();
     Some(json!({ "type": "error", "event_id": format!("event_{:016x}", fastrand::u64(..)), "error": error }).to_string())

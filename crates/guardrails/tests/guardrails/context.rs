@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use tidegate_guardrails::{Action, Redactor, Scanner};
-use tidegate_wire::{Api, Texts};
+use tidegate_wire::{Api, ApiTexts, Texts};
 
 use crate::corpus::generate;
 use crate::{filtered, masked, rules, rules_of_secrets};

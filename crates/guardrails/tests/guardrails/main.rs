@@ -161,7 +161,7 @@ fn event(api: Api, is_json: bool, delta: &str) -> (Value, &'static str) {
 
 /// The deltas that the client gets, and how many of them came before the stream's end.
 fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool, deltas: &[&str]) -> (Vec<String>, usize) {
-    let mut filter = StreamFilter::new(api, Framing::Events);
+    let mut filter = StreamFilter::new(api, Framing::Events, tidegate_wire::ApiTexts::stream_texts);
     let mut out = BytesMut::new();
     for delta in deltas {
         filter.push(&Bytes::from(format!("data: {}\n\n", event(api, is_json, delta).0)), scanner, redactor, &mut out).unwrap();
@@ -177,7 +177,7 @@ fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool,
 fn a_value_beside_the_delta_is_masked_in_every_event_that_has_it() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
     for field in ["note", "obfuscation"] {
-        let mut filter = StreamFilter::new(Api::Chat, Framing::Events);
+        let mut filter = StreamFilter::new(Api::Chat, Framing::Events, tidegate_wire::ApiTexts::stream_texts);
         let mut redactor = Redactor::new([1; 32]);
         let mut out = BytesMut::new();
         for value in ["plain", "plain", "ann@example.com", "ann@example.com", "plain"] {
@@ -239,7 +239,7 @@ fn plain_text_waits_for_one_delta_at_most() {
 fn a_text_ends_when_a_tool_call_begins() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
     let mut redactor = Redactor::new([1; 32]);
-    let mut filter = StreamFilter::new(Api::Messages, Framing::Events);
+    let mut filter = StreamFilter::new(Api::Messages, Framing::Events, tidegate_wire::ApiTexts::stream_texts);
     let mut out = BytesMut::new();
     let events = format!("data: {}\n\ndata: {}\n\n", event(Api::Messages, false, "Look").0, event(Api::Messages, true, "{").0);
     filter.push(&events.clone().into(), &scanner, &mut redactor, &mut out).unwrap();

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
 use tidegate_guardrails::{Action, Redactor, Scanner, StreamFilter};
-use tidegate_wire::{Api, Framing, TextForm, TextRole};
+use tidegate_wire::{Api, ApiTexts, Framing, TextForm, TextRole};
 
 use crate::{event, rules};
 
@@ -39,7 +39,7 @@ fn events(api: Api, deltas: &[&str], is_signed: bool) -> Vec<Value> {
 /// What the client has got before the stream's end.
 fn sent(api: Api, events: &[Value], action: Action, redactor: &mut Redactor) -> String {
     let scanner = Scanner::restoring(&rules(action)).unwrap();
-    let mut filter = StreamFilter::new(api, Framing::Events);
+    let mut filter = StreamFilter::new(api, Framing::Events, tidegate_wire::ApiTexts::stream_texts);
     let mut out = BytesMut::new();
     for event in events {
         filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, redactor, &mut out).unwrap();

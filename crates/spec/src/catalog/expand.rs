@@ -1,6 +1,6 @@
 //! `catalog: shipped`: the providers, models and endpoints that it adds to a file's own.
 
-use tidegate_wire::ProviderCatalog;
+use tidegate_wire_core::ProviderCatalog;
 
 use super::{Selection, providers_by_environment, read_changes};
 use crate::document::{self, Environment, Place, Reading, Report, Severity};

@@ -1,4 +1,4 @@
-use tidegate_wire::ProviderCatalog;
+use tidegate_wire_core::ProviderCatalog;
 
 use super::*;
 use crate::resource::EndpointConfig;

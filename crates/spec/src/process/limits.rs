@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
-use tidegate_wire::ReadLimits;
+use tidegate_wire_core::ReadLimits;
 
 use crate::document::Place;
 use crate::validator::Validator;

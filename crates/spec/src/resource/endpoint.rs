@@ -197,7 +197,7 @@ impl Validator<'_> {
         if self.is_dangling("providers", slug) {
             return None;
         }
-        let help = if tidegate_wire::ProviderCatalog::shipped().get(slug).is_some() {
+        let help = if tidegate_wire_core::ProviderCatalog::shipped().get(slug).is_some() {
             format!("Tidegate knows this provider: add `{slug}: {{credentials: [env:…]}}` under `providers`")
         } else {
             match suggest::nearest(slug, names.providers.iter().map(String::as_str)) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smart_default::SmartDefault;
-use tidegate_wire::{ChatCall, ReadLimits};
+use tidegate_wire_core::{ChatCall, ReadLimits};
 
 use crate::document::Place;
 use crate::validator::{Names, Validator, is_model_slug};

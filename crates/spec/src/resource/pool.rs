@@ -8,7 +8,7 @@ use serde::Deserialize;
 use smart_default::SmartDefault;
 use tidegate_capacity::{Limits, Pool, Preset, Priority};
 use tidegate_quota::matches_pattern;
-use tidegate_wire::{Cloud, ProviderCatalog, ProviderInfo, RateLimitScheme};
+use tidegate_wire_core::{Cloud, ProviderCatalog, ProviderInfo, RateLimitScheme};
 
 use super::{EndpointConfig, ProviderConfig, WorkspaceConfig};
 use crate::document::Place;

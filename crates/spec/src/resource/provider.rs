@@ -17,7 +17,7 @@ pub use server::{ServerConfig, ServerOutput};
 pub use settings::{DialectName, NativeBatches, ProviderConfig, ProviderTls, ProxyChoice, ServiceConfig, ServiceKind, UpstreamHttp};
 pub use token_exchange::TokenExchange;
 
-use tidegate_wire::{AuthScheme, BadPattern, Corrections, Dialect, NamePattern, OwnCorrections, ProviderCatalog, ProviderInfo};
+use tidegate_wire_core::{AuthScheme, BadPattern, Corrections, Dialect, NamePattern, OwnCorrections, ProviderCatalog, ProviderInfo};
 
 use self::address::Host;
 use self::settings::unknown_vendor;
@@ -114,7 +114,7 @@ impl Validator<'_> {
         if let Some(native) = raw.native_batches {
             let has_api = matches!(info.dialect, Dialect::OpenaiChat | Dialect::OpenaiResponses | Dialect::AnthropicMessages);
             let is_plain = identity.is_none() && raw.server.is_none() && raw.service.is_none() && !info.quirks.aggregator;
-            if !has_api || !is_plain || info.quirks.cloud_api != tidegate_wire::CloudApi::None {
+            if !has_api || !is_plain || info.quirks.cloud_api != tidegate_wire_core::CloudApi::None {
                 let message = "this provider has neither OpenAI's nor Anthropic's batch API";
                 self.error(place.get("native_batches"), message, "remove it: the gateway runs batches with any provider");
             } else if !(1..=100).contains(&native.price_percent) {

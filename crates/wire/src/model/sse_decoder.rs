@@ -2,13 +2,12 @@
 
 use tidegate_json::{
     on_one_line,
-    sse::{Event, SseParser, TooLong},
+    sse::{Event, SseParser},
 };
 
 use crate::model::{
     delta::{Accepts, Position},
-    error::ErrorType,
-    failure::{Failure, FailureKind},
+    failure::Failure,
 };
 
 /// Decodes the events of one dialect.
@@ -56,10 +55,4 @@ fn decode(events: &mut impl DecodeEvents, event: Event<'_>, at: &mut Position<'_
         at.writer.stream.forward(&event, at.stamp, at.out);
     }
     Ok(())
-}
-
-impl From<TooLong> for Failure {
-    fn from(error: TooLong) -> Self {
-        Self { error_type: ErrorType::ProviderUnavailable, ..Self::seen(FailureKind::Malformed, error.to_string()) }
-    }
 }

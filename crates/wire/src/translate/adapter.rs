@@ -16,6 +16,7 @@ use tidegate_json::{Json, scan::Checked};
 
 pub use self::bedrock::BedrockModelId;
 pub(super) use self::bedrock::converse_as_messages;
+use crate::ClientApi;
 use crate::model::{
     api::{Api, InPath},
     bedrock_guardrail::BedrockGuardrail,
@@ -201,7 +202,7 @@ impl Adapter {
             }
             Self::EmbedContent | Self::BatchEmbedContents | Self::Predict => {
                 let error = ErrorBody { code: status, message: &message, param: param.as_deref(), ..ErrorBody::default() };
-                (status, error.to_json(Api::Gemini).into())
+                (status, Api::Gemini.error_json(&error).into())
             }
             Self::Compact => (status, body.to_vec().into()),
         }

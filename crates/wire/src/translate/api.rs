@@ -2,10 +2,10 @@
 
 use bytes::{Bytes, BytesMut};
 
-use super::{Call, NativeCall, restore};
+use super::{Call, NativeCall, restore, tool_calls};
 use crate::{
     model::{
-        api::{Api, Framing, InPath},
+        api::{Api, Framing, InPath, own_name},
         call::{ChatCall, ReadLimits},
         choice::Choice,
         completion::Completion,
@@ -16,6 +16,7 @@ use crate::{
         reasoning::ReasoningVisibility,
         response_options::ResponseOptions,
         target::ResponseForm,
+        tools::ToolCalls,
         usage::RawUsage,
     },
     protocols::{
@@ -28,26 +29,43 @@ use crate::{
     },
 };
 
-impl Api {
-    /// The name of a field of chat completions in this API, for messages that tell a caller what became of it.
-    pub(crate) fn field_name(self, chat: &'static str) -> &'static str {
-        let names: &[(&str, &'static str)] = match self {
-            Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp | Self::PassThrough | Self::Realtime | Self::Media(_) => &[],
-            Self::Completions => &completions::FIELD_NAMES,
-            Self::Responses => &responses::FIELD_NAMES,
-            Self::Messages => &messages::FIELD_NAMES,
-            Self::Gemini => &gemini::FIELD_NAMES,
-        };
-        names.iter().find(|(name, _)| *name == chat).map_or(chat, |(_, own)| own)
-    }
-
+/// The methods of an [`Api`] that need its protocol's code.
+pub trait ClientApi {
     /// Reads and checks a request body when the path says nothing but the API.
-    pub fn read(self, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
+    fn read(self, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError>;
+
+    /// Reads and checks a request body, and what its path says.
+    fn read_at(self, path: &InPath, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError>;
+
+    /// Reads a request whose tokens are to be counted. In such a request, Google puts everything but the conversation one level deeper.
+    fn read_prompt(self, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError>;
+
+    /// The provider's reason for a failed generation, if a response of this API cannot say that it failed. The client must get an error then.
+    fn unreportable_failure(self, facts: &Facts) -> Option<&str>;
+
+    /// Bytes that are written while an upstream is silent. No client takes them for a part of the response.
+    fn keep_alive(self) -> &'static [u8];
+
+    /// Writes a note about a response whose HTTP head was already sent, but none of its content.
+    fn write_note(self, framing: Framing, name: &str, value: &str, out: &mut BytesMut);
+
+    /// Writes the last events of a stream in which nothing but comments was sent. The status was already 200, so these events are all that the
+    /// caller learns.
+    fn write_stream_error(self, framing: Framing, stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut);
+
+    /// The body of an error response in this API.
+    fn error_json(self, error: &ErrorBody<'_>) -> Vec<u8>;
+
+    /// The tool calls of a non-streamed response, as [`Completion::write`] returns it.
+    fn tool_calls(self, body: &[u8]) -> ToolCalls;
+}
+
+impl ClientApi for Api {
+    fn read(self, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
         self.read_at(&InPath::default(), body, limits)
     }
 
-    /// Reads and checks a request body, and what its path says.
-    pub fn read_at(self, path: &InPath, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
+    fn read_at(self, path: &InPath, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
         match self {
             Self::Chat => ChatCall::read(body, limits).map(Call::Chat),
             Self::Responses => NativeCall::read_responses(body, limits),
@@ -63,14 +81,12 @@ impl Api {
         }
     }
 
-    /// Reads a request whose tokens are to be counted. In such a request, Google puts everything but the conversation one level deeper.
-    pub fn read_prompt(self, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
+    fn read_prompt(self, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
         let body = if self == Self::Gemini { gemini::prompt(body, limits)? } else { body };
         self.read(body, limits)
     }
 
-    /// The provider's reason for a failed generation, if a response of this API cannot say that it failed. The client must get an error then.
-    pub fn unreportable_failure(self, facts: &Facts) -> Option<&str> {
+    fn unreportable_failure(self, facts: &Facts) -> Option<&str> {
         let has_no_stop_reason = match self {
             Self::Messages => true,
             Self::Chat
@@ -88,8 +104,7 @@ impl Api {
             .then(|| facts.native_finish_reason.as_deref().unwrap_or("error"))
     }
 
-    /// Bytes that are written while an upstream is silent. No client takes them for a part of the response.
-    pub fn keep_alive(self) -> &'static [u8] {
+    fn keep_alive(self) -> &'static [u8] {
         match self {
             Self::Chat
             | Self::Responses
@@ -105,8 +120,7 @@ impl Api {
         }
     }
 
-    /// Writes a note about a response whose HTTP head was already sent, but none of its content.
-    pub fn write_note(self, framing: Framing, name: &str, value: &str, out: &mut BytesMut) {
+    fn write_note(self, framing: Framing, name: &str, value: &str, out: &mut BytesMut) {
         match self {
             Self::Chat
             | Self::Responses
@@ -126,9 +140,7 @@ impl Api {
         }
     }
 
-    /// Writes the last events of a stream in which nothing but comments was sent. The status was already 200, so these events are all that the
-    /// caller learns.
-    pub fn write_stream_error(self, framing: Framing, stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut) {
+    fn write_stream_error(self, framing: Framing, stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut) {
         match self {
             Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp | Self::PassThrough | Self::Realtime => {
                 chat::write_stream_error(stamp, error, out)
@@ -141,32 +153,50 @@ impl Api {
         }
     }
 
-    /// Appends usage, cost and router metadata to an object that has at least one field. `upstream` is the upstream's own usage object, if
-    /// it has the caller's shape.
-    pub(crate) fn write_closing(self, out: &mut Vec<u8>, facts: &Facts, upstream: Option<&RawUsage>, closing: &Closing<'_>) {
-        let usage = facts.usage.as_ref();
+    fn error_json(self, error: &ErrorBody<'_>) -> Vec<u8> {
         match self {
-            Self::Chat | Self::Completions => chat::write_closing(out, usage, upstream, closing),
-            Self::Embeddings | Self::Rerank | Self::Mcp | Self::PassThrough | Self::Realtime => texts::write_closing(out, facts, closing),
-            Self::Media(_) => media::write_closing(out, self.task(), facts, upstream, closing),
-            Self::Responses => responses::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
-            Self::Messages => messages::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
-            Self::Gemini => gemini::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
+            Self::Chat
+            | Self::Completions
+            | Self::Embeddings
+            | Self::Rerank
+            | Self::Mcp
+            | Self::PassThrough
+            | Self::Realtime
+            | Self::Media(_) => chat::error(error),
+            Self::Responses => responses::error(error),
+            Self::Messages => messages::error(error),
+            Self::Gemini => gemini::error(error),
         }
+    }
+
+    fn tool_calls(self, body: &[u8]) -> ToolCalls {
+        tool_calls::of_response(self, body)
     }
 }
 
-impl ErrorBody<'_> {
-    /// The body of an error response in this API.
-    pub fn to_json(&self, api: Api) -> Vec<u8> {
-        match api {
-            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::PassThrough | Api::Realtime | Api::Media(_) => {
-                chat::error(self)
-            }
-            Api::Responses => responses::error(self),
-            Api::Messages => messages::error(self),
-            Api::Gemini => gemini::error(self),
-        }
+/// The name of a field of chat completions in this API, for messages that tell a caller what became of it.
+pub(crate) fn field_name(api: Api, chat: &'static str) -> &'static str {
+    let names: &[(&str, &'static str)] = match api {
+        Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::PassThrough | Api::Realtime | Api::Media(_) => &[],
+        Api::Completions => &completions::FIELD_NAMES,
+        Api::Responses => &responses::FIELD_NAMES,
+        Api::Messages => &messages::FIELD_NAMES,
+        Api::Gemini => &gemini::FIELD_NAMES,
+    };
+    own_name(names, chat)
+}
+
+/// Appends usage, cost and router metadata to an object that has at least one field. `upstream` is the upstream's own usage object, if
+/// it has the caller's shape.
+pub(crate) fn write_closing(api: Api, out: &mut Vec<u8>, facts: &Facts, upstream: Option<&RawUsage>, closing: &Closing<'_>) {
+    let usage = facts.usage.as_ref();
+    match api {
+        Api::Chat | Api::Completions => chat::write_closing(out, usage, upstream, closing),
+        Api::Embeddings | Api::Rerank | Api::Mcp | Api::PassThrough | Api::Realtime => texts::write_closing(out, facts, closing),
+        Api::Media(_) => media::write_closing(out, api.task(), facts, upstream, closing),
+        Api::Responses => responses::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
+        Api::Messages => messages::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
+        Api::Gemini => gemini::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
     }
 }
 
@@ -177,7 +207,7 @@ impl Completion {
         if text_type.is_some() || is_relayed {
             return (out.into(), facts);
         }
-        api.write_closing(&mut out, &facts, usage.as_ref(), closing);
+        write_closing(api, &mut out, &facts, usage.as_ref(), closing);
         out.push(b'}');
         (out.into(), facts)
     }
@@ -244,5 +274,76 @@ impl ResponseOptions {
             Api::Messages => messages::write_response(stamp, facts, self, choices),
             Api::Gemini => gemini::write_response(stamp, facts, self.reasoning_visibility, choices),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::{Availability, ErrorType, PreviousError};
+
+    fn parse(bytes: &[u8]) -> serde_json::Value {
+        tidegate_json::from_slice(bytes).unwrap()
+    }
+
+    #[test]
+    fn absent_fields_are_left_out() {
+        let body = ErrorBody { code: 400, message: "no \"model\"", ..ErrorBody::default() };
+        assert_eq!(parse(&Api::Chat.error_json(&body)), serde_json::json!({"error": {"code": 400, "message": "no \"model\""}}));
+    }
+
+    #[test]
+    fn a_full_error_keeps_every_part_in_its_place() {
+        let previous = [PreviousError { provider: "A".into(), code: "429".into(), status: 429 }];
+        let body = ErrorBody {
+            code: 503,
+            message: "all providers are overloaded",
+            error_type: Some(ErrorType::ProviderOverloaded),
+            provider_name: Some("A"),
+            previous_errors: &previous,
+            retry_after: Some(Duration::from_millis(1500)),
+            extra: &[("patterns", "[\"x\"]")],
+            availability: Some(Availability {
+                code: "temporarily_unavailable",
+                retryable: true,
+                requested_models: vec!["a/b".into()],
+                docs_url: "https://example.org".into(),
+                excluded_by: vec!["max_price".into()],
+                constraint: Some(("provider.max_price".into(), "nothing is that cheap".into())),
+                ..Availability::default()
+            }),
+            router_metadata: Some("{\"attempt\":0}"),
+            metadata_field: "openrouter_metadata",
+            user_id: Some("u"),
+            ..ErrorBody::default()
+        };
+        assert_eq!(
+            parse(&Api::Chat.error_json(&body)),
+            serde_json::json!({
+                "error": {
+                    "code": 503,
+                    "message": "all providers are overloaded",
+                    "metadata": {
+                        "error_type": "provider_overloaded",
+                        "provider_name": "A",
+                        "previous_errors": [{"provider": "A", "code": "429", "status": 429}],
+                        "retry_after": 2,
+                        "patterns": ["x"]
+                    },
+                    "availability": {
+                        "code": "temporarily_unavailable",
+                        "retryable": true,
+                        "requested_models": ["a/b"],
+                        "docs_url": "https://example.org",
+                        "excluded_by": ["max_price"],
+                        "constraint": {"field": "provider.max_price", "detail": "nothing is that cheap"}
+                    }
+                },
+                "openrouter_metadata": {"attempt": 0},
+                "user_id": "u"
+            })
+        );
     }
 }

@@ -12,6 +12,7 @@ use tidegate_json::Json;
 
 pub use self::native::NativeCall;
 use crate::{
+    ClientApi,
     model::{
         api::{Api, InPath},
         call::{Body, ChatCall, ReadLimits, RequestFacts, not_json},
@@ -203,7 +204,7 @@ impl Call {
             Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) => self.outlined().clone(),
             Self::Native(_) | Self::Media(_) => Body::check(self.body().clone()).map_err(not_json)?,
         };
-        if self.is_as_sent() { self.api() } else { Api::Chat }.request_texts(body).map_err(not_json)
+        super::visit::request_texts(if self.is_as_sent() { self.api() } else { Api::Chat }, body).map_err(not_json)
     }
 
     /// The request with the replacements in `texts`, and with facts that match. The limits on size do not apply to the result.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 
 use super::Call;
+use super::api::field_name;
 use crate::{
     model::{
         api::Api,
@@ -94,8 +95,8 @@ fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'
     if let Some((_, true)) = with_functions {
         request.changed.push(Change { field: Field::Tools.name(), instead: GRAMMAR_IN_WORDS });
     }
-    request.dropped.iter_mut().for_each(|field| *field = call.api().field_name(field));
-    request.changed.iter_mut().for_each(|change| change.field = call.api().field_name(change.field));
+    request.dropped.iter_mut().for_each(|field| *field = field_name(call.api(), field));
+    request.changed.iter_mut().for_each(|change| change.field = field_name(call.api(), change.field));
     request.dropped.extend(lost.into_iter().flat_map(|lost| lost.fields.iter().copied()));
     request.changed.extend(lost.into_iter().flat_map(|lost| lost.changed.iter().copied()));
     Ok(request)
@@ -108,7 +109,7 @@ fn in_words_of(api: Api, mut error: RequestError) -> RequestError {
     {
         let top = Field::names().find(|name| param.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '['])));
         if let Some(top) = top {
-            *param = api.field_name(top).to_owned();
+            *param = field_name(api, top).to_owned();
         }
     }
     error

@@ -18,7 +18,7 @@ use crate::{
         tools::ToolCalls,
         usage::RawUsage,
     },
-    prefetch::prefetch,
+    prefetch,
     protocols::{
         anthropic, bedrock, gemini,
         media::{self, MediaCall, MediaStream},

@@ -21,25 +21,17 @@ use crate::{
     },
 };
 
-impl Api {
-    /// The texts of a request; see [`crate::Call::texts`].
-    pub(crate) fn request_texts(self, body: Body) -> Result<Texts, ScanError> {
-        Collector::document(body, |request, texts| match self {
-            Self::Chat => chat::request(request, texts),
-            Self::Responses => responses::request(request, texts),
-            Self::Messages => messages::request(request, texts),
-            Self::Gemini => gemini::request(request, texts),
-            Self::Completions => completions::request(request, texts),
-            Self::Embeddings => embeddings::request(request, texts),
-            Self::Rerank => rerank::request(request, texts),
-            Self::Mcp => mcp::message(request, texts),
-            Self::PassThrough | Self::Realtime => {}
-            Self::Media(_) => media::request(request, texts),
-        })
-    }
-
+/// Finds the texts in the responses of an [`Api`].
+pub trait ApiTexts {
     /// The texts of a whole response to a client of this API, as [`crate::Completion::write`] returns it.
-    pub fn response_texts(self, body: Bytes) -> Result<Texts, ScanError> {
+    fn response_texts(self, body: Bytes) -> Result<Texts, ScanError>;
+
+    /// The texts of the events that [`crate::StreamReader`] has written for a client of this API. `chunk` must not end inside an event.
+    fn stream_texts(self, chunk: Bytes) -> Result<Texts, ScanError>;
+}
+
+impl ApiTexts for Api {
+    fn response_texts(self, body: Bytes) -> Result<Texts, ScanError> {
         Collector::document(Body::check(body)?, |response, texts| match self {
             Self::Chat => chat::response(response, texts),
             Self::Responses => responses::response(response, texts),
@@ -56,8 +48,7 @@ impl Api {
         })
     }
 
-    /// The texts of the events that [`crate::StreamReader`] has written for a client of this API. `chunk` must not end inside an event.
-    pub fn stream_texts(self, chunk: Bytes) -> Result<Texts, ScanError> {
+    fn stream_texts(self, chunk: Bytes) -> Result<Texts, ScanError> {
         Collector::stream(chunk, |event, texts| match self {
             Self::Chat => chat::response(event, texts),
             Self::Responses => responses::event(event, texts),
@@ -72,4 +63,20 @@ impl Api {
             Self::Media(_) => media::response(event, texts),
         })
     }
+}
+
+/// The texts of a request; see [`crate::Call::texts`].
+pub(crate) fn request_texts(api: Api, body: Body) -> Result<Texts, ScanError> {
+    Collector::document(body, |request, texts| match api {
+        Api::Chat => chat::request(request, texts),
+        Api::Responses => responses::request(request, texts),
+        Api::Messages => messages::request(request, texts),
+        Api::Gemini => gemini::request(request, texts),
+        Api::Completions => completions::request(request, texts),
+        Api::Embeddings => embeddings::request(request, texts),
+        Api::Rerank => rerank::request(request, texts),
+        Api::Mcp => mcp::message(request, texts),
+        Api::PassThrough | Api::Realtime => {}
+        Api::Media(_) => media::request(request, texts),
+    })
 }

@@ -3,8 +3,9 @@
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use tidegate_wire::{
-    Api, Call, CallIds, Closing, Dialect, Failure, InPath, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits, ReasoningField,
-    RequestError, ResponseForm, ResultMedia, Stamp, StreamReader, Target, ToolCalls, ToolVerdict, UpstreamRequest, encode, read_completion,
+    Api, Call, CallIds, ClientApi, Closing, Dialect, Failure, InPath, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits,
+    ReasoningField, RequestError, ResponseForm, ResultMedia, Stamp, StreamReader, Target, ToolVerdict, UpstreamRequest, encode,
+    read_completion,
 };
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -74,7 +75,7 @@ impl Case {
             }
             Kind::Validation => {
                 let call = call();
-                let calls = ToolCalls::of_response(api, &self.response);
+                let calls = api.tool_calls(&self.response);
                 let tools = call.tools().unwrap();
                 step("validation", &|| ToolVerdict::of(&tools.as_chat().unwrap(), &calls).map(drop).ok_or_else(|| "no verdict".to_owned()));
             }

@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
-use tidegate_wire::{Api, Dialect, FailureKind, ReadLimits, RequestError, StreamReader};
+use tidegate_wire::{Api, ClientApi, Dialect, FailureKind, ReadLimits, RequestError, StreamReader};
 
 use crate::{
     case::{self, Upstream},

@@ -18,7 +18,7 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tidegate_wire::{
-    Api, Call, Closing, Cost, Dialect, ErrorBody, Framing, InPath, ModelName, ProviderCatalog, ReadLimits, ResponseForm, Stamp,
+    Api, Call, ClientApi, Closing, Cost, Dialect, ErrorBody, Framing, InPath, ModelName, ProviderCatalog, ReadLimits, ResponseForm, Stamp,
     StreamReader, Target, encode, read_completion,
 };
 

@@ -13,7 +13,7 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
-use tidegate_wire::{Api, Call, Closing, Cost, Dialect, ErrorBody, ReadLimits, Stamp, StreamReader, read_completion};
+use tidegate_wire::{Api, Call, ClientApi, Closing, Cost, Dialect, ErrorBody, ReadLimits, Stamp, StreamReader, read_completion};
 
 fn files(folder: &str, end: &str) -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(folder);

@@ -1,7 +1,7 @@
 //! Tests the bodies that Bedrock's Converse gets. The `clouds` suite checks each family's against botocore's service model.
 
 use serde_json::{Value, json};
-use tidegate_wire::{Api, Cloud, Dialect, ModelName, ProviderCatalog, ProviderInfo, ReadLimits, Target, adapt_to_cloud, encode};
+use tidegate_wire::{Api, ClientApi, Cloud, Dialect, ModelName, ProviderCatalog, ProviderInfo, ReadLimits, Target, adapt_to_cloud, encode};
 
 #[test]
 fn turns_are_joined_and_blocks_are_converted() {

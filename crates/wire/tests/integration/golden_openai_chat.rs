@@ -17,7 +17,7 @@ use bytes::{Bytes, BytesMut};
 use serde_json::Value;
 use tidegate_json::sse::MAX_EVENT;
 use tidegate_wire::{
-    Api, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ReadLimits, Stamp, StreamReader, Target, encode,
+    Api, ClientApi, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ReadLimits, Stamp, StreamReader, Target, encode,
     read_completion,
 };
 

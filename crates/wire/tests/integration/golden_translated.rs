@@ -28,8 +28,8 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tidegate_wire::{
-    Api, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ProviderInfo, ReadLimits, RequestError, Stamp, StreamReader,
-    Target, encode, read_completion,
+    Api, ClientApi, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ProviderInfo, ReadLimits, RequestError, Stamp,
+    StreamReader, Target, encode, read_completion,
 };
 
 #[test]

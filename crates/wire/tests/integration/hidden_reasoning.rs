@@ -5,7 +5,7 @@
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
-use tidegate_wire::{Api, Call, Closing, Dialect, ReadLimits, Stamp, StreamReader, read_completion};
+use tidegate_wire::{Api, Call, ClientApi, Closing, Dialect, ReadLimits, Stamp, StreamReader, read_completion};
 
 const REASONING: &str = "a secret thought";
 const SIGNATURE: &str = "c2lnbmF0dXJl";

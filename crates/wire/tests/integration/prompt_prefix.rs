@@ -4,7 +4,7 @@
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use tidegate_wire::{Api, Dialect, ModelName, ProviderCatalog, ReadLimits, Target, encode};
+use tidegate_wire::{Api, ClientApi, Dialect, ModelName, ProviderCatalog, ReadLimits, Target, encode};
 
 /// A response of the model, and what the client adds before it asks again.
 #[derive(Debug, Clone, Copy)]

@@ -5,7 +5,7 @@
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use tidegate_wire::{Api, Closing, Dialect, ReadLimits, Stamp, StreamReader, read_completion};
+use tidegate_wire::{Api, ClientApi, Closing, Dialect, ReadLimits, Stamp, StreamReader, read_completion};
 
 fn stamp() -> Stamp {
     Stamp { generation_id: "gen-1".into(), model: "a/b".into(), provider: "P \"q\"".into(), created: 7 }

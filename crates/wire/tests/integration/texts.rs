@@ -15,8 +15,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 use tidegate_wire::{
-    Api, Call, Closing, Cost, Failure, ModelName, ProviderCatalog, ReadLimits, RequestError, Stamp, Target, UpstreamRequest, encode,
-    read_completion,
+    Api, Call, ClientApi, Closing, Cost, Failure, ModelName, ProviderCatalog, ReadLimits, RequestError, Stamp, Target, UpstreamRequest,
+    encode, read_completion,
 };
 
 /// Providers of each shape, with a model of theirs.

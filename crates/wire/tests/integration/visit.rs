@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use tidegate_wire::{Api, Framing, InPath, ReadLimits, ReplaceError, TextForm, TextRole, Texts};
+use tidegate_wire::{Api, ApiTexts, ClientApi, Framing, InPath, ReadLimits, ReplaceError, TextForm, TextRole, Texts};
 
 fn requests() -> Vec<(Api, Value)> {
     let chat = json!({"prediction": {"type": "content", "content": "A#9"}, "messages": [

@@ -4,7 +4,7 @@
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
-use tidegate_wire::{Api, Dialect, ReadLimits, Stamp, StreamReader};
+use tidegate_wire::{Api, ClientApi, Dialect, ReadLimits, Stamp, StreamReader};
 
 fn is_whole(fields: &str, choice: &Value) -> bool {
     let request = format!(r#"{{"model":"m","messages":[{{"role":"user","content":"x"}}],"stream":true{fields}}}"#);

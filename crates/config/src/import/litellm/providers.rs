@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde_json::{Map, Value, json};
 use tidegate_catalog::Listings;
-use tidegate_wire::ProviderCatalog;
+use tidegate_wire_core::ProviderCatalog;
 
 use super::{Context, REFERENCE, free_slug, has, validate, without_empty};
 use crate::import::Outcome;

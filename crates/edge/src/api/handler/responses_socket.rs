@@ -11,7 +11,7 @@ use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use http::StatusCode;
 use serde_json::json;
 use tidegate_http::Head;
-use tidegate_wire::{Api, RequestError, data_of_each};
+use tidegate_wire::{Api, ClientApi, RequestError, data_of_each};
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
 use self::memory::{Conversation, Create, Ended, Memory, ending, in_lane};
@@ -195,7 +195,7 @@ fn error_event(error: &EdgeError) -> String {
     let fault = error.plain_fault(false);
     match error {
         EdgeError::Policy { reason: EXPIRED, message, .. } => coded(EXPIRED, message, None),
-        _ => wrapped(fault.status, &fault.with_body(|body| body.to_json(Api::Responses)), None),
+        _ => wrapped(fault.status, &fault.with_body(|body| Api::Responses.error_json(body)), None),
     }
 }
 

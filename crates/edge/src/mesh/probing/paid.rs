@@ -13,7 +13,7 @@ use tidegate_http::Fields;
 use tidegate_ledger::Ending;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, FailureClass, Intent, Plan, Settings, Timestamp};
-use tidegate_wire::{Api, Media, ReadLimits, Task};
+use tidegate_wire::{Api, ClientApi, Media, ReadLimits, Task};
 use tokio::task::JoinSet;
 
 use crate::active_config::auth::Caller;

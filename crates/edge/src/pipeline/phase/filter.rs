@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, StatusCode};
 use tidegate_ledger::Ending;
-use tidegate_wire::{Api, Compaction, ErrorType, Framing, NoSummary};
+use tidegate_wire::{Api, ApiTexts, Compaction, ErrorType, Framing, NoSummary};
 
 use super::cache::Fill;
 use crate::context::Arrived;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use tidegate_routing::EndpointIndex;
-use tidegate_wire::{Api, Call, Compaction, Dialect, MediaCall, Task};
+use tidegate_wire::{Api, Call, ClientApi, Compaction, Dialect, MediaCall, Task};
 
 use super::ModelRequest;
 use super::filter::ResponseFilter;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidegate_ledger::{Ending, Usage};
 use tidegate_routing::AttemptEnd;
-use tidegate_wire::{Api, Closing, Completion, Facts, Framing, Media};
+use tidegate_wire::{Api, ClientApi, Closing, Completion, Facts, Framing, Media};
 use tokio::time::Instant;
 
 use super::cache::Hit;

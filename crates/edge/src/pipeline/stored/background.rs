@@ -11,7 +11,7 @@ use futures_util::Stream;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
-use tidegate_wire::{Api, Framing};
+use tidegate_wire::{Api, ClientApi, Framing};
 
 use crate::shared::Shared;
 use crate::storage::{Name, Owner};

@@ -3,7 +3,7 @@
 pub mod identity;
 
 use tidegate_cloud::IdentityConfig;
-use tidegate_wire::{Cloud, ProviderInfo};
+use tidegate_wire_core::{Cloud, ProviderInfo};
 
 use self::identity::{Audience, Identity, is_plain};
 use super::credential::CredentialConfig;

@@ -8,7 +8,7 @@ use secrecy::SecretString;
 use serde::Deserialize;
 use serde::de::{self, Deserializer, MapAccess, Visitor, value::MapAccessDeserializer};
 use tidegate_runtime::text_file;
-use tidegate_wire::{AuthScheme, ProviderInfo};
+use tidegate_wire_core::{AuthScheme, ProviderInfo};
 
 use super::settings::ProviderConfig;
 use crate::document::{Environment, Place};
@@ -129,7 +129,7 @@ impl Validator<'_> {
 
 /// Whether the JSON of a provider names no credential, although the built-in provider that it stands for needs one.
 pub fn is_lacking(slug: &str, spec: &serde_json::Value) -> bool {
-    let info = tidegate_wire::ProviderCatalog::shipped().get(spec["inherits"].as_str().unwrap_or(slug));
+    let info = tidegate_wire_core::ProviderCatalog::shipped().get(spec["inherits"].as_str().unwrap_or(slug));
     let says_nothing = ["credentials", "identity", "server", "service"].iter().all(|field| spec[field].is_null());
     says_nothing && spec["auth"] != "none" && info.is_some_and(|info| !matches!(info.auth, AuthScheme::None))
 }

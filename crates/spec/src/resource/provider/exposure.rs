@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use serde_json::{Value, json};
 use tidegate_proto::v1::{Destination, SealedCredential};
 use tidegate_proto::{Kind, Problem};
-use tidegate_wire::AuthScheme;
+use tidegate_wire_core::AuthScheme;
 
 use super::cloud::identity::Identity;
 use super::pass_through::{PassThrough, PassThroughRoute};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tidegate_ledger::PriceTable;
 use tidegate_routing::ParameterSet;
-use tidegate_wire::ProviderCatalog;
+use tidegate_wire_core::ProviderCatalog;
 
 use super::settings::{ProviderConfig, ServiceKind};
 use crate::document::Place;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use smart_default::SmartDefault;
 use tidegate_cloud::IdentityConfig;
 use tidegate_runtime::proxy::Proxy;
-use tidegate_wire::{AuthScheme, Corrections, Dialect, ProviderInfo, RateLimitScheme};
+use tidegate_wire_core::{AuthScheme, Corrections, Dialect, ProviderInfo, RateLimitScheme};
 
 use super::cloud::identity::{Deployment, Identity};
 use super::credential::{Credential, CredentialConfig};

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::Call;
+use crate::{Call, ClientApi};
 
 fn read(adapter: Adapter, request: &Value) -> Result<Adapted, RequestError> {
     let envelope = Envelope { model: "a/m", headers: &Fields::of([]), is_known: &|name| name == "a/m", created_ms: 0 };

@@ -10,7 +10,7 @@ use std::{fs, path::Path, sync::LazyLock};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{Change, ModelName, ProviderCatalog, ProviderInfo, Quirks, RequiredFeatures, Stamp, StreamReader, Target, encode};
+use crate::{Change, ClientApi, ModelName, ProviderCatalog, ProviderInfo, Quirks, RequiredFeatures, Stamp, StreamReader, Target, encode};
 
 const APIS: [Api; 3] = [Api::Messages, Api::Responses, Api::Gemini];
 

@@ -70,7 +70,7 @@ fn the_digest_of_a_destination_never_changes() {
 /// Quirks are not part of the destination. That is right as long as none of them is a path, a host or a header.
 #[test]
 fn the_free_texts_of_quirks_are_only_names_of_fields() {
-    let schema = json!(schemars::schema_for!(tidegate_wire::Corrections));
+    let schema = json!(schemars::schema_for!(tidegate_wire_core::Corrections));
     let fields = schema["properties"].as_object().unwrap().iter();
     let is_text = |field: &Value| [&field["type"], &field["items"]["type"]].iter().any(|kind| kind.to_string().contains("string"));
     let texts: BTreeSet<&str> = fields.filter(|(_, field)| is_text(field)).map(|(name, _)| name.as_str()).collect();

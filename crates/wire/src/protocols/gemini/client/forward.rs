@@ -20,6 +20,7 @@ use super::{
     request::{NUMBERS, is_for_gateway},
     usage,
 };
+use crate::model::api::own_name;
 use crate::{
     model::{
         api::{Api, Framing},
@@ -48,7 +49,7 @@ pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, tar
         removed.push(!is_kept);
         let unread = |error: ScanError| RequestError::invalid(&*name, error.to_string());
         match &*camel(name.as_ref().into()) {
-            "contents" if is_kept && history.may_be_refused(target.quirks) => {
+            "contents" if is_kept && super::history::may_be_rejected(history, target.quirks) => {
                 history::fit(writer.body, field, target.quirks, &mut writer.edits).map_err(unread)?;
             }
             "generationConfig" if field.kind == Kind::Object => writer.config(field.value).map_err(unread)??,
@@ -95,7 +96,7 @@ impl Writer<'_> {
                 },
                 "maxOutputTokens" if let Some(limit) = self.target.lowered(self.call.max_output()) => {
                     self.edits.replace(field.value, limit.to_string());
-                    self.changed.push(Change::output_limit(Api::Gemini.field_name("max_tokens")));
+                    self.changed.push(Change::output_limit(own_name(&super::FIELD_NAMES, "max_tokens")));
                     true
                 }
                 _ => self.takes(&name, field.value.text(self.body)),
@@ -119,14 +120,14 @@ impl Writer<'_> {
         }
         // A value of zero changes nothing, so the caller need not be told that it was removed.
         if value.parse::<f64>() != Ok(0.0) {
-            self.dropped.push(Api::Gemini.field_name(chat));
+            self.dropped.push(own_name(&super::FIELD_NAMES, chat));
         }
         false
     }
 
     /// Changes the setting for thinking into the form that this model understands. Returns whether it is kept.
     fn thinking(&mut self, config: Span) -> Result<bool, RequestError> {
-        let name = Api::Gemini.field_name("reasoning");
+        let name = own_name(&super::FIELD_NAMES, "reasoning");
         match provider::fitted(config.text(self.body), self.call, self.target)? {
             provider::Fitted::AsSent => Ok(true),
             provider::Fitted::Changed(nearest) => {

@@ -21,11 +21,9 @@ use crate::{
     protocols::gemini::provider::FOREIGN_CALL,
 };
 
-impl History {
-    /// Whether [`fit`] may have something to change.
-    pub(super) fn may_be_refused(self, quirks: &Quirks) -> bool {
-        self.has_foreign_seal || (self.has_unsigned_call && quirks.signs_calls) || (self.has_call && quirks.call_ids == CallIds::None)
-    }
+/// Whether [`fit`] may have something to change.
+pub(super) fn may_be_rejected(history: History, quirks: &Quirks) -> bool {
+    history.has_foreign_seal || (history.has_unsigned_call && quirks.signs_calls) || (history.has_call && quirks.call_ids == CallIds::None)
 }
 
 /// Changes `contents`, a field of `body`, so that Google accepts it.

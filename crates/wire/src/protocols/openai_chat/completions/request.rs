@@ -101,13 +101,6 @@ fn count_of(n: &str) -> usize {
     n.parse::<f64>().map_or(1, |n| (n as usize).max(1))
 }
 
-impl Echo {
-    /// Whether the request asked for this choice. Other choices get no prompt, so a provider cannot multiply it.
-    pub(super) fn covers(&self, choice: usize) -> bool {
-        choice < self.choices
-    }
-}
-
 /// The prompt, if the response must begin with it.
 pub(crate) fn echo(call: &RequestFacts, sent: &[u8]) -> Option<Echo> {
     if call.api() != Api::Completions {

@@ -19,7 +19,7 @@ use crate::{
         sse_decoder::{DecodeEvents, SseDecoder},
         usage::RawUsage,
     },
-    prefetch::prefetch,
+    prefetch,
     protocols::openai_chat::client,
 };
 

@@ -1,0 +1,26 @@
+//! How a request was adapted for a provider.
+
+/// A part of the request that is replaced by something similar.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Change {
+    /// The caller's field.
+    pub field: &'static str,
+    /// What was done instead, as a sentence for the caller.
+    pub instead: &'static str,
+}
+
+impl Change {
+    /// The output limit, named `field` in the caller's API, was lowered.
+    pub fn output_limit(field: &'static str) -> Self {
+        Self { field, instead: "lowered to the model's limit, or to the room left in its context" }
+    }
+}
+
+/// For a system message between turns, at a model that has no such role.
+pub const SYSTEM_AS_USER: &str = "system messages between turns are sent as text of the user";
+
+/// A turn that an API demands and the conversation lacks, such as the user's before a first message of the assistant.
+pub const CONTINUED: &str = "(continued)";
+
+/// Sent to a model that does not by itself continue a response that the caller has begun.
+pub const GO_ON: &str = "Go on with your last message exactly where it ends. Do not repeat any of it.";

@@ -1,0 +1,280 @@
+//! Classifies upstream failures.
+//!
+//! The status alone does not say what an error means: "no money left" is a 429 at OpenAI and a 400 at Anthropic, and "prompt too long" is a 400
+//! with a different text at every vendor. So the vendor's code is checked first, its text second and the status last. What to *do* about the
+//! failure is not decided here.
+
+use std::time::Duration;
+
+use tidegate_http::Headers;
+
+use self::error_body::ErrorFields;
+use crate::{error::ErrorType, time};
+
+mod account;
+mod error_body;
+mod meaning;
+mod output_room;
+
+/// Most characters of an upstream's message that are shown.
+const MAX_MESSAGE: usize = 512;
+/// Most bytes of an upstream's error body that are kept.
+const MAX_RAW: usize = 2048;
+/// Most bytes of an error body that are read.
+const MAX_READ: usize = 64 * 1024;
+
+/// One failed upstream attempt.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    /// What it means.
+    pub kind: FailureKind,
+    /// The upstream's HTTP status, if it gave one.
+    pub status: Option<u16>,
+    /// The error type that callers see.
+    pub error_type: ErrorType,
+    /// The provider's own code or type.
+    pub provider_code: Option<String>,
+    /// The provider's message; bounded, and free of credentials. See [`Failure::public_message`] for what callers may read.
+    pub message: String,
+    /// How long the provider wants us to wait.
+    pub retry_after: Option<Duration>,
+    /// The provider's raw response; bounded.
+    pub raw: Option<String>,
+}
+
+/// The meanings a failure can have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum FailureKind {
+    /// Too many requests or tokens for now.
+    RateLimited,
+    /// The account has no money left; waiting does not help.
+    CreditExhausted,
+    /// The credential is not accepted.
+    Unauthorized,
+    /// The vendor has closed or suspended the account.
+    AccountDisabled,
+    /// The vendor has withdrawn the credential, because it was found in public.
+    KeyLeaked,
+    /// The vendor does not serve the place where this account or this gateway is.
+    WrongRegion,
+    /// The account works, but this request is more than its credit or its limits allow.
+    TooLargeForAccount,
+    /// The credential is accepted but may not do this.
+    Forbidden,
+    /// The provider does not serve this model.
+    ModelNotFound,
+    /// The prompt is longer than the model's context.
+    ContextLength,
+    /// The provider's content policy refused.
+    ContentPolicy,
+    /// The request contains earlier reasoning of the model that belongs to another account. It may succeed without it.
+    ForeignReasoning,
+    /// The request itself is wrong.
+    InvalidRequest,
+    /// The body is too large for this provider.
+    PayloadTooLarge,
+    /// The provider understood the request but cannot process it.
+    Unprocessable,
+    /// The upstream, or something between us and it, ran out of time.
+    Timeout,
+    /// The upstream failed.
+    Server,
+    /// The upstream has no capacity now.
+    Overloaded,
+    /// The response does not follow the dialect.
+    Malformed,
+    /// The response was well-formed but empty.
+    Empty,
+    /// The body ended before the response was complete.
+    Cut,
+}
+
+impl Failure {
+    /// The message that a caller may read: the upstream's if the request is wrong, our own if the upstream failed.
+    pub fn public_message(&self) -> &str {
+        match self.kind {
+            FailureKind::ContextLength
+            | FailureKind::ContentPolicy
+            | FailureKind::InvalidRequest
+            | FailureKind::ForeignReasoning
+            | FailureKind::PayloadTooLarge
+            | FailureKind::Unprocessable
+            | FailureKind::ModelNotFound
+            | FailureKind::Forbidden
+            | FailureKind::RateLimited => &self.message,
+            FailureKind::CreditExhausted
+            | FailureKind::Unauthorized
+            | FailureKind::AccountDisabled
+            | FailureKind::KeyLeaked
+            | FailureKind::WrongRegion => "The provider did not accept the gateway's credential",
+            FailureKind::TooLargeForAccount => "The request is larger than the gateway's account at the provider allows",
+            FailureKind::Timeout => "The provider did not answer in time",
+            FailureKind::Server => "The provider returned an error",
+            FailureKind::Overloaded => "The provider is overloaded",
+            FailureKind::Malformed => "The provider's answer could not be read",
+            FailureKind::Empty => "The provider's answer was empty",
+            FailureKind::Cut => "The provider's answer was cut off",
+        }
+    }
+
+    /// Whether a filter that the provider's customer configures has refused the request, and not the model or its vendor.
+    pub fn is_by_customer_filter(&self) -> bool {
+        self.kind == FailureKind::ContentPolicy
+            && matches!(self.provider_code.as_deref(), Some("content_filter" | "ResponsibleAIPolicyViolation"))
+    }
+
+    /// The client would get nothing of a response.
+    pub fn untranslated() -> Self {
+        Self::seen(FailureKind::Malformed, "the provider's response has only output that the client's API cannot express")
+    }
+
+    /// A failure that we detected ourselves, and that the upstream did not report.
+    pub fn seen(kind: FailureKind, message: impl Into<String>) -> Self {
+        Self {
+            kind,
+            status: None,
+            error_type: kind.error_type(),
+            provider_code: None,
+            message: message.into(),
+            retry_after: None,
+            raw: None,
+        }
+    }
+}
+
+impl FailureKind {
+    /// Whether the cause is the account, or its limits: another account at the same provider may serve the same request.
+    pub fn is_about_account(self) -> bool {
+        matches!(
+            self,
+            Self::CreditExhausted
+                | Self::Unauthorized
+                | Self::AccountDisabled
+                | Self::KeyLeaked
+                | Self::WrongRegion
+                | Self::TooLargeForAccount
+        )
+    }
+
+    /// The word for metrics and logs.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::RateLimited => "rate_limited",
+            Self::CreditExhausted => "credit_exhausted",
+            Self::Unauthorized => "unauthorized",
+            Self::AccountDisabled => "account_disabled",
+            Self::KeyLeaked => "key_leaked",
+            Self::WrongRegion => "wrong_region",
+            Self::TooLargeForAccount => "too_large_for_account",
+            Self::Forbidden => "forbidden",
+            Self::ModelNotFound => "model_not_found",
+            Self::ContextLength => "context_length",
+            Self::ContentPolicy => "content_policy",
+            Self::InvalidRequest => "invalid_request",
+            Self::ForeignReasoning => "foreign_thoughts",
+            Self::PayloadTooLarge => "payload_too_large",
+            Self::Unprocessable => "unprocessable",
+            Self::Timeout => "timeout",
+            Self::Server => "server",
+            Self::Overloaded => "overloaded",
+            Self::Malformed => "malformed",
+            Self::Empty => "empty",
+            Self::Cut => "cut",
+        }
+    }
+
+    /// What callers are told. Trouble with *our* account at the provider does not concern them: for them, the provider is unavailable.
+    fn error_type(self) -> ErrorType {
+        match self {
+            Self::RateLimited => ErrorType::RateLimitExceeded,
+            Self::Forbidden => ErrorType::PermissionDenied,
+            Self::ModelNotFound => ErrorType::NotFound,
+            Self::ContextLength => ErrorType::ContextLengthExceeded,
+            Self::ContentPolicy => ErrorType::ContentPolicyViolation,
+            Self::InvalidRequest | Self::ForeignReasoning => ErrorType::InvalidRequest,
+            Self::PayloadTooLarge | Self::TooLargeForAccount => ErrorType::PayloadTooLarge,
+            Self::Unprocessable => ErrorType::Unprocessable,
+            Self::Timeout => ErrorType::Timeout,
+            Self::Overloaded => ErrorType::ProviderOverloaded,
+            Self::CreditExhausted
+            | Self::Unauthorized
+            | Self::AccountDisabled
+            | Self::KeyLeaked
+            | Self::WrongRegion
+            | Self::Server
+            | Self::Malformed
+            | Self::Empty
+            | Self::Cut => ErrorType::ProviderUnavailable,
+        }
+    }
+}
+
+/// Finds out what an unsuccessful response means, from its status, its headers and its body, if there is one. `unix_now` is in seconds.
+pub fn classify(status: u16, headers: &dyn Headers, body: &[u8], unix_now: u64) -> Failure {
+    let mut said = ErrorFields::read(&body[..body.len().min(MAX_READ)]);
+    // Bedrock puts its exception into a header: `ThrottlingException:http://…`.
+    if let Some(exception) = headers.text("x-amzn-errortype") {
+        said.codes.push(exception.split(':').next().unwrap_or_default().to_owned());
+    }
+    let retry_after = retry_after(headers, unix_now).or_else(|| time::parse_wait(said.retry_delay.as_deref()?, unix_now));
+    build(Some(status), said, retry_after, body)
+}
+
+/// How long the upstream wants us to wait: `retry-after-ms`, otherwise `retry-after` in any of the forms that vendors use. `unix_now` is in
+/// seconds.
+pub fn retry_after(headers: &dyn Headers, unix_now: u64) -> Option<Duration> {
+    let millis = headers.text("retry-after-ms").and_then(|text| text.trim().parse::<f64>().ok());
+    if let Some(wait) = millis.filter(|millis| *millis >= 0.0).and_then(|millis| time::seconds(millis / 1000.0)) {
+        return Some(wait);
+    }
+    time::parse_wait(headers.text("retry-after")?, unix_now)
+}
+
+/// An error object inside a stream, or inside a body that came with a success status. An integer code is taken as its status.
+pub fn reported_in_body(error: &[u8]) -> Failure {
+    let said = ErrorFields::read(&error[..error.len().min(MAX_READ)]);
+    let status = said.codes.iter().find_map(|code| code.parse().ok()).filter(|code| (400..600).contains(code));
+    let retry_after = said.retry_delay.as_deref().and_then(|delay| time::parse_wait(delay, 0));
+    build(status, said, retry_after, error)
+}
+
+/// A successful response without choices: an error if it has a message, otherwise an empty response.
+pub fn without_choices(body: &[u8]) -> Failure {
+    let said = ErrorFields::read(&body[..body.len().min(MAX_READ)]);
+    if said.message.is_none() {
+        return Failure::seen(FailureKind::Empty, "the upstream's answer had no choices");
+    }
+    build(None, said, None, body)
+}
+
+fn build(status: Option<u16>, said: ErrorFields, retry_after: Option<Duration>, body: &[u8]) -> Failure {
+    let meaning = meaning::of(status, &said);
+    let message = match (meaning.reason, said.message) {
+        (Some(reason), _) => reason.to_owned(),
+        (None, Some(message)) => error_body::shown(&message, MAX_MESSAGE),
+        (None, None) => match status {
+            Some(status) => format!("the upstream answered with status {status}"),
+            None => "the upstream reported an error".to_owned(),
+        },
+    };
+    // A message about an account contains the name of the account, so it is not kept.
+    let raw = if meaning.kind.is_about_account() { "".into() } else { String::from_utf8_lossy(&body[..body.len().min(MAX_RAW)]) };
+    Failure {
+        kind: meaning.kind,
+        status,
+        error_type: meaning.error_type.unwrap_or(meaning.kind.error_type()),
+        provider_code: said.codes.into_iter().find(|code| code.parse::<u16>().is_err()).map(|code| error_body::shown(&code, 64)),
+        message,
+        retry_after,
+        raw: Some(error_body::shown(&raw, MAX_RAW)).filter(|raw| !raw.is_empty()),
+    }
+}
+
+impl From<tidegate_json::sse::TooLong> for Failure {
+    fn from(error: tidegate_json::sse::TooLong) -> Self {
+        Self { error_type: ErrorType::ProviderUnavailable, ..Self::seen(FailureKind::Malformed, error.to_string()) }
+    }
+}
+
+#[cfg(test)]
+mod tests;
