@@ -27,7 +27,8 @@
 //! | `health` | what is known of providers |
 //! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
 //! | `capacity` | vendor limits, and the requests that wait for them |
-//! | `net` | connections with callers and providers |
+//!
+//! `net` is the crate `tidegate-net`: connections with clients and providers.
 
 // A batch's future holds that of the whole pipeline, and the compiler walks both to prove that it is `Send`.
 #![recursion_limit = "256"]
@@ -49,7 +50,6 @@ mod listener;
 mod mcp;
 mod mesh;
 mod metrics;
-mod net;
 mod pass_through;
 mod pipeline;
 mod providers;
@@ -61,6 +61,8 @@ mod spend;
 mod storage;
 mod voice;
 mod worker;
+
+use tidegate_edge_net as net;
 
 pub use active_config::auth::{self, limits_of};
 pub use active_config::problems::FileDifference;

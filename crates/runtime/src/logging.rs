@@ -208,6 +208,7 @@ mod tests {
             ("info", "tidegate_edge", Level::INFO, true),
             ("info", "tidegate_edge", Level::DEBUG, false),
             ("info, tidegate_edge=debug", "tidegate_edge::request", Level::DEBUG, true),
+            ("info, tidegate_edge=debug", "tidegate_edge_net::http1", Level::DEBUG, true),
             ("info, tidegate_edge=debug", "hyper", Level::DEBUG, false),
             ("tidegate_edge=debug", "hyper", Level::ERROR, true),
             ("info", "openraft::replication", Level::ERROR, true),

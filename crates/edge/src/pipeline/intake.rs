@@ -265,3 +265,20 @@ const LONGEST_UPLOAD_SECONDS: u64 = 300;
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Most bytes that are allocated for an announced length alone: a megabyte and what is beside its text.
 const RESERVE: usize = 1024 * 1024 + 64 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_are_refused_while_memory_is_short() {
+        let watch = MemoryWatch::default();
+        let in_flight = Arc::default();
+        assert!(InFlight::take(&in_flight, 10, &watch).is_ok());
+        watch.set(true);
+        assert!(matches!(InFlight::take(&in_flight, 10, &watch), Err(EdgeError::Saturated { .. })));
+        watch.set(false);
+        assert!(InFlight::take(&in_flight, 10, &watch).is_ok());
+        assert_eq!(in_flight.load(Ordering::Relaxed), 0);
+    }
+}

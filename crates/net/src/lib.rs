@@ -1,0 +1,31 @@
+//! Connections to clients (TLS, HTTP/1.1 and HTTP/2) and to providers, and the memory that they may take.
+//!
+//! Nothing here interprets a request: the edge implements [`service::Service`]. HTTP/1.1 is served without hyper, because that is on the hot path.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod body;
+pub mod coding;
+pub mod connection;
+pub mod deadline;
+pub mod draining;
+pub mod http1;
+pub mod io;
+pub mod memory;
+pub mod offload;
+pub mod open_connections;
+pub mod placement;
+pub mod public_url;
+pub mod reply;
+pub mod request;
+mod scratch;
+pub mod service;
+pub mod shortage;
+pub mod spare;
+pub mod stages;
+mod stall;
+mod tls_stream;
+pub mod unreadable;
+pub mod upgrade;
+pub mod upstream;
+pub mod websocket;
