@@ -29,7 +29,7 @@ pub use feature_level::FeatureLevelView;
 pub use overrides::OverrideView;
 pub use response::{Created, Download, Json, Text};
 pub use routes::{Caller, InProcess, Operation, Route, Routes};
-pub use server::{Limits, serve};
+pub use server::{ServerLimits, serve};
 
 /// The prefix of every path of the admin API.
 pub const PREFIX: &str = "/admin/v1";

@@ -31,7 +31,7 @@ use crate::error::AdminError;
 use crate::openapi::{self, Responses};
 use crate::response::{Json, Text};
 use crate::routes::{Route, Routes};
-use crate::server::{self, Limits};
+use crate::server::{self, ServerLimits};
 
 /// What the operations port serves.
 #[derive(Default)]
@@ -119,7 +119,7 @@ impl OpsServer {
         let routes = routes.get("/", async move || Text(StatusCode::OK, index), Public.to("listRoutes", "the routes of this port"));
         let admin_prefix = routes.list().iter().any(|route| route.path.starts_with(PREFIX)).then_some(PREFIX);
         let router = routes.into_router_with(access, admin_prefix);
-        tasks.spawn("operations-accept", server::serve(router, Arc::new(self.listener), Limits::OPERATIONS, tasks.clone()));
+        tasks.spawn("operations-accept", server::serve(router, Arc::new(self.listener), ServerLimits::OPERATIONS, tasks.clone()));
     }
 }
 

@@ -36,7 +36,9 @@ pub use failures::{Failure, FailureCause, FailureKind, FailureList, FailureQuery
 pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow, UptimeSlot};
 pub use models::{Model, ModelEndpoint, ModelList};
 pub use quality::{ExperimentList, FindingRow, QualityTable, ValidRow};
-pub use requests::{Explanation, FailedQuery, Outcome, RequestError, RequestId, RequestKind, RequestList, RequestQuery, RequestSummary};
+pub use requests::{
+    Explanation, FailedQuery, RequestError, RequestId, RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSummary,
+};
 pub use usage::{RegionProgress, Spender, UsageNames, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 
 use crate::access::Permission::Read;

@@ -22,7 +22,7 @@ use tower_service::Service;
 
 /// The limits of a listener.
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
+pub struct ServerLimits {
     /// Names the listener's tasks and log lines.
     name: &'static str,
     /// Open connections. Further ones are closed at once.
@@ -35,9 +35,9 @@ pub struct Limits {
     http1_head: Option<usize>,
 }
 
-impl Limits {
+impl ServerLimits {
     /// The admin listener of a control node, for people and their tools.
-    pub const ADMIN: Limits = Limits {
+    pub const ADMIN: ServerLimits = ServerLimits {
         name: "admin-connection",
         connections: 1_000,
         idle_timeout: Duration::from_secs(30),
@@ -46,7 +46,7 @@ impl Limits {
     };
 
     /// The console's listener. The timeout is longer than that of common ingress controllers, which keep connections open.
-    pub const CONSOLE: Limits = Limits {
+    pub const CONSOLE: ServerLimits = ServerLimits {
         name: "console-connection",
         connections: 1_000,
         idle_timeout: Duration::from_secs(75),
@@ -57,7 +57,7 @@ impl Limits {
 
     /// The operations port. Scrapers and probes keep one connection each, and the timeout is longer than a usual scrape interval. The head
     /// limit is the smallest that hyper permits.
-    pub(crate) const OPERATIONS: Limits = Limits {
+    pub(crate) const OPERATIONS: ServerLimits = ServerLimits {
         name: "operations-connection",
         connections: 64,
         idle_timeout: Duration::from_secs(75),
@@ -67,7 +67,7 @@ impl Limits {
 }
 
 /// Accepts until `tasks` is asked to stop or the listener is closed. The listener must stop with the same request.
-pub async fn serve(router: Router, listener: Arc<dyn Accept>, limits: Limits, tasks: Tasks) {
+pub async fn serve(router: Router, listener: Arc<dyn Accept>, limits: ServerLimits, tasks: Tasks) {
     let permits = Arc::new(Semaphore::new(limits.connections));
     let start = |accepted| {
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { return };
@@ -99,7 +99,7 @@ pub async fn serve(router: Router, listener: Arc<dyn Accept>, limits: Limits, ta
 }
 
 /// Ends with the connection, or after the current response once the stop is requested.
-async fn connection(router: Router, (io, peer): (Io, Peer), limits: Limits, tasks: Tasks) {
+async fn connection(router: Router, (io, peer): (Io, Peer), limits: ServerLimits, tasks: Tasks) {
     let has_request = watch::Sender::new(false);
     let service = service_fn(|mut request: Request<Incoming>| {
         has_request.send_replace(true);

@@ -4,7 +4,7 @@ use std::ops::{Add, Mul, Sub};
 
 /// A vendor's limits per minute. `None` is not limited.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Limits {
+pub struct PoolLimits {
     /// Requests.
     pub requests: Option<u64>,
     /// Input tokens.
@@ -35,7 +35,7 @@ pub enum MaxTokens {
     Reserved,
 }
 
-impl Default for Limits {
+impl Default for PoolLimits {
     fn default() -> Self {
         Self {
             requests: None,
@@ -64,7 +64,7 @@ pub struct Tokens {
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Amounts(pub(crate) [f64; 4]);
 
-impl Limits {
+impl PoolLimits {
     /// 0 is not limited.
     pub(crate) fn per_second(&self) -> Amounts {
         Amounts([self.requests, self.input_tokens, self.output_tokens, self.tokens].map(|limit| limit.unwrap_or(0) as f64 / 60.0))

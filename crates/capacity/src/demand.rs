@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::amounts::Amounts;
-use crate::{Flow, Limits, Priority, Tokens};
+use crate::{Flow, PoolLimits, Priority, Tokens};
 
 #[derive(Debug, Default)]
 pub(crate) struct Meters {
@@ -58,7 +58,7 @@ impl Rate {
 
 impl Meters {
     /// Counts a request as demand, and estimates it from its user's recent responses.
-    pub(crate) fn offer(&mut self, flow: Flow, limits: &Limits, input: u32, max_output: Option<u32>) -> Amounts {
+    pub(crate) fn offer(&mut self, flow: Flow, limits: &PoolLimits, input: u32, max_output: Option<u32>) -> Amounts {
         let workspace = self.workspaces.entry(flow.workspace).or_default();
         let user = workspace.users.entry(flow.user).or_default();
         let counted = f64::from(input) * if user.estimated > 0.0 { user.counted / user.estimated } else { 1.0 };
@@ -85,7 +85,7 @@ impl Meters {
         self.workspaces.entry(flow.workspace).or_default().used.add(amounts);
     }
 
-    pub(crate) fn learn(&mut self, flow: Flow, limits: &Limits, estimated_input: u32, used: Tokens) {
+    pub(crate) fn learn(&mut self, flow: Flow, limits: &PoolLimits, estimated_input: u32, used: Tokens) {
         let user = self.workspaces.entry(flow.workspace).or_default().users.entry(flow.user).or_default();
         let latest = [1.0, estimated_input.into(), limits.counted_input(used), used.output as f64];
         for (sum, latest) in [&mut user.responses, &mut user.estimated, &mut user.counted, &mut user.output].into_iter().zip(latest) {

@@ -22,7 +22,7 @@ mod queue;
 mod throttle;
 
 pub use allocator::Allocator;
-pub use amounts::{Limits, MaxTokens, Tokens};
+pub use amounts::{MaxTokens, PoolLimits, Tokens};
 pub use flow::{Flow, Priority};
 pub use lease::{Demand, Grant, Lease};
 pub use limiter::{Claim, Limiter, Pool, Status};

@@ -9,13 +9,13 @@ use crate::buckets::{Buckets, MOST_DEBT};
 use crate::demand::Meters;
 use crate::lease::divide;
 use crate::throttle::Throttle;
-use crate::{Demand, FairQueue, Flow, Lease, Limits, Preset, Priority, Ticket, Tokens};
+use crate::{Demand, FairQueue, Flow, Lease, PoolLimits, Preset, Priority, Ticket, Tokens};
 
 /// A declared vendor limit.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pool {
     /// What the vendor allows.
-    pub limits: Limits,
+    pub limits: PoolLimits,
     /// How much of the limits on tokens may be sent at once after a pause.
     pub burst: Duration,
     /// The same for the limit on requests.
@@ -30,7 +30,7 @@ pub struct Pool {
 
 impl Default for Pool {
     fn default() -> Self {
-        Preset::OTHER.pool(Limits::default())
+        Preset::OTHER.pool(PoolLimits::default())
     }
 }
 
@@ -119,7 +119,7 @@ impl<T> Limiter<T> {
 
     /// The declaration has changed. An account that was not declared before counts as idle.
     pub fn configure(&mut self, pool: Pool) {
-        if self.pool.limits == Limits::default() {
+        if self.pool.limits == PoolLimits::default() {
             self.buckets.fill();
         }
         self.pool = pool;
@@ -413,7 +413,7 @@ mod tests {
 
     #[test]
     fn an_edge_that_was_idle_gets_a_trickle_once_the_leader_is_gone() {
-        let pool = Pool { limits: Limits { requests: Some(3_000), ..Limits::default() }, ..Pool::default() };
+        let pool = Pool { limits: PoolLimits { requests: Some(3_000), ..PoolLimits::default() }, ..Pool::default() };
         let mut limiter = Limiter::<()>::new(pool, Duration::ZERO);
         limiter.take_lease(&Lease::default(), Duration::ZERO);
         let mut passes = |tenth: &u64| {
@@ -427,7 +427,7 @@ mod tests {
 
     #[test]
     fn a_burst_is_rejected_at_once_beyond_what_the_whole_pool_could_serve() {
-        let pool = Pool { limits: Limits { requests: Some(120), ..Limits::default() }, ..Pool::default() };
+        let pool = Pool { limits: PoolLimits { requests: Some(120), ..PoolLimits::default() }, ..Pool::default() };
         let mut limiter = Limiter::new(pool, Duration::ZERO);
         let now = Duration::from_secs(1);
         limiter.take_lease(&Lease { rates: [0.1; 3], ..Lease::default() }, now);

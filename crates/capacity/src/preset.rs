@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::{Limits, MaxTokens, Pool};
+use crate::{MaxTokens, Pool, PoolLimits};
 
 /// The rules of a vendor's limits, without the figures of an account.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -14,9 +14,9 @@ pub struct Preset {
     pub request_burst: Duration,
     /// See [`Pool::has_fixed_window`].
     pub has_fixed_window: bool,
-    /// See [`Limits::cached_weight`].
+    /// See [`PoolLimits::cached_weight`].
     pub cached_weight: f64,
-    /// See [`Limits::max_tokens`].
+    /// See [`PoolLimits::max_tokens`].
     pub max_tokens: MaxTokens,
 }
 
@@ -43,8 +43,8 @@ impl Preset {
 
     /// A pool of an account with these figures.
     #[must_use]
-    pub fn pool(self, limits: Limits) -> Pool {
-        let limits = Limits { cached_weight: self.cached_weight, max_tokens: self.max_tokens, ..limits };
+    pub fn pool(self, limits: PoolLimits) -> Pool {
+        let limits = PoolLimits { cached_weight: self.cached_weight, max_tokens: self.max_tokens, ..limits };
         Pool {
             limits,
             burst: self.burst,

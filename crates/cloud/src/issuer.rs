@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Request, request};
 use serde_json::Value;
-use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
+use tidegate_runtime::http_client::{ClientLimits, HttpClient, Transport};
 
 pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
 
@@ -59,7 +59,7 @@ fn reason(body: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-const LIMITS: Limits = Limits { timeout: Duration::from_secs(10), max_response_bytes: 1 << 20 };
+const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(10), max_response_bytes: 1 << 20 };
 
 #[cfg(test)]
 mod tests {

@@ -42,13 +42,13 @@ pub struct Finding {
     /// Counted from 1.
     line: usize,
     /// What became of it.
-    pub outcome: Outcome,
+    pub outcome: ImportOutcome,
     message: String,
 }
 
 /// What became of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Outcome {
+pub enum ImportOutcome {
     /// A model, price, key or check is missing until the operator acts.
     Todo,
     /// It has a counterpart that behaves differently.
@@ -60,9 +60,9 @@ pub enum Outcome {
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let outcome = match self.outcome {
-            Outcome::Todo => "todo",
-            Outcome::Changed => "changed",
-            Outcome::Dropped => "dropped",
+            ImportOutcome::Todo => "todo",
+            ImportOutcome::Changed => "changed",
+            ImportOutcome::Dropped => "dropped",
         };
         let line = format!("{}:{}: {outcome}: {}", self.file, self.line, self.message);
         // Names come from the input, and a finding becomes a comment of one line.

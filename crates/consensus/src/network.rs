@@ -10,7 +10,7 @@ pub(crate) mod requests;
 mod snapshot;
 
 pub(crate) use self::client::Network;
-pub(crate) use self::links::{LARGEST_MESSAGE, Lane, Links, Outcome, client, expect};
+pub(crate) use self::links::{CallOutcome, LARGEST_MESSAGE, Lane, Links, client, expect};
 #[cfg(test)]
 pub(crate) use self::request_guard::guard_requests;
 pub(crate) use self::snapshot::{Announced, Partial};

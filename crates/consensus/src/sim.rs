@@ -53,7 +53,7 @@ struct Plan {
 
 /// What a run has shown.
 #[derive(Debug)]
-struct Outcome {
+struct SimulationResult {
     trace: Vec<String>,
     acknowledged: usize,
     /// Virtual time from the end of the trouble to the next commit.
@@ -82,7 +82,7 @@ async fn bootstrapped_with(seed: u64, voters: u64, timing: Timing) -> Arc<World>
 }
 
 /// Runs a plan with a seed, and says what did not hold.
-fn run(seed: u64, plan: Plan) -> Result<Outcome, String> {
+fn run(seed: u64, plan: Plan) -> Result<SimulationResult, String> {
     SimRuntime::with_seed(seed).block_on(async {
         let world = bootstrapped(seed, plan.voters).await;
         let history = Arc::new(History::default());
@@ -107,7 +107,7 @@ fn run(seed: u64, plan: Plan) -> Result<Outcome, String> {
                 return Err(format!("the history of register {key} is not linearizable: {events:?}"));
             }
         }
-        Ok(Outcome { trace: world.take_trace(), acknowledged: acknowledged.len(), recovered_after })
+        Ok(SimulationResult { trace: world.take_trace(), acknowledged: acknowledged.len(), recovered_after })
     })
 }
 

@@ -14,7 +14,7 @@ use tidegate_runtime::Shutdown;
 use tokio::time::Instant;
 
 use crate::member::Member;
-use crate::network::{Lane, Outcome};
+use crate::network::{CallOutcome, Lane};
 use crate::node::{Node, Running};
 use crate::placement::{Placement, PlacementRule, View};
 
@@ -83,7 +83,7 @@ impl Running {
         let started = Instant::now();
         match tokio::time::timeout(self.links.timing().election_min, client.ping(request)).await {
             Ok(Ok(response)) => {
-                self.links.report(other.id, Lane::Urgent, Outcome::Responded);
+                self.links.report(other.id, Lane::Urgent, CallOutcome::Responded);
                 let row = response.into_inner().round_trips.into_iter();
                 let row = row.map(|to| (to.node, Duration::from_micros(to.micros))).collect();
                 (other.id, Some((started.elapsed(), row)))
@@ -91,7 +91,7 @@ impl Running {
             // Not reported here: the calls that need this node report that it is away.
             Ok(Err(_)) => (other.id, None),
             Err(_) => {
-                self.links.report(other.id, Lane::Urgent, Outcome::TimedOut);
+                self.links.report(other.id, Lane::Urgent, CallOutcome::TimedOut);
                 (other.id, None)
             }
         }

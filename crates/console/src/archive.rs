@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{Request, StatusCode};
 use secrecy::ExposeSecret;
 use serde::Deserialize;
-use tidegate_admin::read::{Outcome, RequestKind, RequestList, RequestQuery, RequestSummary};
+use tidegate_admin::read::{RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSummary};
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Money, RESPONSE_CACHE};
 use tidegate_runtime::http_client::HttpClient;
@@ -84,10 +84,10 @@ impl Archive {
         conditions.add("1", "user_keys", query.user.as_ref().map(|_| query.user_keys.join(",")));
         conditions.sql.extend(query.kind.map(kind_condition).transpose()?.map(str::to_owned));
         match query.outcome {
-            Some(outcome @ (Outcome::Unserved | Outcome::Flagged)) => return Err(not_exported(outcome.as_str())),
-            Some(Outcome::Cached) => conditions.add("provider = {cache:String}", "cache", Some(RESPONSE_CACHE)),
-            Some(Outcome::Retried) => conditions.sql.push("attempts > 1".to_owned()),
-            outcome => conditions.add("ending = {ending:String}", "ending", outcome.map(Outcome::as_str)),
+            Some(outcome @ (RequestOutcome::Unserved | RequestOutcome::Flagged)) => return Err(not_exported(outcome.as_str())),
+            Some(RequestOutcome::Cached) => conditions.add("provider = {cache:String}", "cache", Some(RESPONSE_CACHE)),
+            Some(RequestOutcome::Retried) => conditions.sql.push("attempts > 1".to_owned()),
+            outcome => conditions.add("ending = {ending:String}", "ending", outcome.map(RequestOutcome::as_str)),
         }
         let size = query.page_size();
         let mut requests: Vec<RequestSummary> = self.select(conditions, size + 1).await?.into_iter().map(|one| one.request).collect();

@@ -17,7 +17,7 @@ use flate2::write::GzEncoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, HOST};
 use http::{HeaderName, HeaderValue, StatusCode};
 use thiserror::Error;
-use tidegate_admin::{Limits, Token};
+use tidegate_admin::{ServerLimits, Token};
 use tidegate_runtime::listen::{self, BindError};
 use tidegate_runtime::mesh::{Accept, PlainListener};
 use tidegate_runtime::{Clock, Tasks};
@@ -83,7 +83,7 @@ impl Console {
             Some(tls) => Arc::new(tls::TlsListener::new(plain, tls)),
             None => Arc::new(plain),
         };
-        tasks.spawn("console-accept", tidegate_admin::serve(router(&app), listener, Limits::CONSOLE, tasks.clone()));
+        tasks.spawn("console-accept", tidegate_admin::serve(router(&app), listener, ServerLimits::CONSOLE, tasks.clone()));
         tasks.spawn("console-failure-log", follow_edges(Arc::clone(&app), tasks.clone()));
         tasks.spawn("console-warm-up", warm_up(app, tasks.clone()));
         Ok(console)

@@ -39,7 +39,7 @@ use std::time::Duration;
 use axum::middleware::map_response;
 use axum::response::Response;
 use secrecy::SecretString;
-use tidegate_admin::{AdminError, InProcess, Limits};
+use tidegate_admin::{AdminError, InProcess, ServerLimits};
 use tidegate_proto::Problem;
 use tidegate_proto::v1::{Applied, Command, Note, command};
 use tidegate_runtime::mesh::Accept;
@@ -128,7 +128,7 @@ pub async fn serve(admin: Admin, listener: Arc<dyn Accept>) {
         std::future::ready(response)
     };
     let router = routes::all().with_state(admin.clone()).into_router(access.clone()).layer(map_response(add_index));
-    tidegate_admin::serve(router, listener, Limits::ADMIN, tasks.clone()).await;
+    tidegate_admin::serve(router, listener, ServerLimits::ADMIN, tasks.clone()).await;
 }
 
 impl Admin {

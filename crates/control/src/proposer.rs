@@ -113,16 +113,16 @@ impl Proposer {
             // A status that changes while we ask is seen below.
             status.mark_unchanged();
             let last = match self.once(command.clone()).await {
-                Outcome::Done(index, reply) => return self.finish(index, reply).await,
-                Outcome::Stopped(why) => return Err(SubmitError::Stopped(why)),
-                Outcome::Removed(cluster) => return Err(SubmitError::Removed(cluster)),
-                Outcome::Outdated(node) => return Err(SubmitError::Outdated(node)),
-                Outcome::Unknown(why) if !repeatable => return Err(SubmitError::Unknown(why)),
-                Outcome::Unknown(why) => {
+                ProposalOutcome::Done(index, reply) => return self.finish(index, reply).await,
+                ProposalOutcome::Stopped(why) => return Err(SubmitError::Stopped(why)),
+                ProposalOutcome::Removed(cluster) => return Err(SubmitError::Removed(cluster)),
+                ProposalOutcome::Outdated(node) => return Err(SubmitError::Outdated(node)),
+                ProposalOutcome::Unknown(why) if !repeatable => return Err(SubmitError::Unknown(why)),
+                ProposalOutcome::Unknown(why) => {
                     unknown = true;
                     why
                 }
-                Outcome::NoLeader(why) => why,
+                ProposalOutcome::NoLeader(why) => why,
             };
             if Instant::now() + PAUSE >= deadline {
                 return Err(if unknown { SubmitError::Unknown(last) } else { SubmitError::NoLeader(last) });
@@ -151,44 +151,44 @@ impl Proposer {
         }
     }
 
-    async fn once(&self, command: Command) -> Outcome {
+    async fn once(&self, command: Command) -> ProposalOutcome {
         let status = self.agreement.status();
         if status.role == Role::Removed {
-            return Outcome::Removed(status.cluster_id);
+            return ProposalOutcome::Removed(status.cluster_id);
         }
         if status.role == Role::Leader || status.leader == Some(status.node_id) {
             match self.here(command.clone()).await {
-                Here::Done(committed) => return Outcome::Done(committed.index, committed.reply.unwrap_or_default()),
+                Here::Done(committed) => return ProposalOutcome::Done(committed.index, committed.reply.unwrap_or_default()),
                 Here::NotLeader(Some(leader)) => return self.there(&leader.instance.address, command).await,
-                Here::NotLeader(None) => return Outcome::NoLeader("this node has just lost the lead".to_owned()),
-                Here::Unknown => return Outcome::Unknown("the leader changed".to_owned()),
-                Here::Refused(why) | Here::Stopped(why) => return Outcome::Stopped(why),
+                Here::NotLeader(None) => return ProposalOutcome::NoLeader("this node has just lost the lead".to_owned()),
+                Here::Unknown => return ProposalOutcome::Unknown("the leader changed".to_owned()),
+                Here::Refused(why) | Here::Stopped(why) => return ProposalOutcome::Stopped(why),
             }
         }
         match status.leader_member() {
             Some(leader) => self.there(&leader.instance.address, command).await,
             None if status.cluster_id.is_empty() => {
-                Outcome::Stopped("it belongs to no cluster yet: `tidegate control init` or `join`".to_owned())
+                ProposalOutcome::Stopped("it belongs to no cluster yet: `tidegate control init` or `join`".to_owned())
             }
-            None => Outcome::NoLeader("no leader is known; an election may be on its way".to_owned()),
+            None => ProposalOutcome::NoLeader("no leader is known; an election may be on its way".to_owned()),
         }
     }
 
-    async fn there(&self, address: &str, command: Command) -> Outcome {
+    async fn there(&self, address: &str, command: Command) -> ProposalOutcome {
         let outcome = match self.peers.propose(address, command).await {
             Ok(proposed) => proposed.outcome,
             Err(status) if status.code() == tonic::Code::Unavailable => {
-                return Outcome::NoLeader(format!("the leader at {address} cannot be reached: {}", status.message()));
+                return ProposalOutcome::NoLeader(format!("the leader at {address} cannot be reached: {}", status.message()));
             }
-            Err(status) => return Outcome::Unknown(format!("the leader at {address} did not respond: {}", status.message())),
+            Err(status) => return ProposalOutcome::Unknown(format!("the leader at {address} did not respond: {}", status.message())),
         };
         match outcome {
-            Some(proposed::Outcome::Committed(committed)) => Outcome::Done(committed.index, committed.reply.unwrap_or_default()),
-            Some(proposed::Outcome::NotLeading(_)) => Outcome::NoLeader(format!("{address} does not lead any more")),
-            Some(proposed::Outcome::Refused(why)) => Outcome::Stopped(why),
-            Some(proposed::Outcome::Unknown(why)) => Outcome::Unknown(why),
-            Some(proposed::Outcome::Outdated(node)) => Outcome::Outdated(node),
-            None => Outcome::Unknown(format!("{address} returned something that this version does not know")),
+            Some(proposed::Outcome::Committed(committed)) => ProposalOutcome::Done(committed.index, committed.reply.unwrap_or_default()),
+            Some(proposed::Outcome::NotLeading(_)) => ProposalOutcome::NoLeader(format!("{address} does not lead any more")),
+            Some(proposed::Outcome::Refused(why)) => ProposalOutcome::Stopped(why),
+            Some(proposed::Outcome::Unknown(why)) => ProposalOutcome::Unknown(why),
+            Some(proposed::Outcome::Outdated(node)) => ProposalOutcome::Outdated(node),
+            None => ProposalOutcome::Unknown(format!("{address} returned something that this version does not know")),
         }
     }
 
@@ -260,7 +260,7 @@ enum Here {
     Stopped(String),
 }
 
-enum Outcome {
+enum ProposalOutcome {
     Done(u64, Reply),
     NoLeader(String),
     Unknown(String),

@@ -31,9 +31,9 @@ pub(crate) struct Limit {
 
 /// The limits at one endpoint, by account.
 #[derive(Default)]
-pub(crate) struct Limits(Mutex<Vec<(CredentialIndex, Limit)>>);
+pub(crate) struct LearnedLimits(Mutex<Vec<(CredentialIndex, Limit)>>);
 
-impl Limits {
+impl LearnedLimits {
     /// An account stays in the first pool that it is added to.
     pub(crate) fn add(&self, credential: CredentialIndex, pool: &Arc<ActivePool>) {
         self.0.lock().push((credential, Limit { gate: Arc::clone(&pool.gate), pool: Some(Arc::clone(pool)) }));

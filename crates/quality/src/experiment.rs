@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 
 pub use self::conclusion::Conclusion;
 pub(crate) use self::progress::Progress;
-pub use self::report::{Comparison, ExperimentReport, Saving, Status, Unit, VariantSize, Verdict};
+pub use self::report::{Comparison, ComparisonResult, ExperimentReport, Saving, Status, Unit, VariantSize};
 pub use self::stop::Stop;
-pub use self::tally::{Outcome, Slice, Tally};
+pub use self::tally::{Slice, Tally, TurnOutcome};
 use crate::hash;
 
 /// One entry of `experiments`, with names as they are written there.
@@ -34,14 +34,14 @@ pub struct Experiment {
     /// Of the conversations, from 0 to 1.
     pub share: f64,
     /// When a split stops.
-    pub limits: Limits,
+    pub limits: StopLimits,
     /// `None` for a split.
     pub shadow: Option<Shadow>,
 }
 
 /// By how much a candidate may be worse.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Limits {
+pub struct StopLimits {
     /// Added share of requests that fail.
     pub errors: f64,
     /// Added share of invalid responses.

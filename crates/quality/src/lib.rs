@@ -19,8 +19,8 @@ mod validity;
 
 pub use analysis::{Analysis, Directives, Report};
 pub use experiment::{
-    Assignment, Comparison, Conclusion, Experiment, ExperimentReport, Feedback, Limits, Outcome, Saving, Shadow, Slice, Status, Stop,
-    Tally, Unit, Variant, VariantSize, Verdict,
+    Assignment, Comparison, ComparisonResult, Conclusion, Experiment, ExperimentReport, Feedback, Saving, Shadow, Slice, Status, Stop,
+    StopLimits, Tally, TurnOutcome, Unit, Variant, VariantSize,
 };
 pub use finding::{Action, Example, Finding};
 pub use hash::mix;

@@ -51,7 +51,7 @@ pub(crate) struct Ask<'a> {
 
 /// A store's bare response.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum StoreDecision {
     /// Per row: what was granted, what is left after that, and the microseconds until the limit is whole again.
     Granted(SmallVec<[Given; 4]>),
     /// The row whose limit refuses, how long it will refuse, and what is left of it.
@@ -135,9 +135,9 @@ impl<'a> Ask<'a> {
     }
 
     /// The decision behind a verdict given at `now`.
-    pub(crate) fn decision(&self, verdict: Verdict, now: Micros, mode: Mode) -> Decision {
+    pub(crate) fn decision(&self, verdict: StoreDecision, now: Micros, mode: Mode) -> Decision {
         match verdict {
-            Verdict::Granted(given) => {
+            StoreDecision::Granted(given) => {
                 let mut shadowed = 0;
                 let entries = self.rows.iter().zip(given).enumerate().map(|(index, (row, given))| {
                     if row.bucket.limit.shadow && given.left < 0 {
@@ -166,7 +166,7 @@ impl<'a> Ask<'a> {
                     spared: 0,
                 })
             }
-            Verdict::Refused { row, wait, left } => {
+            StoreDecision::Refused { row, wait, left } => {
                 let row = &self.rows[row];
                 // Too big means larger than the whole limit, not larger than this region's or this edge's part of it.
                 let whole = row.bucket.rule(row.bucket.limit.amount, now, 1);

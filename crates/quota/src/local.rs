@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::ask::{Ask, Given, Verdict};
+use crate::ask::{Ask, Given, StoreDecision};
 use crate::bucket::{Bucket, Meter, Rule};
 use crate::clock::Micros;
 use crate::decision::{Decision, Mode, Refusal, RefusalKind};
@@ -45,7 +45,7 @@ impl Local {
             StoreDown::Closed => Decision::Refused(unavailable(None)),
             StoreDown::Open => {
                 let given = ask.rows.iter().map(|row| Given { held: 0, left: untouched(&row.rule), full_in: 0 }).collect();
-                ask.decision(Verdict::Granted(given), now, Mode::Open)
+                ask.decision(StoreDecision::Granted(given), now, Mode::Open)
             }
             StoreDown::Local => {
                 for row in &mut ask.rows {

@@ -69,7 +69,7 @@ use breaker::Transition;
 
 use crate::budget::HedgeBudget;
 use crate::budget::RetryBudget;
-use crate::outcome::Outcome;
+use crate::outcome::AttemptOutcome;
 use crate::{AttemptEnd, BlockReason, CredentialIndex, EndpointId, EndpointIndex, ModelIndex, Snapshot, Timestamp};
 
 /// What one edge knows of the endpoints of one snapshot. Use it only with the snapshot it was made for.
@@ -285,7 +285,7 @@ impl Health {
         snapshot: &Snapshot,
         endpoint: EndpointIndex,
         credential: CredentialIndex,
-        outcome: &Outcome,
+        outcome: &AttemptOutcome,
         context: Context,
         now: Timestamp,
     ) {

@@ -86,7 +86,7 @@ pub use id::{CredentialIndex, EndpointId, EndpointIndex, ModelIndex, ProviderInd
 pub use intent::{Affinity, Intent, Mode, Needs, Placement, PoorQuality, ReasoningEffort, Strategy, TierChoice};
 pub use modality::ModalitySet;
 pub use model::{Credential, CredentialSpec, Model, ModelSpec, Provider, ProviderSpec};
-pub use outcome::{AttemptEnd, BlockReason, Outcome, RateHint};
+pub use outcome::{AttemptEnd, AttemptOutcome, BlockReason, RateHint};
 pub use parameter::ParameterSet;
 pub use plan::{Abandoned, AttemptPlan, Check, Exhausted, Next, Plan, Progress, ReplicaHealth, SessionSlot};
 pub use preferences::{Cutoffs, DataCollection, Preferences, PreferencesError, SortBy};

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// What the edge saw of one attempt.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Outcome {
+pub struct AttemptOutcome {
     /// How it ended.
     pub end: AttemptEnd,
     /// From the start of the attempt to the first token; only for streamed responses.
@@ -28,10 +28,19 @@ pub struct Outcome {
     pub has_worked: bool,
 }
 
-impl Outcome {
+impl AttemptOutcome {
     /// An outcome that has only its end and duration.
-    pub fn new(end: AttemptEnd, elapsed: Duration) -> Outcome {
-        Outcome { end, first_token: None, elapsed, prompt_tokens: 0, output_tokens: None, retry_after: None, rate: None, has_worked: false }
+    pub fn new(end: AttemptEnd, elapsed: Duration) -> AttemptOutcome {
+        AttemptOutcome {
+            end,
+            first_token: None,
+            elapsed,
+            prompt_tokens: 0,
+            output_tokens: None,
+            retry_after: None,
+            rate: None,
+            has_worked: false,
+        }
     }
 
     /// Label from a fixed set, for metrics.
@@ -175,14 +184,14 @@ impl AttemptEnd {
     }
 
     /// What the endpoint's health learns.
-    pub(crate) const fn verdict(self) -> Verdict {
+    pub(crate) const fn verdict(self) -> AttemptEvidence {
         match self {
-            AttemptEnd::Success => Verdict::Success,
+            AttemptEnd::Success => AttemptEvidence::Success,
             AttemptEnd::Connect | AttemptEnd::FirstTokenTimeout | AttemptEnd::Server(_) | AttemptEnd::Cut | AttemptEnd::IdleTimeout => {
-                Verdict::Hard
+                AttemptEvidence::Hard
             }
-            AttemptEnd::Overloaded | AttemptEnd::Malformed | AttemptEnd::Empty => Verdict::Soft,
-            AttemptEnd::ModelNotFound => Verdict::Missing,
+            AttemptEnd::Overloaded | AttemptEnd::Malformed | AttemptEnd::Empty => AttemptEvidence::Soft,
+            AttemptEnd::ModelNotFound => AttemptEvidence::Missing,
             AttemptEnd::RateLimited
             | AttemptEnd::CreditExhausted
             | AttemptEnd::Unauthorized
@@ -193,7 +202,7 @@ impl AttemptEnd {
             | AttemptEnd::Forbidden
             | AttemptEnd::Rejected(_)
             | AttemptEnd::OverLimit
-            | AttemptEnd::Cancelled => Verdict::Neutral,
+            | AttemptEnd::Cancelled => AttemptEvidence::Neutral,
         }
     }
 
@@ -220,7 +229,7 @@ pub(crate) enum NextStep {
 
 /// What an endpoint's health learns from an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum AttemptEvidence {
     /// It works.
     Success,
     /// It is broken.
@@ -277,7 +286,7 @@ mod tests {
     #[test]
     fn a_callers_fault_or_departure_hurts_nobody() {
         for end in [AttemptEnd::Rejected(400), AttemptEnd::Rejected(413), AttemptEnd::TooLargeForAccount, AttemptEnd::Cancelled] {
-            assert_eq!(end.verdict(), Verdict::Neutral);
+            assert_eq!(end.verdict(), AttemptEvidence::Neutral);
             assert!(end.blocks_account().is_none() && !end.sheds_load());
         }
     }
@@ -285,7 +294,7 @@ mod tests {
     #[test]
     fn an_account_failure_is_not_an_endpoint_failure() {
         for end in [AttemptEnd::RateLimited, AttemptEnd::CreditExhausted, AttemptEnd::Unauthorized, AttemptEnd::Forbidden] {
-            assert_eq!(end.verdict(), Verdict::Neutral);
+            assert_eq!(end.verdict(), AttemptEvidence::Neutral);
             assert!(end.retry_elsewhere());
         }
     }

@@ -35,7 +35,7 @@ use crate::filter::{self, Excluded, NoRoute, NoRouteCode};
 use crate::gate::Gate;
 use crate::health::{Access, Context, Health, Slot, State, WaitKind, prompt_class};
 use crate::id::mix;
-use crate::outcome::Outcome;
+use crate::outcome::AttemptOutcome;
 use crate::record::{Choice, Chosen, Considered, Decision, Pick, Reason};
 use crate::{
     AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, PoorQuality, ProviderIndex, Settings, Snapshot, Strategy,
@@ -295,7 +295,7 @@ impl Plan {
 
     /// Learns how an attempt ended: health learns from it, the place in flight is given back, and the plan knows what may come next. Call it
     /// exactly once per attempt; a second call for the same attempt is ignored.
-    pub fn ended(&mut self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan, outcome: &Outcome, now: Timestamp) {
+    pub fn ended(&mut self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan, outcome: &AttemptOutcome, now: Timestamp) {
         let is_it = |running: &mut Running| running.number == attempt.number;
         let Some(mut running) = self.running.take_if(is_it).or_else(|| self.waiting.take_if(is_it)) else {
             return;
@@ -322,7 +322,7 @@ impl Plan {
         snapshot: &Snapshot,
         health: &Health,
         attempt: &AttemptPlan,
-        outcome: &Outcome,
+        outcome: &AttemptOutcome,
         now: Timestamp,
     ) {
         let (end, wait) = match outcome.end {
@@ -337,7 +337,7 @@ impl Plan {
             in_flight: running.slot.in_flight(),
             jitter: self.jitter(attempt.number),
         };
-        let observed = if end == outcome.end { outcome } else { &Outcome { end, ..*outcome } };
+        let observed = if end == outcome.end { outcome } else { &AttemptOutcome { end, ..*outcome } };
         health.observe(snapshot, attempt.endpoint, attempt.credential, observed, context, now);
         running.slot.probe_observed();
     }

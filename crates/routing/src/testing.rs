@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::{
-    AttemptEnd, AttemptPlan, Check, CredentialSpec, EndpointIndex, EndpointSpec, Exhausted, Health, Intent, ModelSpec, Needs, Next,
-    Outcome, Plan, Price, Progress, ProviderSpec, Settings, Snapshot, SnapshotSpec, Timestamp,
+    AttemptEnd, AttemptOutcome, AttemptPlan, Check, CredentialSpec, EndpointIndex, EndpointSpec, Exhausted, Health, Intent, ModelSpec,
+    Needs, Next, Plan, Price, Progress, ProviderSpec, Settings, Snapshot, SnapshotSpec, Timestamp,
 };
 
 /// Model slug of every endpoint that does not say otherwise.
@@ -135,7 +135,7 @@ impl World {
         }
     }
 
-    pub(crate) fn observe_outcome(&self, name: &str, outcome: &Outcome) {
+    pub(crate) fn observe_outcome(&self, name: &str, outcome: &AttemptOutcome) {
         let mut intent = self.intent(7);
         intent.preferences = std::sync::Arc::new(crate::Preferences { only: vec![vec![name.to_owned()]], ..Default::default() });
         let mut plan = self.plan(intent);
@@ -164,8 +164,8 @@ impl World {
 }
 
 /// A response after 300 ms with 100 tokens within a second, or a failure after 10 ms.
-pub(crate) fn outcome(end: AttemptEnd) -> Outcome {
-    let mut outcome = Outcome::new(end, Duration::from_millis(10));
+pub(crate) fn outcome(end: AttemptEnd) -> AttemptOutcome {
+    let mut outcome = AttemptOutcome::new(end, Duration::from_millis(10));
     outcome.prompt_tokens = 100;
     if end == AttemptEnd::Success {
         outcome.first_token = Some(Duration::from_millis(300));
@@ -176,7 +176,7 @@ pub(crate) fn outcome(end: AttemptEnd) -> Outcome {
 }
 
 /// A streamed response of this speed.
-pub(crate) fn success(first_token: Duration, tokens_per_second: u32) -> Outcome {
+pub(crate) fn success(first_token: Duration, tokens_per_second: u32) -> AttemptOutcome {
     let mut response = outcome(AttemptEnd::Success);
     response.first_token = Some(first_token);
     response.elapsed = first_token + Duration::from_secs(1);

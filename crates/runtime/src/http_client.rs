@@ -24,12 +24,12 @@ pub use connector::Transport;
 #[derive(Debug, Clone)]
 pub struct HttpClient {
     client: Client<Transport, Full<Bytes>>,
-    limits: Limits,
+    limits: ClientLimits,
 }
 
 /// The limits of one request.
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
+pub struct ClientLimits {
     /// Time from connecting to the last byte of the response.
     pub timeout: Duration,
     /// Largest response body.
@@ -42,7 +42,7 @@ pub enum HttpClientError {
     /// No connection was established, so the server has not seen the request.
     #[error("{0}")]
     Connect(String),
-    /// The response was not complete within [`Limits::timeout`].
+    /// The response was not complete within [`ClientLimits::timeout`].
     #[error("{server} did not respond within {} s", after.as_secs_f64())]
     Timeout {
         /// Host and port.
@@ -50,7 +50,7 @@ pub enum HttpClientError {
         /// The timeout.
         after: Duration,
     },
-    /// The response body exceeds [`Limits::max_response_bytes`].
+    /// The response body exceeds [`ClientLimits::max_response_bytes`].
     #[error("the response of {server} is larger than {limit} bytes")]
     TooLarge {
         /// Host and port.
@@ -70,7 +70,7 @@ pub enum HttpClientError {
 
 impl HttpClient {
     /// Creates a client. It connects when a request is sent.
-    pub fn new(transport: Transport, limits: Limits) -> Self {
+    pub fn new(transport: Transport, limits: ClientLimits) -> Self {
         let client = Client::builder(ConnectionTasks(Tasks::new())).pool_max_idle_per_host(0).build(transport);
         Self { client, limits }
     }
@@ -78,7 +78,7 @@ impl HttpClient {
     /// Sends a request with an absolute URI and reads the whole response. Any status code is a success here.
     pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpClientError> {
         let server = connector::address(request.uri());
-        let Limits { timeout, max_response_bytes } = self.limits;
+        let ClientLimits { timeout, max_response_bytes } = self.limits;
         let exchange = async {
             let (head, body) = self.client.request(request.map(Full::new)).await?.into_parts();
             let body = Limited::new(body, max_response_bytes).collect().await?.to_bytes();

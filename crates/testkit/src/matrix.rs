@@ -16,7 +16,7 @@ mod session;
 mod table;
 
 pub use api::Api;
-pub use cell::{Cell, Outcome};
+pub use cell::{Cell, CellOutcome};
 pub use charge::Charge;
 pub use feature::Feature;
 pub use fleet::{CatalogEndpoint, Fleet};

@@ -13,7 +13,7 @@ use prometheus::Registry;
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
 use tidegate_runtime::Clock;
-use tidegate_runtime::http_client::{Limits, Transport};
+use tidegate_runtime::http_client::{ClientLimits, Transport};
 use tidegate_runtime::mesh::{Dial, Expect, Identity, IdentityFiles, MeshMetrics, MtlsDialer, MtlsOptions, PlainDialer, Role};
 
 use crate::blocking_client::{BlockingClient, is_connect_error};
@@ -114,7 +114,7 @@ const DEFAULT_CONTROL: &str = "http://127.0.0.1:7203";
 /// The operations port of an edge on this machine.
 pub(crate) const LOCAL_EDGE: &str = "http://127.0.0.1:9090";
 /// A joining node may have to catch up before it responds. The size allows for a backup of a million keys.
-const LIMITS: Limits = Limits { timeout: Duration::from_secs(90), max_response_bytes: 1 << 30 };
+const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(90), max_response_bytes: 1 << 30 };
 /// In seconds.
 const DEFAULT_TIMEOUT: u64 = 10;
 const LOOK_FOR_SERVER: Duration = Duration::from_millis(50);

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use http::{Response, Uri};
-use tidegate_runtime::http_client::{HttpClient, HttpClientError, Limits, Transport};
+use tidegate_runtime::http_client::{ClientLimits, HttpClient, HttpClientError, Transport};
 use tidegate_runtime::tls::TrustedRoots;
 
 /// Sends requests to paths below one URL.
@@ -18,7 +18,7 @@ pub(crate) struct BlockingClient {
 
 impl BlockingClient {
     /// A client for an `http` or `https` URL. It trusts only the CAs in the PEM file `ca`, or the system's if there is no file.
-    pub(crate) fn new(url: &str, ca: Option<&Path>, limits: Limits) -> anyhow::Result<Self> {
+    pub(crate) fn new(url: &str, ca: Option<&Path>, limits: ClientLimits) -> anyhow::Result<Self> {
         let uri: Uri = url.parse().with_context(|| format!("`{url}` is not a URL"))?;
         let trusted = if ca.is_some() { TrustedRoots::OnlyExtra } else { TrustedRoots::SystemAndExtra };
         let (scheme, authority, transport) = match (uri.scheme_str(), uri.authority()) {
@@ -30,7 +30,7 @@ impl BlockingClient {
     }
 
     /// A client for a URL that the caller has checked.
-    pub(crate) fn with_transport(base_url: &str, transport: Transport, limits: Limits) -> anyhow::Result<Self> {
+    pub(crate) fn with_transport(base_url: &str, transport: Transport, limits: ClientLimits) -> anyhow::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("start the async runtime")?;
         Ok(Self { runtime, client: HttpClient::new(transport, limits), base_url: base_url.trim_end_matches('/').to_owned() })
     }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::measure::{AGENT_FIGURE, APIS, BODIES, FRONTIER_LIMITS, ONE_EACH, SAME_TRAFFIC, SIZES, SPREAD_TRAFFIC, sized};
 use super::results::{Results, Spread};
-use super::verdict::Verdict;
+use super::verdict::TargetResult;
 
 const FLOOR: &str = "floor F";
 const DIRECT: &str = "direct";
@@ -13,7 +13,7 @@ const NGINX: &str = "nginx";
 const CPU: &str = "cpu_ms_per_1000";
 
 /// The whole report.
-pub(crate) fn markdown(results: &Results, verdicts: &[Verdict], machine: &str, rounds: u16) -> String {
+pub(crate) fn markdown(results: &Results, verdicts: &[TargetResult], machine: &str, rounds: u16) -> String {
     let mut text = format!(
         "# Measured\n\n{machine}\n\nMedians of {rounds} interleaved rounds, least – greatest in brackets; ratios and differences are \
          paired within the round.\n"
@@ -265,7 +265,7 @@ impl Table {
     }
 }
 
-fn targets(verdicts: &[Verdict], text: &mut String) {
+fn targets(verdicts: &[TargetResult], text: &mut String) {
     text.push_str("\n## Targets\n\n| # | figure | must | aim | measured | verdict |\n|---|---|---|---|---|---|\n");
     for verdict in verdicts {
         let aim = verdict.aim.as_deref().unwrap_or("–");

@@ -71,7 +71,7 @@ impl Bound {
 
 /// One line of the verdict table.
 #[derive(Debug, Clone, Serialize)]
-pub(crate) struct Verdict {
+pub(crate) struct TargetResult {
     pub(crate) target: &'static str,
     pub(crate) figure: String,
     pub(crate) must: Option<String>,
@@ -88,7 +88,7 @@ fn judge(
     aim: Option<Bound>,
     unit: &'static str,
     measured: Option<Spread>,
-) -> Verdict {
+) -> TargetResult {
     let must = must.into();
     let grade = measured.map_or(Grade::NotMeasured, |Spread { median, min, max }| match must.map(|must| must.missed_by(median)) {
         Some(missed) if missed > 0.0 && missed < max - min => Grade::WithinNoise,
@@ -98,11 +98,11 @@ fn judge(
         None => Grade::Short,
     });
     let words = |bound: Bound| bound.words(unit);
-    Verdict { target, figure: figure.into(), must: must.map(words), aim: aim.map(words), measured, unit, grade }
+    TargetResult { target, figure: figure.into(), must: must.map(words), aim: aim.map(words), measured, unit, grade }
 }
 
 /// All verdicts, in the order of the targets.
-pub(crate) fn all(results: &Results) -> Vec<Verdict> {
+pub(crate) fn all(results: &Results) -> Vec<TargetResult> {
     use Bound::{AtLeast, AtMost};
     let to_floor = |scenario: &str, metric: &str| results.ratio(scenario, metric, TIDEGATE, FLOOR);
     // A latency is judged against F's: an absolute time says more of the machine than of us.

@@ -29,7 +29,7 @@ pub struct RequestQuery {
     /// Only requests to edges of this region.
     pub region: Option<String>,
     /// Only requests that ended like this.
-    pub outcome: Option<Outcome>,
+    pub outcome: Option<RequestOutcome>,
     /// Only requests of applications whose name contains this text, in any case.
     pub app: Option<String>,
     /// Only requests of this kind.
@@ -107,7 +107,8 @@ pub struct FailedQuery {
 /// A filter for how a request ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub enum Outcome {
+#[schemars(rename = "Outcome")]
+pub enum RequestOutcome {
     /// The client got its whole response.
     Completed,
     /// It had more than one attempt, however it ended.
@@ -128,9 +129,9 @@ pub enum Outcome {
     Flagged,
 }
 
-impl Outcome {
+impl RequestOutcome {
     /// Every outcome.
-    pub const ALL: [Outcome; 9] = [
+    pub const ALL: [RequestOutcome; 9] = [
         Self::Completed,
         Self::Retried,
         Self::Failed,
@@ -179,10 +180,10 @@ impl RequestQuery {
             && (is(&self.user, request.user.as_ref()) || self.user_keys.contains(&request.key))
             && (self.since_ms.unwrap_or(0)..self.until_ms.unwrap_or(u64::MAX)).contains(&request.created_ms)
             && self.outcome.is_none_or(|outcome| match outcome {
-                Outcome::Unserved => request.cause.is_some(),
-                Outcome::Cached => request.cached,
-                Outcome::Flagged => !request.guardrail_actions.is_empty(),
-                Outcome::Retried => request.attempts > 1,
+                RequestOutcome::Unserved => request.cause.is_some(),
+                RequestOutcome::Cached => request.cached,
+                RequestOutcome::Flagged => !request.guardrail_actions.is_empty(),
+                RequestOutcome::Retried => request.attempts > 1,
                 _ => request.ending == outcome.as_str(),
             })
     }

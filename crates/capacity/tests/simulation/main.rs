@@ -9,15 +9,15 @@ mod world;
 use std::time::Duration;
 
 use tidegate_capacity::Priority::{Batch, Interactive, Standard};
-use tidegate_capacity::{Flow, Limiter, Limits, Pool, Preset, Priority};
+use tidegate_capacity::{Flow, Limiter, Pool, PoolLimits, Preset, Priority};
 
 use sizes::Sizes;
 use vendor::Vendor;
-use world::{Client, Failure, Outcome, Scenario};
+use world::{Client, Failure, Scenario, SimulationResult};
 
 const PROMPT: Duration = Duration::from_millis(250);
 
-fn each_seed(name: &str, scenario: &Scenario, check: impl Fn(&Outcome)) {
+fn each_seed(name: &str, scenario: &Scenario, check: impl Fn(&SimulationResult)) {
     for seed in 0..5 {
         let outcome = world::run(scenario, seed);
         let used = outcome.used();
@@ -117,7 +117,7 @@ fn a_pool_with_room_delays_nobody() {
 const VENDORS: [Vendor; 4] = [Vendor::Anthropic, Vendor::Openai, Vendor::Azure, Vendor::Bedrock];
 
 /// At one edge and at six, with each vendor.
-fn each_vendor(name: &str, clients: &[Client], guarantees: &[(u64, f64)], check: impl Fn(&Scenario, &Outcome)) {
+fn each_vendor(name: &str, clients: &[Client], guarantees: &[(u64, f64)], check: impl Fn(&Scenario, &SimulationResult)) {
     for (vendor, edges) in VENDORS.into_iter().flat_map(|vendor| [(vendor, 1), (vendor, 6)]) {
         let guarantees = guarantees.iter().copied().collect();
         let has_headers = matches!(vendor, Vendor::Anthropic | Vendor::Openai);
@@ -171,7 +171,7 @@ fn at_real_sizes_a_pool_with_room_rejects_nothing() {
 #[test]
 fn an_idle_pool_takes_a_minute_of_prompts_at_once_although_it_estimates_them_too_high() {
     let mut limiter = Limiter::new(Pool::default(), Duration::ZERO);
-    limiter.configure(Preset::ANTHROPIC.pool(Limits { input_tokens: Some(450_000), ..Limits::default() }));
+    limiter.configure(Preset::ANTHROPIC.pool(PoolLimits { input_tokens: Some(450_000), ..PoolLimits::default() }));
     limiter.own_whole_pool();
     let mut now = Duration::from_secs(1);
     for _ in 0..4 {
@@ -187,7 +187,7 @@ fn an_idle_pool_takes_a_minute_of_prompts_at_once_although_it_estimates_them_too
 
 #[test]
 fn a_retry_at_the_stated_time_passes_and_an_earlier_one_does_not() {
-    let pool = Pool { limits: Limits { requests: Some(600), ..Limits::default() }, ..Pool::default() };
+    let pool = Pool { limits: PoolLimits { requests: Some(600), ..PoolLimits::default() }, ..Pool::default() };
     let flow = Flow::default();
     for (part, passes) in [(0.9, false), (1.02, true)] {
         let mut limiter = Limiter::new(pool.clone(), Duration::ZERO);

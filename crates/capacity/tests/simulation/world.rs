@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fastrand::Rng;
-use tidegate_capacity::{Allocator, Claim, Demand, Flow, Lease, Limiter, Limits, Pool, Preset, Priority, Ticket, Tokens};
+use tidegate_capacity::{Allocator, Claim, Demand, Flow, Lease, Limiter, Pool, PoolLimits, Preset, Priority, Ticket, Tokens};
 
 use crate::sizes::{Sizes, exponential};
 use crate::vendor::{Account, OUTPUT_PER_SECOND_OF_A_RESPONSE, Vendor};
@@ -60,7 +60,7 @@ pub(crate) struct Tally {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct SimulationResult {
     pub(crate) clients: Vec<Tally>,
     pub(crate) accepted: u32,
     pub(crate) throttled: u32,
@@ -105,10 +105,10 @@ struct World<'a> {
     account: Account,
     /// The mean seconds between two requests of each client.
     pauses: Vec<f64>,
-    outcome: Outcome,
+    outcome: SimulationResult,
 }
 
-pub(crate) fn run(scenario: &Scenario, seed: u64) -> Outcome {
+pub(crate) fn run(scenario: &Scenario, seed: u64) -> SimulationResult {
     let account = Account::new(scenario.vendor, scenario.tokens_per_minute as f64, scenario.outsiders);
     let edge = |_| {
         let mut limiter = Limiter::new(Pool::default(), Duration::ZERO);
@@ -129,7 +129,7 @@ pub(crate) fn run(scenario: &Scenario, seed: u64) -> Outcome {
         allocator: Allocator::new(Duration::ZERO),
         pauses: scenario.clients.iter().map(|client| mean_cost(&account, client.sizes) / client.rate).collect(),
         account,
-        outcome: Outcome { clients: vec![Tally::default(); scenario.clients.len()], ..Outcome::default() },
+        outcome: SimulationResult { clients: vec![Tally::default(); scenario.clients.len()], ..SimulationResult::default() },
     };
     scenario.clients.iter().enumerate().for_each(|(at, client)| world.after(client.begins, Event::Arrive(at)));
     (0..scenario.edges)
@@ -150,11 +150,11 @@ fn pool_of(scenario: &Scenario, account: &Account) -> Pool {
     let tokens = Some(scenario.tokens_per_minute);
     let output_tokens = Some(account.output_per_minute() as u64);
     let pool = match scenario.vendor {
-        Vendor::Provisioned(_) => Preset::OTHER.pool(Limits { tokens, output_weight: 5.0, ..Limits::default() }),
-        Vendor::Anthropic => Preset::ANTHROPIC.pool(Limits { input_tokens: tokens, output_tokens, ..Limits::default() }),
-        Vendor::Openai => Preset::OPENAI.pool(Limits { tokens, ..Limits::default() }),
-        Vendor::Azure => Preset::AZURE.pool(Limits { tokens, ..Limits::default() }),
-        Vendor::Bedrock => Preset::BEDROCK.pool(Limits { tokens, output_weight: 5.0, ..Limits::default() }),
+        Vendor::Provisioned(_) => Preset::OTHER.pool(PoolLimits { tokens, output_weight: 5.0, ..PoolLimits::default() }),
+        Vendor::Anthropic => Preset::ANTHROPIC.pool(PoolLimits { input_tokens: tokens, output_tokens, ..PoolLimits::default() }),
+        Vendor::Openai => Preset::OPENAI.pool(PoolLimits { tokens, ..PoolLimits::default() }),
+        Vendor::Azure => Preset::AZURE.pool(PoolLimits { tokens, ..PoolLimits::default() }),
+        Vendor::Bedrock => Preset::BEDROCK.pool(PoolLimits { tokens, output_weight: 5.0, ..PoolLimits::default() }),
     };
     Pool { guarantees: scenario.guarantees.clone(), ..pool }
 }
@@ -322,7 +322,7 @@ impl Scenario {
     }
 }
 
-impl Outcome {
+impl SimulationResult {
     pub(crate) fn used(&self) -> f64 {
         let of_limit = |limit: usize| self.clients.iter().map(|tally| tally.shares[limit]).sum::<f64>();
         of_limit(0).max(of_limit(1))

@@ -18,7 +18,7 @@ use std::collections::HashMap;
 use serde_json::{Map, Value, json};
 
 use super::source::Source;
-use super::{Imported, Outcome, Text};
+use super::{ImportOutcome, Imported, Text};
 use crate::{Check, Environment, Secrets};
 use tidegate_spec::document::Node;
 use tidegate_spec::document::Severity;
@@ -73,7 +73,7 @@ pub fn convert(input: &Input<'_>) -> Result<Imported, String> {
     if keys.keys.is_empty() {
         source.note(
             root,
-            Outcome::Todo,
+            ImportOutcome::Todo,
             "there are no keys, and Tidegate requires one: import them with `--keys`, or run `tidegate key new`",
         );
     }
@@ -166,7 +166,7 @@ impl<'a> Context<'a> {
         let variable = format!("IMPORTED_SECRET_{}", literals.entry(text.to_owned()).or_insert(next));
         self.source.note(
             node,
-            Outcome::Todo,
+            ImportOutcome::Todo,
             format!("`{}` is a literal secret and was not copied: set {variable} to it", self.name_of(node)),
         );
         Ok(format!("env:{variable}"))
@@ -175,7 +175,7 @@ impl<'a> Context<'a> {
     /// What `read` makes of a setting. One that it cannot read is reported.
     fn or_note<T>(&self, node: Option<&'a Node>, read: impl FnOnce(&Self, &'a Node) -> Result<T, String>) -> Option<T> {
         let node = node?;
-        read(self, node).map_err(|problem| self.source.note(node, Outcome::Todo, problem)).ok()
+        read(self, node).map_err(|problem| self.source.note(node, ImportOutcome::Todo, problem)).ok()
     }
 
     fn name_of(&self, node: &Node) -> String {

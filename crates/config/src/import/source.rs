@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashSet};
 
-use super::{Finding, Outcome, Text};
+use super::{Finding, ImportOutcome, Text};
 use tidegate_spec::document::{Node, Span, Value};
 use tidegate_spec::document::{Report, Severity};
 
@@ -55,7 +55,7 @@ impl Source {
             let message = std::iter::once(problem.message).chain(problem.help).collect::<Vec<_>>().join("; ");
             match problem.severity {
                 Severity::Error => errors.push(format!("{name}:{line}: {message}")),
-                Severity::Warning => self.note_line(name, line, Outcome::Todo, message),
+                Severity::Warning => self.note_line(name, line, ImportOutcome::Todo, message),
             }
         }
         match tree {
@@ -73,9 +73,9 @@ impl Source {
     }
 
     /// Reports the keys of `node` that were not taken, with the advice that `hint` has for them.
-    pub(super) fn drop_rest(&self, node: &Node, hint: fn(&str) -> (Outcome, &'static str)) {
+    pub(super) fn drop_rest(&self, node: &Node, hint: fn(&str) -> (ImportOutcome, &'static str)) {
         if node.entries().is_empty() && !is_empty(node) {
-            self.note(node, Outcome::Dropped, format!("`{}` is {}, and should be a mapping", self.root.path_of(node), node.kind()));
+            self.note(node, ImportOutcome::Dropped, format!("`{}` is {}, and should be a mapping", self.root.path_of(node), node.kind()));
         }
         for entry in node.entries().iter().filter(|entry| !self.taken.borrow().contains(&entry.node.number) && !is_empty(&entry.node)) {
             let (outcome, advice) = hint(&entry.key);
@@ -88,17 +88,17 @@ impl Source {
     pub(super) fn list<'n>(&self, node: &'n Node, key: &str) -> &'n [Node] {
         let Some(value) = self.take(node, key) else { return &[] };
         if !matches!(value.value, Value::Sequence(_)) {
-            self.note(value, Outcome::Todo, format!("`{key}` is {}, and should be a list", value.kind()));
+            self.note(value, ImportOutcome::Todo, format!("`{key}` is {}, and should be a list", value.kind()));
         }
         value.items()
     }
 
-    pub(super) fn note(&self, node: &Node, outcome: Outcome, message: impl Into<String>) {
+    pub(super) fn note(&self, node: &Node, outcome: ImportOutcome, message: impl Into<String>) {
         let (file, line) = self.place(node.span);
         self.note_line(file, line, outcome, message.into());
     }
 
-    pub(super) fn note_line(&self, file: &str, line: usize, outcome: Outcome, message: String) {
+    pub(super) fn note_line(&self, file: &str, line: usize, outcome: ImportOutcome, message: String) {
         self.findings.borrow_mut().insert(Finding { file: file.to_owned(), line, outcome, message });
     }
 

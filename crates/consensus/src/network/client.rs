@@ -14,7 +14,7 @@ use tidegate_proto::v1;
 use tidegate_runtime::backoff::BackoffBounds;
 use tonic::{Response, Status};
 
-use super::links::{Lane, Links, Outcome};
+use super::links::{CallOutcome, Lane, Links};
 use super::request_guard::guard_requests;
 use super::requests;
 use crate::member::Instance;
@@ -72,7 +72,7 @@ impl Connection {
     ) -> Result<T, RPCError<Tokio>> {
         match tokio::time::timeout(option.soft_ttl(), call).await {
             Ok(Ok(response)) => {
-                self.links.report(self.target, Lane::Urgent, Outcome::Responded);
+                self.links.report(self.target, Lane::Urgent, CallOutcome::Responded);
                 Ok(response.into_inner())
             }
             Ok(Err(status)) => Err(self.links.error(self.target, Lane::Urgent, &status)),
@@ -131,7 +131,7 @@ impl Connection {
                     let result = match tokio::time::timeout(stall, responses.next()).await {
                         Ok(Some(Ok(response))) => {
                             under_way.fetch_sub(1, Ordering::Relaxed);
-                            self.links.report(self.target, Lane::Append, Outcome::Responded);
+                            self.links.report(self.target, Lane::Append, CallOutcome::Responded);
                             let result = requests::read_appended(response).map_err(malformed);
                             return Some((result, Some((responses, guard))));
                         }

@@ -116,15 +116,15 @@ impl Links {
 
     /// Reports what became of a call. A connection that has timed out twice in a row is thrown away: it may be one whose other end is
     /// long gone, and the name is looked up anew.
-    pub(crate) fn report(&self, target: u64, lane: Lane, outcome: Outcome<'_>) {
+    pub(crate) fn report(&self, target: u64, lane: Lane, outcome: CallOutcome<'_>) {
         let mut links = self.shared.links.lock();
         let Some(link) = links.get_mut(&(target, lane)) else {
             return;
         };
         match outcome {
-            Outcome::Responded => link.timeouts = 0,
-            Outcome::Failed(_) => {}
-            Outcome::TimedOut => {
+            CallOutcome::Responded => link.timeouts = 0,
+            CallOutcome::Failed(_) => {}
+            CallOutcome::TimedOut => {
                 link.timeouts += 1;
                 if link.timeouts >= TIMEOUTS {
                     *link = self.connect(&link.node);
@@ -135,7 +135,7 @@ impl Links {
     }
 
     /// Says in the log when a node has gone, and when it is back.
-    fn tell(&self, target: u64, node: &Instance, lane: Lane, outcome: Outcome<'_>) {
+    fn tell(&self, target: u64, node: &Instance, lane: Lane, outcome: CallOutcome<'_>) {
         let mut contacts = self.shared.contacts.lock();
         let contact = contacts.entry(target).or_default();
         let now = Instant::now();
@@ -143,14 +143,14 @@ impl Links {
         let name = &node.name;
         let address = &node.address;
         let reason = match outcome {
-            Outcome::Responded => {
+            CallOutcome::Responded => {
                 if let Some(silent) = contact.record_response(lane, now, timeout) {
                     tracing::info!(node = target, name, address, silent_s = silent.as_secs(), "the control node responds again");
                 }
                 return;
             }
-            Outcome::Failed(reason) => reason,
-            Outcome::TimedOut => "no response in time",
+            CallOutcome::Failed(reason) => reason,
+            CallOutcome::TimedOut => "no response in time",
         };
         if let Some(silent) = contact.failed(lane, now, timeout) {
             tracing::warn!(node = target, name, address, silent_s = silent.as_secs(), reason, "a control node does not respond");
@@ -159,7 +159,7 @@ impl Links {
 
     /// openraft's error for a failed call, which is reported on the way.
     pub(crate) fn error(&self, target: u64, lane: Lane, status: &Status) -> RPCError<Tokio> {
-        self.report(target, lane, Outcome::Failed(status.message()));
+        self.report(target, lane, CallOutcome::Failed(status.message()));
         match status.code() {
             // The node is away, or another one has responded: trying again at once does not help.
             Code::Unavailable | Code::FailedPrecondition | Code::PermissionDenied | Code::Unauthenticated => {
@@ -171,7 +171,7 @@ impl Links {
 
     /// openraft's error for a call that took too long, which is reported on the way.
     pub(crate) fn timeout(&self, target: u64, lane: Lane, action: RPCTypes, timeout: Duration) -> RPCError<Tokio> {
-        self.report(target, lane, Outcome::TimedOut);
+        self.report(target, lane, CallOutcome::TimedOut);
         RPCError::Timeout(Timeout { action, id: self.shared.own.sender, target, timeout })
     }
 
@@ -189,7 +189,7 @@ impl Links {
 
 /// How a call went.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Outcome<'a> {
+pub(crate) enum CallOutcome<'a> {
     Responded,
     Failed(&'a str),
     TimedOut,

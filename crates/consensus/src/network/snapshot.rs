@@ -15,7 +15,7 @@ use tonic::{Status, Streaming};
 
 use super::bucket::Bucket;
 use super::client::Connection;
-use super::links::{Lane, Outcome};
+use super::links::{CallOutcome, Lane};
 use super::requests;
 use crate::member::Instance;
 use crate::message::{Message as _, required};
@@ -100,7 +100,7 @@ impl Connection {
         drop(frames);
         match self.reply(timeout, &mut replies).await? {
             v1::raft_snapshot_reply::Body::Done(vote) => {
-                self.links.report(self.target, Lane::Snapshot, Outcome::Responded);
+                self.links.report(self.target, Lane::Snapshot, CallOutcome::Responded);
                 done(vote)
             }
             v1::raft_snapshot_reply::Body::Have(_) => Err(gone()),

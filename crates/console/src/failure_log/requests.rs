@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::io;
 
 use serde::Deserialize;
-use tidegate_admin::read::{Explanation, Outcome, RequestList, RequestQuery, RequestSummary};
+use tidegate_admin::read::{Explanation, RequestList, RequestOutcome, RequestQuery, RequestSummary};
 
 use super::files::{Files, HOUR_MS, REQUESTS};
 
@@ -61,7 +61,7 @@ impl Hour {
 pub(super) fn list(files: &Files, query: &RequestQuery) -> RequestList {
     let mut list = RequestList::default();
     let mut read = 0;
-    if matches!(query.outcome, Some(Outcome::Completed | Outcome::Cached)) {
+    if matches!(query.outcome, Some(RequestOutcome::Completed | RequestOutcome::Cached)) {
         return list;
     }
     let last = [query.cursor.as_deref().and_then(hour_of), query.until_ms.map(|until| until / HOUR_MS)].into_iter().flatten().min();

@@ -6,7 +6,7 @@ use axum::response::Response;
 use maud::{Markup, html};
 use tidegate_admin::Result;
 use tidegate_admin::read::ExperimentList;
-use tidegate_quality::{Comparison, Conclusion, Estimate, ExperimentReport, Status, VariantSize, Verdict};
+use tidegate_quality::{Comparison, ComparisonResult, Conclusion, Estimate, ExperimentReport, Status, VariantSize};
 
 use crate::access::{Right, Scope};
 use crate::context::{Context, Page};
@@ -93,10 +93,10 @@ fn conclusion(conclusion: &Conclusion) -> Markup {
 
 fn row(comparison: &Comparison) -> Markup {
     let class = match comparison.verdict {
-        Verdict::Better => "ok",
-        Verdict::Worse => "bad",
-        Verdict::NoClearDifference => "off",
-        Verdict::NotEnoughData => "none",
+        ComparisonResult::Better => "ok",
+        ComparisonResult::Worse => "bad",
+        ComparisonResult::NoClearDifference => "off",
+        ComparisonResult::NotEnoughData => "none",
     };
     html! {
         tr {

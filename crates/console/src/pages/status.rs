@@ -20,7 +20,7 @@ use crate::uptime::Span;
 struct Status<'a> {
     updated_at: UnixMillis,
     demo: bool,
-    verdict: Verdict,
+    verdict: OverallStatus,
     providers: Vec<Row<'a>>,
     /// Of the last week, newest first.
     incidents: Vec<Incident<'a>>,
@@ -38,7 +38,7 @@ struct Incident<'a> {
 
 #[derive(Clone, Copy, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Verdict {
+enum OverallStatus {
     Operational,
     /// Other providers take over its requests.
     ProviderDown,
@@ -90,11 +90,11 @@ async fn load(visit: &Visit) -> Result<Response> {
     let mut incidents = incidents::newest(of(&day).into_iter().chain(earlier).collect());
     incidents.truncate(MOST_INCIDENTS);
     let verdict = match providers.first().map(ProviderRow::urgency) {
-        _ if recent.edges == 0 => Verdict::Unknown,
-        _ if !failures::problems(&recent, &catalog, visit.now_ms).is_empty() => Verdict::RequestsFail,
-        Some(ProviderState::Down) => Verdict::ProviderDown,
-        Some(ProviderState::Blocked | ProviderState::Throttled | ProviderState::Degraded) => Verdict::ProviderImpaired,
-        _ => Verdict::Operational,
+        _ if recent.edges == 0 => OverallStatus::Unknown,
+        _ if !failures::problems(&recent, &catalog, visit.now_ms).is_empty() => OverallStatus::RequestsFail,
+        Some(ProviderState::Down) => OverallStatus::ProviderDown,
+        Some(ProviderState::Blocked | ProviderState::Throttled | ProviderState::Degraded) => OverallStatus::ProviderImpaired,
+        _ => OverallStatus::Operational,
     };
     match visit.format()? {
         Format::Html => {}
@@ -130,11 +130,11 @@ async fn load(visit: &Visit) -> Result<Response> {
         }
     };
     let (class, sentence) = match verdict {
-        Verdict::Operational => ("ok", "No requests are failing, and no provider is down."),
-        Verdict::ProviderDown => ("warn", "A provider is down. No requests are failing."),
-        Verdict::ProviderImpaired => ("warn", "A provider does not work as it should. No requests are failing."),
-        Verdict::RequestsFail => ("bad", "Some requests are failing."),
-        Verdict::Unknown => ("bad", "The gateway does not report its status."),
+        OverallStatus::Operational => ("ok", "No requests are failing, and no provider is down."),
+        OverallStatus::ProviderDown => ("warn", "A provider is down. No requests are failing."),
+        OverallStatus::ProviderImpaired => ("warn", "A provider does not work as it should. No requests are failing."),
+        OverallStatus::RequestsFail => ("bad", "Some requests are failing."),
+        OverallStatus::Unknown => ("bad", "The gateway does not report its status."),
     };
     let body = html! {
         div class={ "notice " (class) } { (ui::state(class, "")) p.text { strong { (sentence) } } }

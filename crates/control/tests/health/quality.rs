@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use tidegate_quality::{Action, Analysis, Check, Defect, Inspected, Report, Sample};
-use tidegate_routing::{AttemptEnd, EndpointIndex, Intent, Next, Outcome, Plan, PoorQuality};
+use tidegate_routing::{AttemptEnd, AttemptOutcome, EndpointIndex, Intent, Next, Plan, PoorQuality};
 
 use crate::seeds::each_seed;
 use crate::world::{MODEL, Shape, UNIX_MS, World, at};
@@ -29,7 +29,7 @@ fn choose(calm: &World, gives_up: u8, seed: u64) -> EndpointIndex {
     let poor = vec![PoorQuality { endpoint: snapshot.endpoints_of(model)[0], gives_up, misses_cache: false }];
     let mut plan = Plan::new(snapshot, Intent { poor, ..Intent::new(model, now + Duration::from_secs(60), seed) }).expect("a route");
     let Next::Attempt(attempt) = plan.next(snapshot, health, now) else { panic!("no attempt") };
-    plan.ended(snapshot, health, &attempt, &Outcome::new(AttemptEnd::Success, Duration::from_millis(20)), now);
+    plan.ended(snapshot, health, &attempt, &AttemptOutcome::new(AttemptEnd::Success, Duration::from_millis(20)), now);
     attempt.endpoint
 }
 

@@ -20,8 +20,8 @@ use tidegate_control::state::Health as Agreed;
 use tidegate_proto::v1::{FleetExchange, HealthBatch, HealthReport, HealthView, RegionDigest};
 use tidegate_routing::Gate;
 use tidegate_routing::{
-    AttemptEnd, AttemptPlan, BreakerState, CredentialSpec, Decision, EndpointId, EndpointIndex, EndpointSpec, Intent, ModelSpec, Next,
-    Outcome, Plan, Preferences, Price, ProviderSpec, RemoteVerdict, Settings, Snapshot, SnapshotSpec, Timestamp,
+    AttemptEnd, AttemptOutcome, AttemptPlan, BreakerState, CredentialSpec, Decision, EndpointId, EndpointIndex, EndpointSpec, Intent,
+    ModelSpec, Next, Plan, Preferences, Price, ProviderSpec, RemoteVerdict, Settings, Snapshot, SnapshotSpec, Timestamp,
 };
 
 pub(crate) use edge::{Edge, Lie};
@@ -340,7 +340,7 @@ impl World {
         }
     }
 
-    fn attempt(&mut self, region: usize, edge: usize, attempt: &AttemptPlan) -> Outcome {
+    fn attempt(&mut self, region: usize, edge: usize, attempt: &AttemptPlan) -> AttemptOutcome {
         let endpoint = attempt.endpoint.get();
         let broken = self.faults.iter().filter(|fault| fault.hits(region, edge, endpoint, self.now_ms));
         let mut end = AttemptEnd::Success;
@@ -351,7 +351,7 @@ impl World {
                 end = fault.end;
             }
         }
-        let mut outcome = Outcome::new(end, Duration::from_millis(20));
+        let mut outcome = AttemptOutcome::new(end, Duration::from_millis(20));
         outcome.prompt_tokens = 100;
         if end == AttemptEnd::Success {
             outcome.first_token = Some(Duration::from_millis(400 + self.rng.u64(0..200)) * slower);

@@ -11,7 +11,7 @@ use tidegate_capacity::{Priority, Status};
 
 use crate::active_config::state::workspace_id;
 use crate::capacity::ActivePool;
-use crate::metrics::pools::Outcome;
+use crate::metrics::pools::PoolOutcome;
 use crate::shared::Shared;
 
 pub(crate) fn report(shared: &Shared) -> CapacityReport {
@@ -30,7 +30,7 @@ fn use_of(shared: &Shared, pool: &ActivePool, names: &HashMap<u64, &str>) -> Poo
     let leased = share.unwrap_or(0.0);
     let class = |priority: Priority| {
         let [sent, spilled, rejected] =
-            [Outcome::Sent, Outcome::Spilled, Outcome::Rejected].map(|one| metrics.requests(&pool.name, priority, one).get());
+            [PoolOutcome::Sent, PoolOutcome::Spilled, PoolOutcome::Rejected].map(|one| metrics.requests(&pool.name, priority, one).get());
         let waited_seconds = metrics.waits(&pool.name, priority).get_sample_sum();
         ClassUse { priority, waiting: waiting[priority as usize] as u64, sent, waited_seconds, spilled, rejected }
     };

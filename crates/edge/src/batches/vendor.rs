@@ -80,7 +80,7 @@ impl<'a> Vendor<'a> {
     /// The ID and the response in a line of results. The response is `None` unless the request has succeeded.
     pub(super) fn read_result(line: &Bytes) -> Option<(String, Option<Bytes>)> {
         #[derive(Deserialize)]
-        struct Outcome<'a> {
+        struct VendorResult<'a> {
             status_code: Option<u16>,
             #[serde(borrow)]
             body: Option<&'a RawValue>,
@@ -91,7 +91,7 @@ impl<'a> Vendor<'a> {
         struct ResultLine<'a> {
             custom_id: String,
             #[serde(borrow, alias = "result")]
-            response: Option<Outcome<'a>>,
+            response: Option<VendorResult<'a>>,
         }
         let ResultLine { custom_id, response } = tidegate_json::from_slice(line).ok()?;
         let body = response.and_then(|outcome| outcome.body.filter(|_| outcome.status_code == Some(200)).or(outcome.message));

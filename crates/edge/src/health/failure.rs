@@ -45,7 +45,7 @@ pub(crate) struct AttemptDetails {
     pub(crate) rate: Option<RateHint>,
     pub(crate) output_tokens: Option<u32>,
     pub(crate) upstream_id: Option<String>,
-    /// See [`Outcome::has_worked`](tidegate_routing::Outcome::has_worked).
+    /// See [`AttemptOutcome::has_worked`](tidegate_routing::AttemptOutcome::has_worked).
     pub(crate) has_worked: bool,
     /// What is known of a response that is unusable, and that the provider bills nevertheless.
     pub(crate) billed: Option<Box<Facts>>,

@@ -243,12 +243,12 @@ const LEAST_SAMPLED_STREAMS: usize = 64;
 
 #[cfg(test)]
 mod tests {
-    use tidegate_quality::{Defect, Inspected, Limits, Shadow};
+    use tidegate_quality::{Defect, Inspected, Shadow, StopLimits};
 
     use super::*;
 
     fn experiment(shadow: Option<Shadow>) -> Experiment {
-        let limits = Limits { errors: 0.0, invalid: 0.0, latency: 1.0, cost: 1.0 };
+        let limits = StopLimits { errors: 0.0, invalid: 0.0, latency: 1.0, cost: 1.0 };
         Experiment {
             name: "e".into(),
             model: "a".into(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidegate_ledger::Ending;
-use tidegate_routing::{AttemptEnd, AttemptPlan, BreakerState, Intent, Needs, Next, Outcome, Plan, Preferences};
+use tidegate_routing::{AttemptEnd, AttemptOutcome, AttemptPlan, BreakerState, Intent, Needs, Next, Plan, Preferences};
 use tidegate_wire::mcp::message::{Message, Object};
 use tidegate_wire::{Api, InPath};
 
@@ -111,7 +111,7 @@ impl Attempt {
                 let Observed { client, mut plan, attempt } = *observed;
                 let state = &client.state;
                 let now = client.now();
-                let outcome = Outcome { retry_after, ..Outcome::new(end, now.since(attempt.started)) };
+                let outcome = AttemptOutcome { retry_after, ..AttemptOutcome::new(end, now.since(attempt.started)) };
                 plan.ended(&state.snapshot, &state.health, &attempt, &outcome, now);
                 state.target(attempt.endpoint).metrics.attempt(end);
                 if state.health.has_news() {

@@ -13,13 +13,13 @@ pub(crate) struct PoolMetrics {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) enum Outcome {
+pub(crate) enum PoolOutcome {
     Sent,
     Spilled,
     Rejected,
 }
 
-impl Outcome {
+impl PoolOutcome {
     fn as_str(self) -> &'static str {
         match self {
             Self::Sent => "sent",
@@ -59,11 +59,11 @@ impl PoolMetrics {
     }
 
     pub(crate) fn sent(&self, pool: &str, priority: Priority, waited: Duration) {
-        self.requests(pool, priority, Outcome::Sent).inc();
+        self.requests(pool, priority, PoolOutcome::Sent).inc();
         self.waits(pool, priority).observe(waited.as_secs_f64());
     }
 
-    pub(crate) fn requests(&self, pool: &str, priority: Priority, outcome: Outcome) -> IntCounter {
+    pub(crate) fn requests(&self, pool: &str, priority: Priority, outcome: PoolOutcome) -> IntCounter {
         self.requests.with_label_values(&[pool, priority.as_str(), outcome.as_str()])
     }
 
@@ -75,7 +75,7 @@ impl PoolMetrics {
         self.spillover.with_label_values(&[pool])
     }
 
-    pub(crate) fn throttled(&self, provider: &str, outcome: Outcome) -> IntCounter {
+    pub(crate) fn throttled(&self, provider: &str, outcome: PoolOutcome) -> IntCounter {
         self.throttled.with_label_values(&[provider, outcome.as_str()])
     }
 }

@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use super::generation::Generation;
 use crate::capacity::{Limit, Pass};
 use crate::error::NoCapacity;
-use crate::metrics::pools::Outcome;
+use crate::metrics::pools::PoolOutcome;
 
 /// The size of a request, besides its prompt.
 #[derive(Clone, Copy)]
@@ -104,7 +104,7 @@ fn count_throttled(generation: &mut Generation) {
         && let Some(limit) =
             state.target(endpoint).limits.get().and_then(|limits| limits.of(credential)).filter(|limit| limit.pool.is_some())
     {
-        count(generation, endpoint, &limit, Outcome::Rejected);
+        count(generation, endpoint, &limit, PoolOutcome::Rejected);
     }
 }
 
@@ -158,7 +158,7 @@ fn take_pass(generation: &mut Generation, load: Load, attempt: &AttemptPlan, lim
 /// Counts an attempt that goes ahead.
 fn sent(generation: &mut Generation, attempt: AttemptPlan, limit: Option<&Limit>, full: &[(AttemptPlan, Limit)]) -> Next {
     if let Some((first, limit)) = full.first() {
-        count(generation, first.endpoint, limit, Outcome::Spilled);
+        count(generation, first.endpoint, limit, PoolOutcome::Spilled);
         generation.passes().spilled_from.clone_from(&limit.pool);
     }
     if let Some(pool) = limit.and_then(|limit| limit.pool.as_ref()) {
@@ -169,7 +169,7 @@ fn sent(generation: &mut Generation, attempt: AttemptPlan, limit: Option<&Limit>
     Next::Attempt(attempt)
 }
 
-fn count(generation: &Generation, endpoint: EndpointIndex, limit: &Limit, outcome: Outcome) {
+fn count(generation: &Generation, endpoint: EndpointIndex, limit: &Limit, outcome: PoolOutcome) {
     let shared = &generation.worker.shared;
     let context = &generation.context;
     let target = context.state.target(endpoint);
@@ -199,7 +199,7 @@ async fn wait(generation: &mut Generation, load: Load, attempt: &AttemptPlan, li
     let longest = max_wait(generation, limit);
     wait_at_most(generation, load, limit, longest).await.map_err(|retry_after| {
         if retry_after.is_some() {
-            count(generation, attempt.endpoint, limit, Outcome::Rejected);
+            count(generation, attempt.endpoint, limit, PoolOutcome::Rejected);
         }
         NoCapacity {
             pool: limit.pool.as_ref().map(|pool| Arc::clone(&pool.name)),

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::Request;
 use http::header::AUTHORIZATION;
 use tidegate_identity::Metadata;
-use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
+use tidegate_runtime::http_client::{ClientLimits, HttpClient, Transport};
 use tidegate_runtime::tls::TrustedRoots;
 
 use crate::active_config::issuers::SigningKeys;
@@ -80,4 +80,4 @@ fn keep(file: &Path, set: &[u8]) -> std::io::Result<()> {
 }
 
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-const LIMITS: Limits = Limits { timeout: Duration::from_secs(5), max_response_bytes: 1 << 20 };
+const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(5), max_response_bytes: 1 << 20 };

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidegate_admin::read::{FailureCause, Outcome, RequestKind, RequestSummary};
+use tidegate_admin::read::{FailureCause, RequestKind, RequestOutcome, RequestSummary};
 
 use super::finished::api_type;
 use crate::active_config::auth::Caller;
@@ -38,7 +38,7 @@ impl Rejections {
             workspace: account.as_ref().and_then(|account| account.workspace.as_deref().map(str::to_owned)),
             kind: Some(RequestKind::of(arrived.api.as_str(), api_type(arrived.api).as_str())),
             cause,
-            ending: Outcome::Rejected.as_str().to_owned(),
+            ending: RequestOutcome::Rejected.as_str().to_owned(),
             error_type: Some(fault.label().to_owned()),
             status: Some(fault.status),
             charged_usd: "0".to_owned(),

@@ -42,7 +42,7 @@ pub(super) enum Write {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Outcome {
+pub(super) struct DiskResult {
     /// What `Get` has read.
     pub(super) value: Option<Bytes>,
     /// The counter after `Add`.
@@ -58,7 +58,7 @@ struct Job {
     reply: Reply,
 }
 
-type Reply = oneshot::Sender<Result<Outcome, String>>;
+type Reply = oneshot::Sender<Result<DiskResult, String>>;
 
 impl Disk {
     /// Creates the directory and the file if they are missing. Fails if another process has the file open.
@@ -78,7 +78,7 @@ impl Disk {
         Ok(Self { running: Mutex::new(Some((jobs, thread))) })
     }
 
-    pub(super) async fn run(&self, name: &Name, operation: Operation) -> Result<Outcome, String> {
+    pub(super) async fn run(&self, name: &Name, operation: Operation) -> Result<DiskResult, String> {
         let (reply, outcome) = oneshot::channel();
         let job = Job { name: *name, operation, reply };
         if self.running.lock().as_ref().is_none_or(|(jobs, _)| jobs.try_send(job).is_err()) {
@@ -143,7 +143,7 @@ impl Store {
         if writes.is_empty() {
             return;
         }
-        let written: Result<Vec<Outcome>, String> =
+        let written: Result<Vec<DiskResult>, String> =
             self.commit(|tables, cipher| writes.into_iter().map(|(name, write)| apply(tables, cipher, &name, write)).collect());
         match written {
             Ok(outcomes) => replies.into_iter().zip(outcomes).for_each(|(reply, outcome)| drop(reply.send(Ok(outcome)))),
@@ -151,10 +151,10 @@ impl Store {
         }
     }
 
-    fn get(&mut self, name: &Name) -> Result<Outcome, String> {
+    fn get(&mut self, name: &Name) -> Result<DiskResult, String> {
         let stored = self.with_database(|database, store| tables::read(&database.begin_read()?, name, store.clock.unix_millis()))?;
         let value = stored.map(|stored| self.cipher.open(name, &stored)).transpose()?;
-        Ok(Outcome { value: value.map(Bytes::from), ..Outcome::default() })
+        Ok(DiskResult { value: value.map(Bytes::from), ..DiskResult::default() })
     }
 
     fn commit<T>(&mut self, change: impl FnOnce(&mut Tables<'_>, &Cipher) -> Result<T, redb::Error>) -> Result<T, String> {
@@ -176,10 +176,10 @@ impl Store {
     }
 }
 
-fn apply(tables: &mut Tables<'_>, cipher: &Cipher, name: &Name, write: Write) -> Result<Outcome, redb::Error> {
+fn apply(tables: &mut Tables<'_>, cipher: &Cipher, name: &Name, write: Write) -> Result<DiskResult, redb::Error> {
     let (owner, value, ttl, sum) = match write {
-        Write::Renew { ttl } => return Ok(Outcome { is_done: tables.renew(name, ttl)?, ..Outcome::default() }),
-        Write::Delete => return Ok(Outcome { is_done: tables.delete(name)?, ..Outcome::default() }),
+        Write::Renew { ttl } => return Ok(DiskResult { is_done: tables.renew(name, ttl)?, ..DiskResult::default() }),
+        Write::Delete => return Ok(DiskResult { is_done: tables.delete(name)?, ..DiskResult::default() }),
         Write::Put { owner, value, ttl } => (owner, value, ttl, 0),
         Write::Add { owner, amount, ttl } => {
             let before = tables.get(name)?.and_then(|stored| cipher.open(name, &stored).ok());
@@ -188,7 +188,7 @@ fn apply(tables: &mut Tables<'_>, cipher: &Cipher, name: &Name, write: Write) ->
         }
     };
     let evicted = tables.put(name, owner, &cipher.seal(name, &value).map_err(io::Error::other)?, ttl)?;
-    Ok(Outcome { value: None, sum, is_done: tables.contains(name)?, evicted })
+    Ok(DiskResult { value: None, sum, is_done: tables.contains(name)?, evicted })
 }
 
 fn open(path: &Path) -> Result<Database, redb::Error> {

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use http_body_util::BodyExt;
 use object_store::ClientOptions;
 use object_store::client::{HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService};
-use tidegate_runtime::http_client::{HttpClient, HttpClientError, Limits, Transport};
+use tidegate_runtime::http_client::{ClientLimits, HttpClient, HttpClientError, Transport};
 
 /// Sends the requests that the library has signed.
 #[derive(Debug, Clone)]
@@ -14,7 +14,7 @@ pub(super) struct Connector(HttpClient);
 
 impl Connector {
     pub(super) fn new(transport: Transport, max_response_bytes: usize) -> Self {
-        Self(HttpClient::new(transport, Limits { timeout: TIMEOUT, max_response_bytes }))
+        Self(HttpClient::new(transport, ClientLimits { timeout: TIMEOUT, max_response_bytes }))
     }
 }
 

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::report::{Comparison, Unit, Verdict};
-use super::{Experiment, Limits};
+use super::report::{Comparison, ComparisonResult, Unit};
+use super::{Experiment, StopLimits};
 
 /// Whether the candidate can replace the baseline.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ impl Conclusion {
         let limit = |one: &Comparison| limit_of(&experiment.limits, &one.metric);
         let is_worse = |one: &&Comparison| match (limit(one), one.change) {
             (Some(limit), Some(change)) => change.low > limit,
-            _ => one.verdict == Verdict::Worse && one.unit != Unit::Seconds,
+            _ => one.verdict == ComparisonResult::Worse && one.unit != Unit::Seconds,
         };
         let metrics: Vec<String> = comparisons.iter().map(|(one, _)| *one).filter(is_worse).map(|one| one.label.clone()).collect();
         if is_stopped || !metrics.is_empty() {
@@ -46,8 +46,8 @@ impl Conclusion {
         let is_counted = |one: &Comparison, size: f64| one.metric != "invalid" || size > 0.0 || one.baseline.or(one.candidate).is_some();
         let decides = |(one, size): &&Measured<'_>| (limit(one).is_some() || one.metric == "judge") && is_counted(one, *size);
         let needed = comparisons.iter().filter(decides).map(|(one, size)| match (limit(one), one.change) {
-            _ if one.verdict == Verdict::NotEnoughData && *size >= 1.0 => so_far * least / size,
-            _ if one.verdict == Verdict::NotEnoughData => so_far + least / smaller_share,
+            _ if one.verdict == ComparisonResult::NotEnoughData && *size >= 1.0 => so_far * least / size,
+            _ if one.verdict == ComparisonResult::NotEnoughData => so_far + least / smaller_share,
             (Some(limit), Some(change)) if change.high > limit => {
                 let half = if change.value < limit { change.high - change.value } else { change.value - change.low };
                 let narrower = half / (limit - change.value).abs();
@@ -85,7 +85,7 @@ impl Experiment {
     /// The YAML that gives the candidate all of its traffic.
     pub(super) fn promotion(&self) -> String {
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
-        let Limits { errors, invalid, latency, cost } = self.limits;
+        let StopLimits { errors, invalid, latency, cost } = self.limits;
         let lines = [
             Some(format!("model: {}", quoted(&self.model))),
             Some(format!("candidate: {}", quoted(&self.candidate))),
@@ -98,7 +98,7 @@ impl Experiment {
     }
 }
 
-fn limit_of(limits: &Limits, metric: &str) -> Option<f64> {
+fn limit_of(limits: &StopLimits, metric: &str) -> Option<f64> {
     match metric {
         "errors" => Some(limits.errors),
         "invalid" => Some(limits.invalid),

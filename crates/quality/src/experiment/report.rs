@@ -94,7 +94,7 @@ pub struct Comparison {
     /// The candidate against the baseline: a multiple for dollars and seconds, and otherwise a difference.
     pub change: Option<Estimate>,
     /// What the interval of `change` says about the candidate.
-    pub verdict: Verdict,
+    pub verdict: ComparisonResult,
 }
 
 /// The unit of a metric.
@@ -116,7 +116,8 @@ pub enum Unit {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+#[cfg_attr(feature = "schema", schemars(rename = "Verdict"))]
+pub enum ComparisonResult {
     /// A variant has fewer than 50 conversations with this metric.
     NotEnoughData,
     /// The interval includes no change.
@@ -251,7 +252,7 @@ impl ExperimentReport {
     /// What else a reader has to know, as sentences.
     #[must_use]
     pub fn notes(&self) -> Vec<String> {
-        let lacks_data = self.comparisons.iter().any(|comparison| comparison.verdict == Verdict::NotEnoughData);
+        let lacks_data = self.comparisons.iter().any(|comparison| comparison.verdict == ComparisonResult::NotEnoughData);
         [
             self.comparisons.iter().all(|one| one.metric != "cost").then(|| "Too many copies have failed to compare the cost.".to_owned()),
             lacks_data.then(|| format!("A metric needs {LEAST_CONVERSATIONS} conversations in each variant.")),
@@ -297,16 +298,16 @@ impl Comparison {
         let same = if matches!(unit, Unit::Usd | Unit::Seconds) { 1.0 } else { 0.0 };
         let higher_is_better = matches!(metric, Metric::Judge | Metric::Score(_));
         let verdict = match (baseline.and(candidate), change) {
-            (None, _) => Verdict::NotEnoughData,
-            (Some(candidate), None) if candidate.value > 0.0 => Verdict::Worse,
+            (None, _) => ComparisonResult::NotEnoughData,
+            (Some(candidate), None) if candidate.value > 0.0 => ComparisonResult::Worse,
             (Some(_), Some(change)) if change.low > same || change.high < same => {
                 if (change.low > same) == higher_is_better {
-                    Verdict::Better
+                    ComparisonResult::Better
                 } else {
-                    Verdict::Worse
+                    ComparisonResult::Worse
                 }
             }
-            (Some(_), _) => Verdict::NoClearDifference,
+            (Some(_), _) => ComparisonResult::NoClearDifference,
         };
         Self { metric: name, label, unit, baseline, candidate, change, verdict }
     }
@@ -336,7 +337,7 @@ fn significant(value: f64) -> String {
     format!("{value:.*}", decimals as usize)
 }
 
-impl Verdict {
+impl ComparisonResult {
     /// For people.
     #[must_use]
     pub fn label(self) -> &'static str {

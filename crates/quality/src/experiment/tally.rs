@@ -79,7 +79,7 @@ pub(super) struct Sum(pub(super) f64, pub(super) u64);
 
 /// How one request ended.
 #[derive(Debug, Clone, Copy)]
-pub struct Outcome {
+pub struct TurnOutcome {
     /// US dollars.
     pub cost: f64,
     /// It failed, stalled, was refused or filtered, or a fallback served it.
@@ -92,7 +92,7 @@ pub struct Outcome {
 
 impl Tally {
     /// Counts a request.
-    pub fn add(&mut self, assignment: Assignment, outcome: Outcome) {
+    pub fn add(&mut self, assignment: Assignment, outcome: TurnOutcome) {
         let group = self.group(assignment.variant, assignment.group());
         group.conversations.add(assignment.hash);
         group.cost.add(outcome.cost);

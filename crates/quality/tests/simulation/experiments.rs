@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use tidegate_quality::{
-    Analysis, Conclusion, Experiment, ExperimentReport, Feedback, Limits, Outcome, Report, Shadow, Status, Variant, Verdict,
+    Analysis, ComparisonResult, Conclusion, Experiment, ExperimentReport, Feedback, Report, Shadow, Status, StopLimits, TurnOutcome,
+    Variant,
 };
 
 fn split(share: f64) -> Experiment {
@@ -16,7 +17,7 @@ fn split(share: f64) -> Experiment {
         provider: None,
         workspaces: vec!["*".into()],
         share,
-        limits: Limits { errors: 0.02, invalid: 0.02, latency: 2.0, cost: 1.5 },
+        limits: StopLimits { errors: 0.02, invalid: 0.02, latency: 2.0, cost: 1.5 },
         shadow: None,
     }
 }
@@ -66,7 +67,7 @@ fn traffic_at(experiment: &Experiment, [baseline, candidate]: [Truth; 2], conver
             for _ in 0..turns {
                 let latency = Some(Duration::from_secs_f64(truth.latency * (0.5 * slowness + 0.5 * normal(rng)).exp()));
                 let cost = truth.cost / 4.0 * size * (0.5 + rng.f64());
-                tally.add(assignment, Outcome { cost, is_error: is_troubled && rng.bool(), latency, first_token: None });
+                tally.add(assignment, TurnOutcome { cost, is_error: is_troubled && rng.bool(), latency, first_token: None });
             }
             tally.add_inspected(assignment, rng.f64() >= truth.invalid);
             let group = assignment.group();
@@ -164,14 +165,14 @@ fn drifting(candidate: Truth, baseline: Truth, conversations: usize, seed: u64) 
 /// In percent of the runs: how often each figure of equal models differs, and how often a cheaper model is found.
 fn verdicts_under_drift(runs: u64, most_wrong: f64) {
     let percent = |count: usize| 100.0 * count as f64 / runs as f64;
-    let count = |reports: &[ExperimentReport], metric: &str, verdicts: &[Verdict]| {
+    let count = |reports: &[ExperimentReport], metric: &str, verdicts: &[ComparisonResult]| {
         let figures = reports.iter().flat_map(|report| &report.comparisons);
         percent(figures.filter(|one| one.metric == metric && verdicts.contains(&one.verdict)).count())
     };
     for (name, truth) in [("usual", BASELINE), ("rare", Truth { errors: 0.001, invalid: 0.001, ..BASELINE })] {
         let reports: Vec<_> = (0..runs).map(|seed| drifting(truth, truth, 500, seed)).collect();
         let wrong = ["cost", "latency", "errors", "invalid", "score:solved"]
-            .map(|metric| (metric, count(&reports, metric, &[Verdict::Better, Verdict::Worse])));
+            .map(|metric| (metric, count(&reports, metric, &[ComparisonResult::Better, ComparisonResult::Worse])));
         println!("equal models, {name} failures: % that differ: {wrong:?}");
         assert!(wrong.iter().all(|(_, share)| *share <= most_wrong), "{wrong:?}");
     }
@@ -180,9 +181,10 @@ fn verdicts_under_drift(runs: u64, most_wrong: f64) {
         let baseline = Truth { turns, ..BASELINE };
         let cheaper = Truth { cost: 0.07, ..baseline };
         let even = |seed| reported(&split(0.5), &traffic_at(&split(0.5), [baseline, cheaper], 500, 1, &mut Rng::with_seed(seed)));
-        let found = count(&(0..runs).map(even).collect::<Vec<_>>(), "cost", &[Verdict::Better]);
+        let found = count(&(0..runs).map(even).collect::<Vec<_>>(), "cost", &[ComparisonResult::Better]);
         let reports: Vec<_> = (0..runs).map(|seed| drifting(cheaper, baseline, 500, seed)).collect();
-        let [found_in_drift, reversed] = [Verdict::Better, Verdict::Worse].map(|verdict| count(&reports, "cost", &[verdict]));
+        let [found_in_drift, reversed] =
+            [ComparisonResult::Better, ComparisonResult::Worse].map(|verdict| count(&reports, "cost", &[verdict]));
         println!(
             "30% cheaper, {turns:?} turns: found in {found}% at a share of 0.5, with drift in {found_in_drift}%; worse in {reversed}%"
         );
@@ -266,7 +268,7 @@ fn a_split_stops_only_beyond_its_limits() {
             let reason = analysis.report(&experiments[0], 0).reason;
             assert_eq!(reason.as_deref().map(|reason| &reason[..expected.map_or(0, str::len)]), expected, "seed {seed}: {reason:?}");
 
-            let relaxed = Experiment { limits: Limits { errors: 1.0, ..experiments[0].limits }, ..split(0.3) };
+            let relaxed = Experiment { limits: StopLimits { errors: 1.0, ..experiments[0].limits }, ..split(0.3) };
             assert_eq!(analysis.report(&relaxed, 0).status, Status::Running);
         }
     }
@@ -317,7 +319,7 @@ fn few_conversations_are_not_enough_data_however_many_requests_they_have() {
     (0..30).for_each(|_| report.merge(traffic(&experiment, CHEAPER, 40, &mut Rng::with_seed(1))));
     let report = reported(&experiment, &report);
     assert!(report.baseline.requests > 1_000 && report.baseline.conversations < 30, "{report:?}");
-    assert!(report.comparisons.iter().all(|one| one.verdict == Verdict::NotEnoughData) && report.monthly_saving.is_none());
+    assert!(report.comparisons.iter().all(|one| one.verdict == ComparisonResult::NotEnoughData) && report.monthly_saving.is_none());
 }
 
 #[test]

@@ -12,7 +12,7 @@ use ulid::Ulid;
 
 use self::remembered::Remembered;
 use self::table::Table;
-use crate::ask::{Ask, DONE_SLACK, Given, LEASE, Row, Verdict};
+use crate::ask::{Ask, DONE_SLACK, Given, LEASE, Row, StoreDecision};
 use crate::bucket::{Bucket, Cost, IndexHint, Meter, Rule};
 use crate::clock::Micros;
 use crate::decision::{Entry, Reservation};
@@ -90,7 +90,7 @@ const PERIOD_SLACK: Micros = 3 * 86_400 * 1_000_000;
 const COPIED_AT_ONCE: usize = 256;
 
 impl Cells {
-    pub(crate) fn reserve(&mut self, ask: &Ask<'_>, now: Micros) -> Verdict {
+    pub(crate) fn reserve(&mut self, ask: &Ask<'_>, now: Micros) -> StoreDecision {
         self.sweep(now);
         self.by_slot.get_or_default(&ask.limits.slot, &self.last).reserve(ask, now)
     }
@@ -176,7 +176,7 @@ impl Cells {
 }
 
 impl Counters {
-    fn reserve(&mut self, ask: &Ask<'_>, now: Micros) -> Verdict {
+    fn reserve(&mut self, ask: &Ask<'_>, now: Micros) -> StoreDecision {
         let looks: SmallVec<[(i64, Micros); 4]> = ask.rows.iter().map(|row| self.look(row.bucket, &row.rule, now)).collect();
         let held = self.reservations.get(&ask.id).filter(|held| held.until > now);
         if held.is_some() || self.settled.has(ask.id, now) {
@@ -187,7 +187,7 @@ impl Counters {
                 left,
                 full_in,
             });
-            return Verdict::Granted(given.collect());
+            return StoreDecision::Granted(given.collect());
         }
         let mut refusal: Option<(usize, Micros)> = None;
         for (index, (row, &(available, _))) in ask.rows.iter().zip(&looks).enumerate() {
@@ -199,7 +199,7 @@ impl Counters {
             }
         }
         if let Some((row, wait)) = refusal {
-            return Verdict::Refused { row, wait, left: looks[row].0 };
+            return StoreDecision::Refused { row, wait, left: looks[row].0 };
         }
         let mut costs = SmallVec::new();
         let given = ask.rows.iter().zip(looks).map(|(row, (available, full_in))| {
@@ -212,7 +212,7 @@ impl Counters {
         });
         let given = given.collect();
         self.reservations.insert(ask.id, Held { until: now.saturating_add(ask.lifetime), costs });
-        Verdict::Granted(given)
+        StoreDecision::Granted(given)
     }
 
     fn look(&self, bucket: &Bucket, rule: &Rule, now: Micros) -> (i64, Micros) {

@@ -2,7 +2,7 @@
 
 use redis::Value;
 
-use crate::ask::{Ask, Given, Verdict};
+use crate::ask::{Ask, Given, StoreDecision};
 use crate::clock::Micros;
 use crate::settlement::Settled;
 use crate::store::StoreError;
@@ -29,12 +29,14 @@ impl Reply {
     }
 
     /// The verdict; `None` when a new calendar period has begun.
-    pub(super) fn verdict(&self, operation: &'static str, ask: &Ask<'_>) -> Result<Option<Verdict>, StoreError> {
+    pub(super) fn verdict(&self, operation: &'static str, ask: &Ask<'_>) -> Result<Option<StoreDecision>, StoreError> {
         match self.what {
             0 => match *self.numbers.as_slice() {
-                [row, wait, left] if usize::try_from(row).is_ok_and(|row| row < ask.rows.len()) => {
-                    Ok(Some(Verdict::Refused { row: usize::try_from(row).unwrap_or(0), wait: u64::try_from(wait).unwrap_or(0), left }))
-                }
+                [row, wait, left] if usize::try_from(row).is_ok_and(|row| row < ask.rows.len()) => Ok(Some(StoreDecision::Refused {
+                    row: usize::try_from(row).unwrap_or(0),
+                    wait: u64::try_from(wait).unwrap_or(0),
+                    left,
+                })),
                 _ => Err(strange(operation, "a refusal of an unknown limit")),
             },
             1 | 2 => {
@@ -47,7 +49,7 @@ impl Reply {
                     left,
                     full_in: u64::try_from(full_in).unwrap_or(0),
                 });
-                Ok(Some(Verdict::Granted(given.collect())))
+                Ok(Some(StoreDecision::Granted(given.collect())))
             }
             3 => Ok(None),
             4 => Err(StoreError::SpendUnknown { organisation: ask.limits.subject.organisation.clone() }),

@@ -25,7 +25,7 @@ use super::remote::RemoteEvidence;
 use super::tail::{CLASS_RATIO, CLASSES, Tail, prompt_class};
 use super::window::{Counts, Window};
 use crate::gate::Gate;
-use crate::outcome::{Outcome, Verdict};
+use crate::outcome::{AttemptEvidence, AttemptOutcome};
 use crate::{AttemptEnd, Settings, Timestamp};
 
 /// With thousands of endpoints, few cells are in a core's own cache, and a decision reads the cell of every endpoint of its model. So the fields
@@ -310,12 +310,12 @@ impl State {
     }
 
     /// Learns from a finished attempt, and returns what a failure did to the breaker.
-    pub(crate) fn learn(&mut self, outcome: &Outcome, context: &Context, settings: &Settings, now: Timestamp) -> Transition {
+    pub(crate) fn learn(&mut self, outcome: &AttemptOutcome, context: &Context, settings: &Settings, now: Timestamp) -> Transition {
         let by_token = context.probe && std::mem::take(&mut self.token.probing);
         if !matches!(outcome.end, AttemptEnd::Cancelled | AttemptEnd::Rejected(_) | AttemptEnd::OverLimit) {
             self.measured.get_or_insert_default().pending.count(outcome, context, by_token);
         }
-        if by_token && matches!(outcome.end.verdict(), Verdict::Hard | Verdict::Soft) {
+        if by_token && matches!(outcome.end.verdict(), AttemptEvidence::Hard | AttemptEvidence::Soft) {
             // The token has done its work; the region decides which edge gets the next one.
             self.token.granted_until = Timestamp(0);
         }
@@ -323,20 +323,22 @@ impl State {
         let context = &Context { probe: context.probe && !by_token, ..*context };
         let verdict = outcome.end.verdict();
         let counts = match verdict {
-            Verdict::Success => Some(Counts::OK),
-            Verdict::Hard => Some(Counts::HARD),
-            Verdict::Soft => Some(Counts::SOFT),
-            Verdict::Missing => Some(Counts::MISSING),
-            Verdict::Neutral => None,
+            AttemptEvidence::Success => Some(Counts::OK),
+            AttemptEvidence::Hard => Some(Counts::HARD),
+            AttemptEvidence::Soft => Some(Counts::SOFT),
+            AttemptEvidence::Missing => Some(Counts::MISSING),
+            AttemptEvidence::Neutral => None,
         };
         if let Some(counts) = counts {
             self.window.record(counts, now);
         }
         let mut transition = Transition::None;
         match verdict {
-            Verdict::Success => self.learn_success(outcome, context, settings, now),
-            Verdict::Hard | Verdict::Soft => transition = self.learn_failure(outcome, verdict == Verdict::Hard, context, settings, now),
-            Verdict::Missing | Verdict::Neutral => {
+            AttemptEvidence::Success => self.learn_success(outcome, context, settings, now),
+            AttemptEvidence::Hard | AttemptEvidence::Soft => {
+                transition = self.learn_failure(outcome, verdict == AttemptEvidence::Hard, context, settings, now)
+            }
+            AttemptEvidence::Missing | AttemptEvidence::Neutral => {
                 if context.probe {
                     self.breaker.abandon_probe();
                 }
@@ -349,7 +351,7 @@ impl State {
         transition
     }
 
-    fn learn_success(&mut self, outcome: &Outcome, context: &Context, settings: &Settings, now: Timestamp) {
+    fn learn_success(&mut self, outcome: &AttemptOutcome, context: &Context, settings: &Settings, now: Timestamp) {
         if self.breaker.succeeded(context.probe, settings, now) {
             self.ramp_from = Some(now);
             // The failures that opened the breaker must not open it again at once.
@@ -376,7 +378,14 @@ impl State {
         }
     }
 
-    fn learn_failure(&mut self, outcome: &Outcome, hard: bool, context: &Context, settings: &Settings, now: Timestamp) -> Transition {
+    fn learn_failure(
+        &mut self,
+        outcome: &AttemptOutcome,
+        hard: bool,
+        context: &Context,
+        settings: &Settings,
+        now: Timestamp,
+    ) -> Transition {
         let evidence = Evidence { counts: self.window.counts(now), degraded: self.remote.is_degraded(settings, now) };
         let points_at_us = FailureClass::of(outcome.end).is_some_and(FailureClass::points_at_us);
         let failure = Failure { hard, points_at_us, probe: context.probe };
@@ -388,7 +397,7 @@ impl State {
         transition
     }
 
-    fn learn_allowance(&mut self, outcome: &Outcome, context: &Context, settings: &Settings, now: Timestamp) {
+    fn learn_allowance(&mut self, outcome: &AttemptOutcome, context: &Context, settings: &Settings, now: Timestamp) {
         let refused = outcome.end == AttemptEnd::RateLimited;
         let succeeded = outcome.end == AttemptEnd::Success;
         let says_something = refused || succeeded || outcome.rate.is_some();

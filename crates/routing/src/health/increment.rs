@@ -3,7 +3,7 @@
 use super::cell::Context;
 use super::histogram::{Histogram, Recorder};
 use crate::AttemptEnd;
-use crate::outcome::Outcome;
+use crate::outcome::AttemptOutcome;
 
 /// Classes of failures that count against an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,7 +167,7 @@ impl Pending {
     }
 
     /// Counts a finished attempt. `by_token` says that it was a probe with the region's token.
-    pub(crate) fn count(&mut self, outcome: &Outcome, context: &Context, by_token: bool) {
+    pub(crate) fn count(&mut self, outcome: &AttemptOutcome, context: &Context, by_token: bool) {
         let probe = context.probe && by_token;
         let add = |count: &mut u32| *count = count.saturating_add(1);
         match (outcome.end, FailureClass::of(outcome.end)) {
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn classes_agree_with_the_verdicts_of_endings() {
-        use crate::outcome::Verdict;
+        use crate::outcome::AttemptEvidence;
         for end in [
             AttemptEnd::Connect,
             AttemptEnd::FirstTokenTimeout,
@@ -246,7 +246,7 @@ mod tests {
             AttemptEnd::Empty,
         ] {
             let weight = FailureClass::of(end).unwrap().weight();
-            assert_eq!(weight == 1.0, end.verdict() == Verdict::Hard, "{end:?}");
+            assert_eq!(weight == 1.0, end.verdict() == AttemptEvidence::Hard, "{end:?}");
         }
         for end in [AttemptEnd::Rejected(400), AttemptEnd::Cancelled, AttemptEnd::RateLimited, AttemptEnd::ModelNotFound] {
             assert_eq!(FailureClass::of(end), None, "{end:?}");

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::{Outcome, Settings, Timestamp};
+use crate::{AttemptOutcome, Settings, Timestamp};
 
 /// One baseline for each [`Phase`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -67,7 +67,7 @@ impl Lateness {
     }
 
     /// Adds a complete response, which took `seconds` after its first token.
-    pub(super) fn response(&mut self, outcome: &Outcome, seconds: f64, settings: &Settings, now: Timestamp) {
+    pub(super) fn response(&mut self, outcome: &AttemptOutcome, seconds: f64, settings: &Settings, now: Timestamp) {
         let output = outcome.output_tokens.unwrap_or(0) as f32 + FIXED_OUTPUT_TOKENS;
         let (phase, size) = match outcome.first_token {
             // Without its length, a long stream cannot be told from a slow one.

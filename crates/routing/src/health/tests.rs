@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::outcome::Outcome;
+use crate::outcome::AttemptOutcome;
 use crate::testing::{World, endpoint, outcome, success};
 use crate::{RateHint, Settings};
 
@@ -143,7 +143,7 @@ fn public_figures_need_enough_requests() {
 fn a_fast_failure_does_not_look_fast() {
     let world = World::new(vec![endpoint("a", 1)]);
     world.observe_outcome("a", &success(Duration::from_millis(300), 50));
-    let mut failed = Outcome::new(AttemptEnd::Server(503), Duration::from_millis(2));
+    let mut failed = AttemptOutcome::new(AttemptEnd::Server(503), Duration::from_millis(2));
     failed.retry_after = Some(Duration::from_secs(8));
     world.observe_outcome("a", &failed);
     assert_eq!(view(&world, "a").first_token, Some(Duration::from_millis(300)));

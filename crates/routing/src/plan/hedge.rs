@@ -83,7 +83,7 @@ mod tests {
     use super::*;
     use crate::Settings;
     use crate::testing::{World, endpoint};
-    use crate::{AttemptEnd, Intent, Outcome, ParameterSet};
+    use crate::{AttemptEnd, AttemptOutcome, Intent, ParameterSet};
 
     fn world() -> World {
         World::new(vec![endpoint("a/one", 1_000), endpoint("a/two", 1_000), endpoint("b", 1_000_000)])
@@ -113,7 +113,7 @@ mod tests {
             assert_ne!(provider(&attempt), provider(&hedge));
             let in_flight = |attempt: &AttemptPlan| world.health.endpoint_view(attempt.endpoint, world.now).in_flight;
             assert_eq!((in_flight(&attempt), in_flight(&hedge)), (1, 1));
-            let ended = |end| Outcome::new(end, Duration::from_secs(2));
+            let ended = |end| AttemptOutcome::new(end, Duration::from_secs(2));
             plan.ended(&world.snapshot, &world.health, &attempt, &ended(AttemptEnd::Cancelled), world.now);
             plan.ended(&world.snapshot, &world.health, &hedge, &ended(AttemptEnd::Success), world.now);
             assert_eq!((in_flight(&attempt), in_flight(&hedge)), (0, 0));
@@ -129,7 +129,7 @@ mod tests {
         earn(&world, 1);
         let (mut plan, attempt) = first(&world, world.intent(3));
         let hedge = plan.hedge(&world.snapshot, &world.health, world.now).unwrap();
-        let failed = Outcome::new(AttemptEnd::Server(500), Duration::from_secs(2));
+        let failed = AttemptOutcome::new(AttemptEnd::Server(500), Duration::from_secs(2));
         plan.ended(&world.snapshot, &world.health, &hedge, &failed, world.now);
         plan.ended(&world.snapshot, &world.health, &attempt, &failed, world.now);
         let last = world.attempt(&mut plan);

@@ -7,11 +7,11 @@ use super::{AttemptPlan, Fallbacks, Plan};
 use crate::gate::Gate;
 use crate::outcome::NextStep;
 use crate::record::Considered;
-use crate::{AttemptEnd, EndpointIndex, Outcome, Snapshot};
+use crate::{AttemptEnd, AttemptOutcome, EndpointIndex, Snapshot};
 
 impl Plan {
     /// Moves on after an attempt.
-    pub(super) fn step(&mut self, snapshot: &Snapshot, attempt: &AttemptPlan, outcome: &Outcome) {
+    pub(super) fn step(&mut self, snapshot: &Snapshot, attempt: &AttemptPlan, outcome: &AttemptOutcome) {
         let end = outcome.end;
         let Some(at) = self.candidates.iter().position(|one| one.endpoint == attempt.endpoint) else {
             return;
@@ -124,7 +124,7 @@ impl Plan {
 
 /// Whether a backend has failed before it worked on the request, and has not asked for a wait. After a later error, the provider may bill the
 /// attempt.
-fn was_turned_away(outcome: &Outcome) -> bool {
+fn was_turned_away(outcome: &AttemptOutcome) -> bool {
     // A 503 counts as overloaded, and a reset as a server error.
     matches!(outcome.end, AttemptEnd::Server(_) | AttemptEnd::Overloaded)
         && outcome.elapsed < QUICK_FAILURE

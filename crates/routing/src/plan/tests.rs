@@ -501,7 +501,8 @@ fn a_reset_is_not_retried_at_a_provider_that_has_worked_on_the_request() {
         let world = World::new(vec![endpoint("a", 1)]);
         let mut plan = world.plan(preferring(&world, 1, "{}"));
         let attempt = world.attempt(&mut plan);
-        let outcome = crate::Outcome { has_worked, ..crate::Outcome::new(AttemptEnd::Server(502), Duration::from_millis(millis)) };
+        let outcome =
+            crate::AttemptOutcome { has_worked, ..crate::AttemptOutcome::new(AttemptEnd::Server(502), Duration::from_millis(millis)) };
         plan.ended(&world.snapshot, &world.health, &attempt, &outcome, world.now);
         assert_eq!(matches!(world.next(&mut plan), Next::Attempt(_)), is_retried);
     }

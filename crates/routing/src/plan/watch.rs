@@ -11,7 +11,7 @@ use super::timeouts::{MIN_OVERDUE, OVERDUE_FACTOR, seconds};
 use super::{AttemptPlan, CandidateState, Plan, Running};
 use crate::health::{Access, Baseline, Evidence, Health, NOTICED, OutageReason, Phase, Response, Scopes, Wait, WaitKind, loss_of};
 use crate::id::mix;
-use crate::{AttemptEnd, Outcome, Settings, Snapshot, Timestamp};
+use crate::{AttemptEnd, AttemptOutcome, Settings, Snapshot, Timestamp};
 
 /// How far an attempt has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -365,7 +365,7 @@ impl Plan {
         settings: &Settings,
         health: &Health,
         attempt: &AttemptPlan,
-        outcome: &Outcome,
+        outcome: &AttemptOutcome,
         now: Timestamp,
     ) -> Wait {
         let watch = &mut running.watch;

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use tidegate_routing::{
-    AttemptEnd, CredentialSpec, EndpointSpec, Health, Intent, ModelSpec, Needs, Next, Outcome, Plan, Price, ProviderSpec, Snapshot,
+    AttemptEnd, AttemptOutcome, CredentialSpec, EndpointSpec, Health, Intent, ModelSpec, Needs, Next, Plan, Price, ProviderSpec, Snapshot,
     SnapshotSpec, Timestamp,
 };
 
@@ -74,7 +74,7 @@ impl Simulation {
         while let Next::Attempt(attempt) = plan.next(&self.snapshot, &self.health, self.now) {
             tally.attempts[attempt.endpoint.get()] += 1;
             let fails = broken == Some(attempt.endpoint.get());
-            let mut outcome = Outcome::new(
+            let mut outcome = AttemptOutcome::new(
                 if fails { AttemptEnd::Server(500) } else { AttemptEnd::Success },
                 Duration::from_millis(if fails { 5 } else { 1_400 }),
             );

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use tidegate_routing::{
-    AttemptEnd, CredentialSpec, EndpointIndex, EndpointSpec, Health, Intent, ModelSpec, Next, Outcome, Plan, ProviderSpec, Snapshot,
+    AttemptEnd, AttemptOutcome, CredentialSpec, EndpointIndex, EndpointSpec, Health, Intent, ModelSpec, Next, Plan, ProviderSpec, Snapshot,
     SnapshotSpec, Timestamp,
 };
 
@@ -60,7 +60,7 @@ fn concurrent_requests_keep_every_promise() {
                         running[at].fetch_sub(1, Ordering::SeqCst);
                         let broken = at == 0 && (500..1_000).contains(&request);
                         let end = if broken { AttemptEnd::Server(500) } else { AttemptEnd::Success };
-                        let outcome = Outcome::new(end, Duration::from_millis(10));
+                        let outcome = AttemptOutcome::new(end, Duration::from_millis(10));
                         plan.ended(snapshot, health, &attempt, &outcome, now);
                     }
                 }

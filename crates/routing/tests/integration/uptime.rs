@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use tidegate_routing::{
-    AttemptEnd, CredentialSpec, EndpointIndex, EndpointSpec, Health, Intent, Judge, ModelSpec, Next, ObservedState, Observer, Outcome,
-    Plan, ProviderSpec, Snapshot, SnapshotSpec, Timestamp, UptimeWindow,
+    AttemptEnd, AttemptOutcome, CredentialSpec, EndpointIndex, EndpointSpec, Health, Intent, Judge, ModelSpec, Next, ObservedState,
+    Observer, Plan, ProviderSpec, Snapshot, SnapshotSpec, Timestamp, UptimeWindow,
 };
 
 /// Two endpoints of a model, so that the other one catches what fails.
@@ -40,7 +40,7 @@ fn observe(fails: std::ops::Range<u64>, seed: u64) -> (Observer, Timestamp) {
         while let Next::Attempt(attempt) = plan.next(&snapshot, &health, now) {
             let broken = attempt.endpoint == EndpointIndex::new(0) && fails.contains(&second);
             let end = if broken { AttemptEnd::Server(500) } else { AttemptEnd::Success };
-            plan.ended(&snapshot, &health, &attempt, &Outcome::new(end, Duration::from_millis(200)), now);
+            plan.ended(&snapshot, &health, &attempt, &AttemptOutcome::new(end, Duration::from_millis(200)), now);
         }
     }
     (observer, Timestamp((start + 300) * 1_000_000))

@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpSocket};
 use super::*;
 use crate::tls::TrustedRoots;
 
-const LIMITS: Limits = Limits { timeout: Duration::from_secs(60), max_response_bytes: 5 };
+const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(60), max_response_bytes: 5 };
 const HELLO: &str = "HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello";
 
 async fn listen() -> (TcpListener, SocketAddr) {
@@ -71,7 +71,7 @@ async fn a_broken_response_names_the_server_and_the_cause() {
 #[tokio::test]
 async fn a_silent_server_times_out_and_its_connection_is_closed() {
     let (listener, address) = listen().await;
-    let client = HttpClient::new(Transport::Plain, Limits { timeout: Duration::from_millis(250), ..LIMITS });
+    let client = HttpClient::new(Transport::Plain, ClientLimits { timeout: Duration::from_millis(250), ..LIMITS });
     let error = client.send(Request::get(format!("http://{address}/")).body(Bytes::new()).unwrap()).await.unwrap_err();
     assert_eq!(error.to_string(), format!("{address} did not respond within 0.25 s"));
     listener.accept().await.unwrap().0.read_to_end(&mut Vec::new()).await.unwrap();

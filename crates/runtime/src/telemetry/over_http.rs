@@ -11,7 +11,7 @@ use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use prost::Message;
 
 use super::TelemetryConfig;
-use crate::http_client::{HttpClient, Limits, Transport};
+use crate::http_client::{ClientLimits, HttpClient, Transport};
 
 #[derive(Debug)]
 pub(super) struct HttpExporter {
@@ -28,7 +28,7 @@ impl HttpExporter {
         let transport = Transport::external(config.ca.as_deref()).map_err(|error| error.to_string())?;
         let mut headers = config.headers.clone();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-protobuf"));
-        let client = HttpClient::new(transport, Limits { timeout: config.timeout, max_response_bytes: 1 << 20 });
+        let client = HttpClient::new(transport, ClientLimits { timeout: config.timeout, max_response_bytes: 1 << 20 });
         Ok(Self { client, uri, headers, resource: resource.into() })
     }
 }

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
-use tidegate_quality::{Experiment, Limits, Shadow};
+use tidegate_quality::{Experiment, Shadow, StopLimits};
 
 use super::limit::Dollars;
 use super::{EndpointConfig, ModelConfig, WorkspaceConfig};
@@ -80,7 +80,7 @@ impl ExperimentConfig {
             provider,
             workspaces,
             share,
-            limits: Limits { errors, invalid, latency, cost },
+            limits: StopLimits { errors, invalid, latency, cost },
             shadow,
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
-use tidegate_capacity::{Limits, Pool, Preset, Priority};
+use tidegate_capacity::{Pool, PoolLimits, Preset, Priority};
 use tidegate_quota::matches_pattern;
 use tidegate_wire_core::{Cloud, ProviderCatalog, ProviderInfo, RateLimitScheme};
 
@@ -119,13 +119,13 @@ impl PoolConfig {
             cached_weight: self.cached_token_weight.unwrap_or(preset.cached_weight),
             ..preset
         };
-        let limits = Limits {
+        let limits = PoolLimits {
             requests: self.requests_per_minute,
             input_tokens: self.input_tokens_per_minute,
             output_tokens: self.output_tokens_per_minute,
             tokens: self.tokens_per_minute,
             output_weight: self.output_token_weight,
-            ..Limits::default()
+            ..PoolLimits::default()
         };
         Pool { queue_bytes: self.queue_bytes, ..preset.pool(limits) }
     }

@@ -19,7 +19,7 @@ pub struct Cell {
     /// Whether a stream was asked for.
     pub stream: bool,
     /// How it ended.
-    pub outcome: Outcome,
+    pub outcome: CellOutcome,
     /// What the vendor billed, for each request that it served.
     pub invoices: Vec<Invoice>,
     /// How the edge's charge differs from that.
@@ -28,7 +28,7 @@ pub struct Cell {
 
 /// How a wish ended. The last five are faults of the edge.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum CellOutcome {
     /// Served as asked.
     Served,
     /// Served by the nearest possible request: these fields were changed, and the caller was told.
@@ -51,7 +51,7 @@ pub enum Outcome {
     Broken(String),
 }
 
-impl Outcome {
+impl CellOutcome {
     /// Whether this outcome is allowed.
     #[must_use]
     pub fn is_good(&self) -> bool {
@@ -84,8 +84,8 @@ impl Cell {
         let difference = Charge::difference(edge, &served.provider, &charges, &invoices).await;
         let refusal = sim.refusals().into_iter().rfind(|refusal| refusal.request > before);
         let outcome = match refusal {
-            Some(refusal) if ask.passed_on && refusal.message.contains(ask.field) && reply.status == 400 => Outcome::PassedOn,
-            Some(refusal) => Outcome::VendorRefused(format!("{} {} [{}]", refusal.status, refusal.message, refusal.source)),
+            Some(refusal) if ask.passed_on && refusal.message.contains(ask.field) && reply.status == 400 => CellOutcome::PassedOn,
+            Some(refusal) => CellOutcome::VendorRefused(format!("{} {} [{}]", refusal.status, refusal.message, refusal.source)),
             None => {
                 let sent = sim.last_request().filter(|request| request.number > before).map(|request| request.json()).unwrap_or_default();
                 judge(ask, served, &Seen { reply: &reply, sent: &sent, invoices: &invoices })
@@ -107,32 +107,32 @@ struct Seen<'a> {
     invoices: &'a [Invoice],
 }
 
-fn judge(ask: &Feature, served: &CatalogEndpoint, seen: &Seen<'_>) -> Outcome {
+fn judge(ask: &Feature, served: &CatalogEndpoint, seen: &Seen<'_>) -> CellOutcome {
     let reply = seen.reply;
     if let Some((_, expectation)) = ask.required.as_ref().filter(|(endpoints, _)| served.is_among(endpoints))
         && let Some(missing) = reply.error.as_ref().map(Value::to_string).or_else(|| missing(expectation, seen))
     {
-        return Outcome::Withheld(missing);
+        return CellOutcome::Withheld(missing);
     }
     if let Some(error) = &reply.error {
         let text = error.to_string();
         return match reply.status {
             // A model without tools rejects `tools`, whatever else the request has.
-            400..500 if text.contains(ask.field) || text.contains("supports tools") => Outcome::Refused,
-            400..500 => Outcome::Unnamed(text),
-            _ => Outcome::Broken(text),
+            400..500 if text.contains(ask.field) || text.contains("supports tools") => CellOutcome::Refused,
+            400..500 => CellOutcome::Unnamed(text),
+            _ => CellOutcome::Broken(text),
         };
     }
     if reply.status != 200 {
-        return Outcome::Broken(format!("status {} without an error", reply.status));
+        return CellOutcome::Broken(format!("status {} without an error", reply.status));
     }
     if let Some(changed) = &reply.changed {
-        return Outcome::Nearest(changed.clone());
+        return CellOutcome::Nearest(changed.clone());
     }
     match missing(&ask.kept, seen) {
-        Some(missing) => Outcome::Silent(missing),
-        None if is_strict(&served.provider) => Outcome::Served,
-        None => Outcome::Unknown,
+        Some(missing) => CellOutcome::Silent(missing),
+        None if is_strict(&served.provider) => CellOutcome::Served,
+        None => CellOutcome::Unknown,
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 
 use tidegate_provider_sim::Invoice;
 
-use super::cell::{Cell, Outcome};
+use super::cell::{Cell, CellOutcome};
 
 /// All cells so far.
 #[derive(Debug, Default)]
@@ -89,12 +89,14 @@ impl Table {
         let mut grouped: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
         for cell in self.faults() {
             let (kind, text) = match &cell.outcome {
-                Outcome::VendorRefused(text) => ("the vendor refuses", text),
-                Outcome::Silent(text) => ("in silence", text),
-                Outcome::Withheld(text) => ("withheld", text),
-                Outcome::Unnamed(text) => ("no field named", text),
-                Outcome::Broken(text) => ("broken", text),
-                Outcome::Served | Outcome::Nearest(_) | Outcome::Refused | Outcome::Unknown | Outcome::PassedOn => continue,
+                CellOutcome::VendorRefused(text) => ("the vendor refuses", text),
+                CellOutcome::Silent(text) => ("in silence", text),
+                CellOutcome::Withheld(text) => ("withheld", text),
+                CellOutcome::Unnamed(text) => ("no field named", text),
+                CellOutcome::Broken(text) => ("broken", text),
+                CellOutcome::Served | CellOutcome::Nearest(_) | CellOutcome::Refused | CellOutcome::Unknown | CellOutcome::PassedOn => {
+                    continue;
+                }
             };
             // The vendor knows the model by the last part of its slug.
             let upstream = cell.served.model.rsplit('/').next().unwrap_or_default();
@@ -105,18 +107,18 @@ impl Table {
     }
 }
 
-fn column(outcome: &Outcome) -> usize {
+fn column(outcome: &CellOutcome) -> usize {
     match outcome {
-        Outcome::Served => 0,
-        Outcome::Nearest(_) => 1,
-        Outcome::Refused => 2,
-        Outcome::Unknown => 3,
-        Outcome::PassedOn => 4,
-        Outcome::VendorRefused(_) => 5,
-        Outcome::Silent(_) => 6,
-        Outcome::Withheld(_) => 7,
-        Outcome::Unnamed(_) => 8,
-        Outcome::Broken(_) => 9,
+        CellOutcome::Served => 0,
+        CellOutcome::Nearest(_) => 1,
+        CellOutcome::Refused => 2,
+        CellOutcome::Unknown => 3,
+        CellOutcome::PassedOn => 4,
+        CellOutcome::VendorRefused(_) => 5,
+        CellOutcome::Silent(_) => 6,
+        CellOutcome::Withheld(_) => 7,
+        CellOutcome::Unnamed(_) => 8,
+        CellOutcome::Broken(_) => 9,
     }
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct Rig {
     files: tempfile::TempDir,
 }
 
-pub(crate) struct Outcome {
+pub(crate) struct Measurement {
     pub(crate) status: u16,
     /// Bytes of the heap at its highest, above those before the request.
     pub(crate) peak: usize,
@@ -52,7 +52,7 @@ impl Rig {
         rig
     }
 
-    pub(crate) fn run(&mut self, sample: &Sample, input: &Input) -> Outcome {
+    pub(crate) fn run(&mut self, sample: &Sample, input: &Input) -> Measurement {
         let outcome = self.measure(sample, input);
         if sample.side == Side::Client || self.script.lock().is_first_used {
             return outcome;
@@ -64,7 +64,7 @@ impl Rig {
         outcome
     }
 
-    fn measure(&self, sample: &Sample, input: &Input) -> Outcome {
+    fn measure(&self, sample: &Sample, input: &Input) -> Measurement {
         let kind = match sample.encoding {
             _ if sample.path.ends_with("/speech") => "audio/mpeg",
             Encoding::Events => "text/event-stream",
@@ -101,7 +101,7 @@ impl Rig {
     }
 
     /// Keeps the first `kept` bytes of the response.
-    fn send(&self, request: &str, kept: usize) -> Outcome {
+    fn send(&self, request: &str, kept: usize) -> Measurement {
         let mut socket = TcpStream::connect(self.edge.as_ref().unwrap().bound().listeners[0].1).unwrap();
         let mut beginning = Vec::with_capacity(2 * kept);
         let before = HEAP.current_usage();
@@ -112,7 +112,7 @@ impl Rig {
         let peak = HEAP.peak_usage().saturating_sub(before);
         let beginning = String::from_utf8_lossy(&beginning).into_owned();
         let status = beginning.get(9..12).and_then(|status| status.parse().ok());
-        Outcome { status: status.unwrap_or_else(|| panic!("no response to {request:.200}")), peak, beginning }
+        Measurement { status: status.unwrap_or_else(|| panic!("no response to {request:.200}")), peak, beginning }
     }
 
     fn restart(&mut self) {

@@ -9,7 +9,7 @@ use clap::{Args, ValueHint};
 use http::{Method, Request, header};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Value, json};
-use tidegate_runtime::http_client::Limits;
+use tidegate_runtime::http_client::ClientLimits;
 
 use crate::blocking_client::BlockingClient;
 use crate::data_dir::LocalServer;
@@ -94,5 +94,5 @@ fn ask(client: &BlockingClient, url: &str, args: &AskArgs) -> anyhow::Result<Val
 }
 
 /// A model may take minutes; the size is above what any model writes.
-const LIMITS: Limits = Limits { timeout: Duration::from_secs(600), max_response_bytes: 64 << 20 };
+const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(600), max_response_bytes: 64 << 20 };
 const AGAIN: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use tidegate_catalog::import::write::{Origin, document};
 use tidegate_catalog::import::{Selection, litellm, models_dev, openrouter};
 use tidegate_catalog::update::{Action, plan};
 use tidegate_catalog::{Listing, Listings, REVIEWED};
-use tidegate_runtime::http_client::{Limits, Transport};
+use tidegate_runtime::http_client::{ClientLimits, Transport};
 use tidegate_runtime::text_file;
 use tidegate_spec::catalog::{read_changes, validate};
 
@@ -18,7 +18,7 @@ use crate::cli::{CatalogListArgs, CatalogUpdateArgs, ImportArgs, ImportSource};
 use crate::output::{Output, table};
 
 /// The list has about 4 MB.
-const DOWNLOAD: Limits = Limits { timeout: Duration::from_secs(120), max_response_bytes: 64 * 1024 * 1024 };
+const DOWNLOAD: ClientLimits = ClientLimits { timeout: Duration::from_secs(120), max_response_bytes: 64 * 1024 * 1024 };
 const CREDIT: &str = "LiteLLM's model_prices_and_context_window.json, MIT license, copyright Berri AI";
 
 pub(super) fn import(args: &ImportArgs, output: &mut Output) -> anyhow::Result<ExitCode> {

@@ -10,7 +10,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use clap::{Args, Subcommand, ValueHint};
 use tidegate_config::Environment;
 use tidegate_config::import::litellm::{Input, convert};
-use tidegate_config::import::{Imported, Outcome, Text};
+use tidegate_config::import::{ImportOutcome, Imported, Text};
 use tidegate_runtime::text_file;
 
 use super::BAD_CONFIG;
@@ -69,9 +69,9 @@ pub(super) fn run(ImportCommand::Litellm(args): &ImportCommand, output: &mut Out
     }
     findings.iter().for_each(|finding| output.note(finding));
     let count = |outcome| findings.iter().filter(|finding| finding.outcome == outcome).count();
-    let todo = count(Outcome::Todo);
-    let changed = count(Outcome::Changed);
-    let dropped = count(Outcome::Dropped);
+    let todo = count(ImportOutcome::Todo);
+    let changed = count(ImportOutcome::Changed);
+    let dropped = count(ImportOutcome::Dropped);
     output.note(format_args!("wrote {}: {summary}; {todo} todo, {changed} changed, {dropped} dropped", args.output.display()));
     Ok(ExitCode::SUCCESS)
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{Request, StatusCode};
 use secrecy::ExposeSecret;
-use tidegate_runtime::http_client::{Limits, Transport};
+use tidegate_runtime::http_client::{ClientLimits, Transport};
 
 use crate::admin_client::LOCAL_EDGE;
 use crate::blocking_client::{BlockingClient, is_connect_error};
@@ -38,4 +38,4 @@ pub(super) fn get(url: &str, path: &str) -> anyhow::Result<(StatusCode, String)>
 
 /// A local edge responds in milliseconds; a forwarded port may take longer. Routing decisions over thousands of endpoints, and a year of usage
 /// grouped by every facet, stay below the size.
-const LIMITS: Limits = Limits { timeout: Duration::from_secs(10), max_response_bytes: 256 << 20 };
+const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(10), max_response_bytes: 256 << 20 };

@@ -7,7 +7,7 @@ use super::catalog::{Catalog, Offer};
 use super::models::Deployment;
 use super::providers::Account;
 use super::without_empty;
-use crate::import::Outcome;
+use crate::import::ImportOutcome;
 use tidegate_spec::catalog::model_of;
 use tidegate_spec::document::Node;
 use tidegate_spec::resource::provider::cloud::{AZURE, BEDROCK, FOUNDRY, MANTLE, VERTEX};
@@ -54,9 +54,9 @@ impl<'a> Deployment<'_, 'a> {
         let source = if let Some(offer) = catalog.find(account, name) {
             let listed = offer.upstream();
             if !is_priced && !name.ends_with(listed) {
-                self.note(Outcome::Changed, &format!("has the catalog's prices of `{listed}`, which may be another snapshot"));
+                self.note(ImportOutcome::Changed, &format!("has the catalog's prices of `{listed}`, which may be another snapshot"));
             } else if !is_priced && base.is_none() && [AZURE, FOUNDRY].contains(&account.vendor) {
-                self.note(Outcome::Changed, &format!("is priced as a Global deployment of `{listed}`, going by its name"));
+                self.note(ImportOutcome::Changed, &format!("is priced as a Global deployment of `{listed}`, going by its name"));
             }
             Source::Catalog(offer)
         } else if let Some(entry) = in_list {
@@ -67,7 +67,7 @@ impl<'a> Deployment<'_, 'a> {
         {
             let model = model_of(&offer.endpoint);
             let vendor = offer.endpoint["provider"].as_str().unwrap_or_default();
-            self.note(Outcome::Todo, &format!("has the prices of `{model}` at `{vendor}`: compare its `prices` with what you pay"));
+            self.note(ImportOutcome::Todo, &format!("has the prices of `{model}` at `{vendor}`: compare its `prices` with what you pay"));
             Source::Elsewhere(offer)
         } else {
             Source::Nothing
@@ -162,7 +162,7 @@ impl<'a> Deployment<'_, 'a> {
         } else if own.contains_key("prompt") || own.contains_key("completion") {
             if prices.get("cache_read").is_some() && !own.contains_key("cache_read") {
                 self.note(
-                    Outcome::Changed,
+                    ImportOutcome::Changed,
                     "has prices of its own, so cached tokens cost as much as others: add `cache_read` if they do not",
                 );
             }
@@ -170,7 +170,10 @@ impl<'a> Deployment<'_, 'a> {
         }
         own.into_iter().for_each(|(name, price)| prices[name] = price);
         if !is_complete(&prices, output) {
-            self.note(Outcome::Todo, "lacks a price, so it counts as free in budgets: set its `prices`, or import again with `--prices`");
+            self.note(
+                ImportOutcome::Todo,
+                "lacks a price, so it counts as free in budgets: set its `prices`, or import again with `--prices`",
+            );
         }
         for name in ["prompt", "completion"] {
             if prices[name].is_null() {

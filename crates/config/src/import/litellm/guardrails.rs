@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::providers::{Params, Providers, address};
 use super::{Context, free_slug, hints, validate, without_empty};
-use crate::import::Outcome;
+use crate::import::ImportOutcome;
 use tidegate_spec::document::Node;
 use tidegate_spec::document::json::canonical;
 
@@ -27,7 +27,7 @@ impl Guardrails {
         for node in cx.source.list(&cx.source.root, "guardrails") {
             let name = cx.source.take(node, "guardrail_name").and_then(Node::text).filter(|name| !name.is_empty()).unwrap_or("guardrail");
             if let Err(reason) = guardrails.add(cx, name, node, providers) {
-                cx.source.note(node, Outcome::Todo, format!("the guardrail `{name}` is left out and checks nothing: {reason}"));
+                cx.source.note(node, ImportOutcome::Todo, format!("the guardrail `{name}` is left out and checks nothing: {reason}"));
                 failed.push(name);
             }
         }
@@ -91,7 +91,11 @@ impl Guardrails {
             self.entries.insert(slug, entry);
         }
         let when = if is_always { "" } else { ", and only where `rules.guardrails` names it: a request cannot ask for it" };
-        cx.source.note(node, Outcome::Changed, format!("the guardrail `{name}` runs with Tidegate's detectors, masks and timeouts{when}"));
+        cx.source.note(
+            node,
+            ImportOutcome::Changed,
+            format!("the guardrail `{name}` runs with Tidegate's detectors, masks and timeouts{when}"),
+        );
         [own, node].into_iter().for_each(|node| cx.source.drop_rest(node, hints::of));
         Ok(())
     }

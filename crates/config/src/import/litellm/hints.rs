@@ -1,8 +1,8 @@
 //! What to tell the operator about a setting that has no direct counterpart.
 
-use crate::import::Outcome;
+use crate::import::ImportOutcome;
 
-pub(super) fn of(key: &str) -> (Outcome, &'static str) {
+pub(super) fn of(key: &str) -> (ImportOutcome, &'static str) {
     let advice = match key {
         "guardrails"
         | "guardrailConfig"
@@ -29,13 +29,17 @@ pub(super) fn of(key: &str) -> (Outcome, &'static str) {
         | "max_end_user_budget_id"
         | "global_max_parallel_requests" => {
             return (
-                Outcome::Todo,
+                ImportOutcome::Todo,
                 "this restriction is not enforced; see `limits`, `preferences` and `guardrails` in docs/reference/configuration.md",
             );
         }
-        "store_model_in_db" => return (Outcome::Todo, "models in LiteLLM's database are not imported; add them to `model_list` first"),
-        "environment_variables" => return (Outcome::Todo, "the values were not copied; set the variables that `tidegate check` asks for"),
-        "enable_jwt_auth" | "litellm_jwtauth" => return (Outcome::Todo, "configure `issuers`; see docs/guides/sign-in.md"),
+        "store_model_in_db" => {
+            return (ImportOutcome::Todo, "models in LiteLLM's database are not imported; add them to `model_list` first");
+        }
+        "environment_variables" => {
+            return (ImportOutcome::Todo, "the values were not copied; set the variables that `tidegate check` asks for");
+        }
+        "enable_jwt_auth" | "litellm_jwtauth" => return (ImportOutcome::Todo, "configure `issuers`; see docs/guides/sign-in.md"),
         "rpm" | "tpm" | "itpm" | "otpm" | "weight" | "order" => {
             "endpoints are chosen by price, health and rate-limit headers; see docs/guides/routing.md"
         }
@@ -63,9 +67,9 @@ pub(super) fn of(key: &str) -> (Outcome, &'static str) {
         _ if key.starts_with("redis_") => "to share limits between edges, set `quota.redis`",
         _ if key.starts_with("database_") => "Tidegate needs no database; `--keys` imports the keys in it",
         _ if key.contains("cost_per") || key.contains("token_cost") => {
-            return (Outcome::Todo, "this price is not charged; see `prices` of the endpoint");
+            return (ImportOutcome::Todo, "this price is not charged; see `prices` of the endpoint");
         }
         _ => "not carried over",
     };
-    (Outcome::Dropped, advice)
+    (ImportOutcome::Dropped, advice)
 }

@@ -8,11 +8,11 @@ use serde_json::{Map, Value, json};
 use tidegate_runtime::api_key::parse_imported_digest;
 
 use super::guardrails::Guardrails;
-use super::limits::{Limits, embedded, spend};
+use super::limits::{ImportedLimits, embedded, spend};
 use super::models::Models;
 use super::{Context, is_unset, numbered, without_empty};
 use crate::import::source::Source;
-use crate::import::{Outcome, Text};
+use crate::import::{ImportOutcome, Text};
 use tidegate_spec::value::unix_seconds;
 
 /// The keys of the result, and their owners.
@@ -23,7 +23,7 @@ pub(super) struct Keys<'a> {
     models: &'a Models,
     guardrails: &'a Guardrails,
     /// Of the whole proxy.
-    global: Limits,
+    global: ImportedLimits,
     user_budget_covers_teams: bool,
     /// The name of each owner, by its table and id.
     owners: HashMap<(&'static str, String), String>,
@@ -35,7 +35,7 @@ pub(super) struct Keys<'a> {
 struct Shares(HashMap<(String, Option<String>), usize>);
 
 impl<'a> Keys<'a> {
-    pub(super) fn new(models: &'a Models, guardrails: &'a Guardrails, global: Limits, user_budget_covers_teams: bool) -> Self {
+    pub(super) fn new(models: &'a Models, guardrails: &'a Guardrails, global: ImportedLimits, user_budget_covers_teams: bool) -> Self {
         let (keys, workspaces, organisations) = Default::default();
         Keys {
             keys,
@@ -57,12 +57,18 @@ impl<'a> Keys<'a> {
         let Some(key) = key else { return };
         let note = |outcome, message| cx.source.note(node.unwrap_or(&cx.source.root), outcome, message);
         if !key.starts_with("sk-") {
-            return note(Outcome::Todo, "the master key is left out, because it does not begin with `sk-`");
+            return note(ImportOutcome::Todo, "the master key is left out, because it does not begin with `sk-`");
         }
         if key.len() < SHORTEST_MASTER_KEY {
-            note(Outcome::Todo, "the master key is short enough to be guessed from its digest: replace `master-key` by `tidegate key new`");
+            note(
+                ImportOutcome::Todo,
+                "the master key is short enough to be guessed from its digest: replace `master-key` by `tidegate key new`",
+            );
         }
-        note(Outcome::Changed, "the master key became `master-key`, which calls models and manages nothing; only its digest was copied");
+        note(
+            ImportOutcome::Changed,
+            "the master key became `master-key`, which calls models and manages nothing; only its digest was copied",
+        );
         let digest = format!("sha256:{}", sha256(key));
         let organisation = self.default_organisation();
         self.digests.insert(digest.clone());
@@ -87,7 +93,7 @@ impl<'a> Keys<'a> {
             let is_new = !is_session && self.digests.insert(digest_of(row));
             if !is_new {
                 let reason = if is_session { "a session of LiteLLM's web UI" } else { "the same key as an earlier one" };
-                source.note_line(&export.name, *number, Outcome::Dropped, reason.to_owned());
+                source.note_line(&export.name, *number, ImportOutcome::Dropped, reason.to_owned());
             }
             is_new
         });
@@ -103,9 +109,19 @@ impl<'a> Keys<'a> {
             let key = self.key(row, &shares, &mut problems);
             if !problems.is_empty() {
                 problems.dedup();
-                source.note_line(&export.name, *number, Outcome::Todo, format!("the key `{name}` is disabled: {}", problems.join("; ")));
+                source.note_line(
+                    &export.name,
+                    *number,
+                    ImportOutcome::Todo,
+                    format!("the key `{name}` is disabled: {}", problems.join("; ")),
+                );
             } else if ["key", "team", "user"].iter().any(|table| !row[table]["budget_duration"].is_null() && spend(&row[table]) > 0.0) {
-                source.note_line(&export.name, *number, Outcome::Changed, format!("the current budget period of `{name}` starts from 0"));
+                source.note_line(
+                    &export.name,
+                    *number,
+                    ImportOutcome::Changed,
+                    format!("the current budget period of `{name}` starts from 0"),
+                );
             }
             self.keys.insert(name, key);
         }
@@ -119,7 +135,7 @@ impl<'a> Keys<'a> {
         let mut limits = self.limits(row, &["key", "key_budget"], key, problems);
         let [all_of_user, in_team] = Shares::ids(row).map(|id| shares.0.get(&id).copied().unwrap_or(1));
         let mut shared = |whose: &str, row: &Value, owner: &Value, keys: usize| {
-            let mut own = Limits::default();
+            let mut own = ImportedLimits::default();
             let added = if keys == 1 { &mut limits } else { &mut own }.add_all(row, owner, self.models);
             problems.extend(added.err().map(|problem| format!("{whose}: {problem}")));
             problems.extend((!own.is_empty()).then(|| format!("{whose} has limits that {keys} keys share")));
@@ -177,8 +193,8 @@ impl<'a> Keys<'a> {
         }))
     }
 
-    fn limits(&self, row: &Value, tables: &[&str], owner: &Value, problems: &mut Vec<String>) -> Limits {
-        let mut limits = Limits::default();
+    fn limits(&self, row: &Value, tables: &[&str], owner: &Value, problems: &mut Vec<String>) -> ImportedLimits {
+        let mut limits = ImportedLimits::default();
         for table in tables {
             problems.extend(limits.add_all(&row[table], owner, self.models).err().map(|problem| format!("`{table}`: {problem}")));
         }

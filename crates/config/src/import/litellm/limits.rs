@@ -9,9 +9,9 @@ use super::{is_unset, without_empty};
 
 /// Amounts by the name of the limit and the slug of its model. Money is in micro-dollars.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Limits(BTreeMap<(&'static str, Option<String>), u64>);
+pub(super) struct ImportedLimits(BTreeMap<(&'static str, Option<String>), u64>);
 
-impl Limits {
+impl ImportedLimits {
     /// Adds the limits of a key, team, user or budget. `owner` is the row that has what was spent. The error names a limit that has no
     /// counterpart.
     pub(super) fn add_all(&mut self, row: &Value, owner: &Value, models: &Models) -> Result<(), String> {
@@ -78,7 +78,7 @@ impl Limits {
         self.0.values().any(|amount| *amount == 0)
     }
 
-    /// The items of `limits`. An amount of 0 is no valid limit; see [`Limits::admits_nothing`].
+    /// The items of `limits`. An amount of 0 is no valid limit; see [`ImportedLimits::admits_nothing`].
     pub(super) fn entries(&self) -> Vec<Value> {
         let entries = self.0.iter().filter(|(_, amount)| **amount > 0).map(|((name, model), amount)| {
             let dollars =

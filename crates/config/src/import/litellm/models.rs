@@ -9,7 +9,7 @@ use super::catalog::{Catalog, Offer};
 use super::endpoint::{Known, UNKNOWN};
 use super::providers::{Account, Params, Providers, prefix_of};
 use super::{Context, has, hints, numbered, without_empty};
-use crate::import::Outcome;
+use crate::import::ImportOutcome;
 use tidegate_spec::catalog::model_of;
 use tidegate_spec::document::Node;
 
@@ -56,7 +56,7 @@ impl Models {
         for node in list {
             let added = Deployment::of(cx, node).and_then(|one| one.add_to(&mut models, &mut owners, providers, &mut catalog));
             if let Err(reason) = added {
-                cx.source.note(node, Outcome::Todo, format!("this deployment of `{}` is left out: {reason}", name_of(node)));
+                cx.source.note(node, ImportOutcome::Todo, format!("this deployment of `{}` is left out: {reason}", name_of(node)));
             }
         }
         models.choose_slugs(owners.into_keys().collect());
@@ -64,7 +64,7 @@ impl Models {
             if let Some(group) = models.groups.get(name_of(node)).filter(|_| !is_alias(name_of(node))) {
                 cx.source.note(
                     node,
-                    Outcome::Todo,
+                    ImportOutcome::Todo,
                     format!("a model name cannot have a space or `@`: clients must ask for `{}`", group.slug),
                 );
             }
@@ -170,7 +170,7 @@ impl<'c, 'a> Deployment<'c, 'a> {
     ) -> Result<(), String> {
         let source = self.cx.source;
         let default_parameters = self.default_parameters().unwrap_or_else(|problem| {
-            self.note(Outcome::Todo, &format!("has default parameters that were left out: {problem}"));
+            self.note(ImportOutcome::Todo, &format!("has default parameters that were left out: {problem}"));
             json!({})
         });
         let mut accounts = self.params.accounts()?;
@@ -189,7 +189,7 @@ impl<'c, 'a> Deployment<'c, 'a> {
             served.retain(|(_, name, _)| *owners.entry(name.clone()).or_insert(self.name) == self.name);
             let message =
                 format!("`{}` became the {} models of the catalog that match it; other names are rejected", self.name, served.len());
-            source.note(self.node, Outcome::Changed, message);
+            source.note(self.node, ImportOutcome::Changed, message);
         }
         let mut endpoints = Vec::new();
         for (account, name, known) in served {
@@ -216,7 +216,10 @@ impl<'c, 'a> Deployment<'c, 'a> {
             let new = || Group { output_modalities, default_parameters: defaults.clone(), ..Group::default() };
             let group = models.groups.entry(name).or_insert_with(new);
             if group.default_parameters != default_parameters && !(self.name.contains('*') && defaults != default_parameters) {
-                self.note(Outcome::Changed, "has default parameters that do not apply: a chat model has those of its first deployment");
+                self.note(
+                    ImportOutcome::Changed,
+                    "has default parameters that do not apply: a chat model has those of its first deployment",
+                );
             }
             let siblings = group.endpoints.iter().filter(|other| other["provider"] == *provider).count();
             if siblings > 0 {
@@ -272,7 +275,7 @@ impl<'c, 'a> Deployment<'c, 'a> {
         self.params.take(key).or(of_info)
     }
 
-    pub(super) fn note(&self, outcome: Outcome, text: &str) {
+    pub(super) fn note(&self, outcome: ImportOutcome, text: &str) {
         self.cx.source.note(self.node, outcome, format!("`{}` {text}", self.name));
     }
 }

@@ -8,7 +8,7 @@ use tidegate_catalog::Listings;
 use tidegate_wire_core::ProviderCatalog;
 
 use super::{Context, REFERENCE, free_slug, has, validate, without_empty};
-use crate::import::Outcome;
+use crate::import::ImportOutcome;
 use tidegate_spec::document::Node;
 use tidegate_spec::resource::provider::cloud::{AZURE, BEDROCK, FOUNDRY, MANTLE, VERTEX};
 
@@ -106,7 +106,7 @@ impl<'c, 'a> Params<'c, 'a> {
             return self.cx.text(node).map(Some);
         }
         let Some((name, value)) = variables.iter().find_map(|name| Some((name, self.cx.variable(name)?))) else { return Ok(None) };
-        self.cx.source.note(self.own, Outcome::Changed, format!("`{key}` was read from the variable {name}, and is now fixed"));
+        self.cx.source.note(self.own, ImportOutcome::Changed, format!("`{key}` was read from the variable {name}, and is now fixed"));
         Ok(Some(value))
     }
 
@@ -232,7 +232,7 @@ impl<'c, 'a> Params<'c, 'a> {
         } else {
             self.cx.source.note(
                 self.own,
-                Outcome::Todo,
+                ImportOutcome::Todo,
                 "no AWS credentials are given, so `aws-web-identity` is assumed: see docs/guides/clouds.md",
             );
         }
@@ -256,7 +256,7 @@ impl<'c, 'a> Params<'c, 'a> {
         let Some(key) = self.take("vertex_credentials") else {
             self.cx.source.note(
                 self.own,
-                Outcome::Todo,
+                ImportOutcome::Todo,
                 "no Google credentials are given, so `google-metadata` is assumed: see docs/guides/clouds.md",
             );
             settings["identity"] = json!({ "type": "google-metadata" });
@@ -267,7 +267,7 @@ impl<'c, 'a> Params<'c, 'a> {
         if path.is_none() && self.cx.text(key).is_err() && key.text().is_some_and(|text| text.starts_with(REFERENCE)) {
             self.cx.source.note(
                 key,
-                Outcome::Changed,
+                ImportOutcome::Changed,
                 "the variable of `vertex_credentials` must hold the key's JSON; for a path, write `file:PATH`",
             );
         }

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::limits::Limits;
+use super::limits::ImportedLimits;
 use super::models::Models;
 use super::{Context, ROUTER, hints};
-use crate::import::Outcome;
+use crate::import::ImportOutcome;
 use tidegate_spec::document::Node;
 
 /// The section `defaults`. Gives the models their aliases and fallbacks.
@@ -19,7 +19,7 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
             Some("cost-based-routing") => "price",
             _ => "balanced",
         };
-        cx.source.note(node, Outcome::Changed, format!("`routing_strategy` became the mode `{mode}`; see docs/guides/routing.md"));
+        cx.source.note(node, ImportOutcome::Changed, format!("`routing_strategy` became the mode `{mode}`; see docs/guides/routing.md"));
         defaults["mode"] = mode.into();
     }
     // LiteLLM counts retries per model, and Tidegate attempts per request.
@@ -32,14 +32,18 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
     if let Some(node) = retries {
         cx.source.note(
             node,
-            Outcome::Changed,
+            ImportOutcome::Changed,
             format!("`num_retries` became `max_attempts: {attempts}`, with the first attempt and fallbacks"),
         );
     }
     let timeout = cx.setting(ROUTER, "timeout").or_else(|| cx.setting(ROUTER, "request_timeout"));
     if let Some((node, seconds)) = timeout.zip(cx.or_note(timeout, Context::number)) {
         let deadline = format!("{}s", seconds.ceil().clamp(1.0, 86_400.0));
-        cx.source.note(node, Outcome::Changed, format!("the timeout became `deadline: {deadline}`, for all attempts and the whole stream"));
+        cx.source.note(
+            node,
+            ImportOutcome::Changed,
+            format!("the timeout became `deadline: {deadline}`, for all attempts and the whole stream"),
+        );
         defaults["deadline"] = deadline.into();
     }
     let cache = cx.setting(ROUTER, "cache");
@@ -48,11 +52,11 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
         let is_opt_in = parameter("mode").and_then(Node::text) == Some("default_off");
         let is_unused = parameter("supported_call_types").is_some_and(|types| types.items().is_empty());
         if is_opt_in || is_unused {
-            cx.source.note(node, Outcome::Changed, "responses are cached only for requests with `X-OpenRouter-Cache: true`");
+            cx.source.note(node, ImportOutcome::Changed, "responses are cached only for requests with `X-OpenRouter-Cache: true`");
         } else {
             cx.source.note(
                 node,
-                Outcome::Changed,
+                ImportOutcome::Changed,
                 "`cache` became `cache: always`, which matches exactly and is not shared between tenants",
             );
             defaults["rules"]["cache"] = "always".into();
@@ -61,27 +65,27 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
     if let Some(node) = cx.setting(&["general_settings"], "completion_model") {
         match cx.text(node).ok().and_then(|name| models.slug(name)) {
             Some(slug) => defaults["model"] = slug.into(),
-            None => cx.source.note(node, Outcome::Dropped, "`completion_model` is not an imported model"),
+            None => cx.source.note(node, ImportOutcome::Dropped, "`completion_model` is not an imported model"),
         }
     }
     defaults
 }
 
 /// The budget of the whole proxy.
-pub(super) fn global_limits(cx: &Context<'_>) -> Limits {
-    let mut limits = Limits::default();
+pub(super) fn global_limits(cx: &Context<'_>) -> ImportedLimits {
+    let mut limits = ImportedLimits::default();
     let Some(node) = cx.setting(ROUTER, "max_budget") else { return limits };
     let duration = cx.setting(ROUTER, "budget_duration").map(|node| cx.text(node)).transpose();
     let added = duration.and_then(|duration| Ok((cx.number(node)?, duration))).and_then(|(amount, duration)| {
         // 0 is LiteLLM's default, and means no budget.
         if amount > 0.0 {
             limits.add_row(&json!({ "max_budget": amount, "budget_duration": duration }), None, 0.0)?;
-            cx.source.note(node, Outcome::Changed, "`max_budget` limits the organization `litellm` only, and starts from 0");
+            cx.source.note(node, ImportOutcome::Changed, "`max_budget` limits the organization `litellm` only, and starts from 0");
         }
         Ok(())
     });
     if let Err(problem) = added {
-        cx.source.note(node, Outcome::Todo, format!("`max_budget` is not enforced: {problem}"));
+        cx.source.note(node, ImportOutcome::Todo, format!("`max_budget` is not enforced: {problem}"));
     }
     limits
 }
@@ -108,7 +112,7 @@ fn aliases(cx: &Context<'_>, models: &mut Models) {
             cx.source.take(map, &entry.key);
             let name = entry.node.get("model").unwrap_or(&entry.node).text().unwrap_or_default();
             if let Err(reason) = models.add_alias(&entry.key, name) {
-                cx.source.note(&entry.node, Outcome::Todo, format!("the alias `{}` is left out: {reason}", entry.key));
+                cx.source.note(&entry.node, ImportOutcome::Todo, format!("the alias `{}` is left out: {reason}", entry.key));
             }
         }
         cx.source.drop_rest(map, hints::of);
@@ -125,7 +129,7 @@ fn fallbacks(cx: &Context<'_>, models: &mut Models) {
         let name = node.text().unwrap_or_default();
         let slug = models.slug(name).filter(|slug| is_chat(slug));
         if slug.is_none() {
-            cx.source.note(node, Outcome::Dropped, format!("the fallback `{name}` is not an imported chat model"));
+            cx.source.note(node, ImportOutcome::Dropped, format!("the fallback `{name}` is not an imported chat model"));
         }
         slug.map(str::to_owned)
     };
@@ -133,14 +137,18 @@ fn fallbacks(cx: &Context<'_>, models: &mut Models) {
     let mut own: Vec<(String, Vec<String>)> = Vec::new();
     for item in list("fallbacks") {
         if item.entries().is_empty() || item.entries().iter().any(|entry| entry.node.text().is_some()) {
-            cx.source.note(item, Outcome::Dropped, "a fallback is not of the form `MODEL: [OTHER, …]`");
+            cx.source.note(item, ImportOutcome::Dropped, "a fallback is not of the form `MODEL: [OTHER, …]`");
         }
         for entry in item.entries() {
             let chain = entry.node.items().iter().filter_map(slug_of).collect();
             match models.slug(&entry.key).filter(|slug| is_chat(slug)) {
                 Some(slug) => own.push((slug.to_owned(), chain)),
                 None if &*entry.key == "*" => usual = chain,
-                None => cx.source.note(item, Outcome::Dropped, format!("`{}` has fallbacks, and is not an imported chat model", entry.key)),
+                None => cx.source.note(
+                    item,
+                    ImportOutcome::Dropped,
+                    format!("`{}` has fallbacks, and is not an imported chat model", entry.key),
+                ),
             }
         }
     }

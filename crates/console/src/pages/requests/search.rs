@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use maud::{Markup, html};
 use serde_json::Value;
-use tidegate_admin::read::{Outcome, RequestKind, RequestQuery};
+use tidegate_admin::read::{RequestKind, RequestOutcome, RequestQuery};
 use tidegate_admin::{AdminError, Result};
 use tidegate_identity::PersonId;
 use tidegate_ledger::UnixMillis;
@@ -48,7 +48,7 @@ pub(super) async fn query(cx: &Context<'_>, catalog: &Catalog) -> Result<Request
         kind: cx.query.choice("kind", &RequestKind::ALL.map(|(kind, name)| choice(name, "", kind)))?.map(|kind| kind.value),
         outcome: cx
             .query
-            .choice("outcome", &Outcome::ALL.map(|outcome| choice(outcome.as_str(), "", outcome)))?
+            .choice("outcome", &RequestOutcome::ALL.map(|outcome| choice(outcome.as_str(), "", outcome)))?
             .map(|outcome| outcome.value),
         since_ms,
         until_ms,
@@ -119,7 +119,7 @@ pub(super) fn form(cx: &Context<'_>, catalog: &Catalog, query: &RequestQuery) ->
         datalist #models { @for slug in catalog.models.keys() { option value=(slug) {} } }
         @if let Some(key) = cx.query.get("key") { input type="hidden" name="key" value=(key); span.tag { "key " (key) } }
         (ui::select("kind", "Kind", RequestKind::ALL.map(|(_, name)| (name, name)), cx.query.get("kind")))
-        (ui::select("outcome", "Outcome", Outcome::ALL.map(|outcome| (outcome.as_str(), outcome.as_str())), cx.query.get("outcome")))
+        (ui::select("outcome", "Outcome", RequestOutcome::ALL.map(|outcome| (outcome.as_str(), outcome.as_str())), cx.query.get("outcome")))
         (ui::select("provider", "Provider", providers, cx.query.get("provider")))
         @if regions.len() > 1 { (ui::select("region", "Region", regions.iter().map(|region| (&**region, &**region)), cx.query.get("region"))) }
         @for (name, label, at) in times {

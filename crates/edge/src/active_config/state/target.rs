@@ -11,7 +11,7 @@ use tidegate_wire::{Call, Dialect, Quirks};
 use super::provider::Provider;
 use super::texts::Texts;
 use crate::active_config::sample::Sample;
-use crate::capacity::Limits;
+use crate::capacity::LearnedLimits;
 use crate::config::{EndpointConfig, Prior};
 use crate::metrics::{EndpointMetrics, Metrics};
 
@@ -25,7 +25,7 @@ pub(crate) struct Target {
     /// The path of the first request, and its URI under the provider's base. Nearly all requests have the same path.
     pub(crate) usual_uri: OnceLock<(String, Uri)>,
     /// Set if an account here is in a pool, or has ever been throttled.
-    pub(crate) limits: OnceLock<Box<Limits>>,
+    pub(crate) limits: OnceLock<Box<LearnedLimits>>,
     pub(crate) model: Arc<str>,
     pub(crate) name: Arc<str>,
     pub(crate) prices: PriceTable,

@@ -41,8 +41,8 @@ const PROBE_DELAY: Duration = Duration::from_secs(5);
 #[cfg(test)]
 mod tests {
     use tidegate_routing::{
-        AttemptEnd, BreakerState, CredentialSpec, EndpointIndex, EndpointSpec, Health, Intent, ModelIndex, ModelSpec, Next, Outcome, Plan,
-        ProviderSpec, Snapshot, SnapshotSpec,
+        AttemptEnd, AttemptOutcome, BreakerState, CredentialSpec, EndpointIndex, EndpointSpec, Health, Intent, ModelIndex, ModelSpec, Next,
+        Plan, ProviderSpec, Snapshot, SnapshotSpec,
     };
 
     use super::*;
@@ -58,7 +58,7 @@ mod tests {
         let mut plan = Plan::new(snapshot, intent).expect("an endpoint");
         let Next::Attempt(attempt) = plan.next(snapshot, health, now) else { return false };
         let end = if works { AttemptEnd::Success } else { AttemptEnd::Server(500) };
-        plan.ended(snapshot, health, &attempt, &Outcome::new(end, Duration::from_millis(100)), now);
+        plan.ended(snapshot, health, &attempt, &AttemptOutcome::new(end, Duration::from_millis(100)), now);
         true
     }
 

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use prometheus::Registry;
 use tidegate_proto::v1::{ProbeToken, Verdict, ViewCell};
-use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, Intent, Next, ObservedState, Outcome, Plan, Preferences};
+use tidegate_routing::{AttemptEnd, AttemptOutcome, EndpointId, EndpointIndex, Intent, Next, ObservedState, Plan, Preferences};
 use tidegate_runtime::ops::Readiness;
 
 use super::*;
@@ -34,7 +34,7 @@ fn request(state: &RoutingState, endpoint: usize, end: AttemptEnd, now: Timestam
     intent.preferences = Arc::new(Preferences { only: vec![vec![tag.to_string()]], ..Preferences::default() });
     let mut plan = Plan::new(&state.snapshot, intent).unwrap();
     let Next::Attempt(attempt) = plan.next(&state.snapshot, &state.health, now) else { return false };
-    plan.ended(&state.snapshot, &state.health, &attempt, &Outcome::new(end, Duration::from_millis(20)), now);
+    plan.ended(&state.snapshot, &state.health, &attempt, &AttemptOutcome::new(end, Duration::from_millis(20)), now);
     true
 }
 

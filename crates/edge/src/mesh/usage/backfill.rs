@@ -14,7 +14,7 @@ use super::{UPLOAD_TIMEOUT, upload};
 use crate::shared::Shared;
 use crate::spend::mesh_totals::MeshTotals;
 
-pub(super) type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+pub(super) type BackfillResult<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Sends acknowledged batches again that the cluster does not have, once for each cluster that this edge follows.
 pub(crate) async fn resend_after_restore(shared: Arc<Shared>, stop: Shutdown) {
@@ -40,7 +40,7 @@ pub(crate) async fn resend_after_restore(shared: Arc<Shared>, stop: Shutdown) {
     }
 }
 
-async fn resend(totals: &MeshTotals) -> Outcome {
+async fn resend(totals: &MeshTotals) -> BackfillResult {
     // The outbox is read only when a control node responds.
     stored(totals, Vec::new()).await?;
     let unsent = Arc::clone(totals.unsent());

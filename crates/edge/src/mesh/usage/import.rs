@@ -17,7 +17,7 @@ use tidegate_proto::v1::{UsageBatch, UsageRows, UsageSequences};
 use tidegate_runtime::Shutdown;
 use tokio::time::{Instant, sleep};
 
-use super::backfill::{Outcome, stored, upload_all};
+use super::backfill::{BackfillResult, stored, upload_all};
 use crate::shared::Shared;
 use crate::spend::mesh_totals::MeshTotals;
 
@@ -65,7 +65,7 @@ impl Importer<'_> {
     }
 
     /// Returns the pause before the next round.
-    async fn round(&self) -> Outcome<Duration> {
+    async fn round(&self) -> BackfillResult<Duration> {
         let unsent = self.totals.unsent();
         let began = Instant::now();
         let originals = self.region.originals().await?;
@@ -101,7 +101,7 @@ impl Importer<'_> {
     }
 
     /// Memory is bounded by one batch and one period of one owner.
-    async fn import(&self, originals: &Originals, region: Option<Arc<str>>) -> Outcome {
+    async fn import(&self, originals: &Originals, region: Option<Arc<str>>) -> BackfillResult {
         let now_ms = self.shared.clock.unix_millis();
         let kept = self.shared.config.ledger.retention();
         // The clock of another edge may be in the next period already.
@@ -135,7 +135,7 @@ impl Importer<'_> {
     }
 
     /// Returns the number of batches.
-    async fn send(&self, rows: &[Row], source: &Bytes, sequence: u64) -> Outcome<u64> {
+    async fn send(&self, rows: &[Row], source: &Bytes, sequence: u64) -> BackfillResult<u64> {
         let batches = batches_of(rows, source, sequence, |imported| UsageRows { imported, ..UsageRows::default() })?;
         let mut failures = 0;
         while let Err(status) = upload_all(self.totals, &batches).await {

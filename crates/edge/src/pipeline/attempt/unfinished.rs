@@ -16,26 +16,26 @@ use crate::context::{Billed, Remainder, RequestContext};
 use crate::health::failure::AttemptFailure;
 use crate::net::upstream::ResponseBody;
 
-type Outcome = Result<Found, Box<AttemptFailure>>;
+type AttemptResult = Result<Found, Box<AttemptFailure>>;
 
 /// The sending of an attempt, up to its first token.
 pub(crate) struct Exchange {
     /// `None` once it has ended.
-    work: Option<BoxFuture<'static, Outcome>>,
+    work: Option<BoxFuture<'static, AttemptResult>>,
     context: Arc<RequestContext>,
     attempt: AttemptPlan,
 }
 
 impl Exchange {
-    pub(super) fn new(context: Arc<RequestContext>, attempt: AttemptPlan, work: BoxFuture<'static, Outcome>) -> Self {
+    pub(super) fn new(context: Arc<RequestContext>, attempt: AttemptPlan, work: BoxFuture<'static, AttemptResult>) -> Self {
         Self { work: Some(work), context, attempt }
     }
 }
 
 impl Future for Exchange {
-    type Output = Outcome;
+    type Output = AttemptResult;
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Outcome> {
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<AttemptResult> {
         let Some(work) = &mut self.work else { return Poll::Pending };
         prefetch(&**work);
         let outcome = ready!(work.as_mut().poll(context));
@@ -53,7 +53,7 @@ impl Drop for Exchange {
     }
 }
 
-async fn read_response(work: BoxFuture<'static, Outcome>) -> Billed {
+async fn read_response(work: BoxFuture<'static, AttemptResult>) -> Billed {
     match work.await.map(|found| found.response) {
         Ok(UpstreamResponse::Complete(complete)) => Billed::Whole(complete.0.facts().clone()),
         Ok(UpstreamResponse::Stream(stream)) => read_stream(stream.body, stream.reader, stream.finished).await,

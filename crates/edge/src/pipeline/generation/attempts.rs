@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http::HeaderValue;
-use tidegate_routing::{AttemptEnd, AttemptPlan, BlockReason, BreakerState, FailureClass, Next, Outcome, Phase, Timestamp};
+use tidegate_routing::{AttemptEnd, AttemptOutcome, AttemptPlan, BlockReason, BreakerState, FailureClass, Next, Phase, Timestamp};
 use tidegate_runtime::telemetry::TraceContext;
 use tidegate_wire::{Api, Change};
 
@@ -172,14 +172,14 @@ impl Generation {
         }
         let other = self.other_attempt.take().map(|other| *other);
         let Some(mut current) = std::mem::replace(&mut self.current, other) else { return };
-        let outcome = Outcome {
+        let outcome = AttemptOutcome {
             first_token: current.first_token.map(|at| at - current.sent).filter(|_| self.context.streamed),
             prompt_tokens: self.admission.prompt_tokens,
             output_tokens: details.output_tokens,
             retry_after: details.retry_after,
             rate: details.rate,
             has_worked: details.has_worked,
-            ..Outcome::new(end, now - current.sent)
+            ..AttemptOutcome::new(end, now - current.sent)
         };
         let known = self.context.state.health.block_reason(current.plan.credential);
         if let Some(plan) = &mut self.plan {

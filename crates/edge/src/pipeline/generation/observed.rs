@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidegate_ledger::Ending;
-use tidegate_quality::{Outcome, Variant};
+use tidegate_quality::{TurnOutcome, Variant};
 use tidegate_routing::{AttemptEnd, Intent, Timestamp};
 use tidegate_runtime::telemetry::FinishedSpan;
 use tidegate_wire::{Facts, FinishReason, ToolCalls};
@@ -59,7 +59,7 @@ type StartCopy = fn(&Arc<Worker>, &Arc<RequestContext>, Enrollment, Ended, bool)
 
 /// How a request of shadow traffic has ended.
 pub(crate) struct Ended {
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: TurnOutcome,
     pub(crate) recording: Option<Arc<Recording>>,
     /// It has reached its limit.
     pub(crate) is_cut: bool,
@@ -240,7 +240,7 @@ impl Generation {
         })
     }
 
-    fn outcome(&self, enrollment: Option<&Enrollment>, end: End, facts: &Facts, bill: &Bill, now: Timestamp) -> Outcome {
+    fn outcome(&self, enrollment: Option<&Enrollment>, end: End, facts: &Facts, bill: &Bill, now: Timestamp) -> TurnOutcome {
         let state = &self.context.state;
         let served_at = self.attempts.last().map(|note| note.plan.endpoint);
         let is_fallback = enrollment.zip(served_at).is_some_and(|(enrollment, endpoint)| !enrollment.is_own(endpoint, state));
@@ -249,7 +249,7 @@ impl Generation {
         let has_failed =
             if end.ending == Ending::Cancelled { self.times.first_response_at.is_none() } else { end.ending != Ending::Completed };
         let since_sent = |at: Option<Timestamp>| -> Option<Duration> { Some(at? - self.times.sent?) };
-        Outcome {
+        TurnOutcome {
             cost: bill.charge.total.approximate_usd(),
             is_error: has_failed || is_fallback || is_withheld,
             latency: since_sent((end.ending == Ending::Completed).then_some(now)),

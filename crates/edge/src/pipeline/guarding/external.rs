@@ -61,7 +61,7 @@ async fn generic(
     direction: Direction,
 ) -> Result<Vec<(usize, String)>, String> {
     #[derive(Deserialize)]
-    struct Verdict<'a> {
+    struct ServiceResponse<'a> {
         action: String,
         blocked_reason: Option<String>,
         #[serde(borrow)]
@@ -92,7 +92,7 @@ async fn generic(
     json.close_object();
     let path = format!("{}{GENERIC_PATH}", origin.base_path.trim_end_matches(GENERIC_PATH));
     let verdict = inquiry.body(origin, &path, Some(body.into())).await?;
-    let verdict: Verdict<'_> = tidegate_json::from_slice(&verdict).map_err(|_| "its response has no `action`")?;
+    let verdict: ServiceResponse<'_> = tidegate_json::from_slice(&verdict).map_err(|_| "its response has no `action`")?;
     let edits = match (&*verdict.action, verdict.texts.map(|texts| Checked::alone(texts.get()))) {
         ("NONE" | "GUARDRAIL_INTERVENED", None) => return Ok(Vec::new()),
         ("NONE" | "GUARDRAIL_INTERVENED", Some(texts)) if texts.items().count() == passages.iter().len() => {

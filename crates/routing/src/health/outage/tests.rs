@@ -1,7 +1,7 @@
 use super::*;
 use crate::testing::{World, endpoint, outcome};
 use crate::{
-    Abandoned, AttemptEnd, AttemptPlan, BreakerState, Check, Intent, ModelIndex, Needs, Outcome, Plan, Preferences, Progress,
+    Abandoned, AttemptEnd, AttemptOutcome, AttemptPlan, BreakerState, Check, Intent, ModelIndex, Needs, Plan, Preferences, Progress,
     ReasoningEffort,
 };
 
@@ -322,7 +322,7 @@ fn a_request_that_may_be_long_fails_over_at_half_of_its_time_only_from_a_failing
             let (mut plan, attempt) = start(&world, Intent { needs: whole, ..intent(&world, 0, 1) });
             let elapsed = Duration::from_secs(usual_seconds);
             world.pass(elapsed);
-            plan.ended(&world.snapshot, &world.health, &attempt, &Outcome::new(AttemptEnd::Success, elapsed), world.now);
+            plan.ended(&world.snapshot, &world.health, &attempt, &AttemptOutcome::new(AttemptEnd::Success, elapsed), world.now);
         }
         world.health.cell(world.index("a/0")).unwrap().with(|state| state.failing = failing);
         let (mut plan, attempt) = start(&world, Intent { needs: whole, ..intent(&world, 0, 1) });
@@ -403,7 +403,13 @@ fn shortened_timeouts_and_time_in_the_own_queue_are_no_evidence() {
         assert!(matches!(check(&world, &mut queued, Progress::Queued), Check::Wait(_)));
         queued.0.dispatched(&queued.1, world.now);
         assert!(matches!(check(&world, &mut queued, Progress::Waiting), Check::Wait(_)));
-        queued.0.ended(&world.snapshot, &world.health, &queued.1, &Outcome { end: AttemptEnd::Cancelled, ..outcome(FAILS) }, world.now);
+        queued.0.ended(
+            &world.snapshot,
+            &world.health,
+            &queued.1,
+            &AttemptOutcome { end: AttemptEnd::Cancelled, ..outcome(FAILS) },
+            world.now,
+        );
     }
     assert_eq!((world.health.breaker(world.index("a/0"), world.now), goes_to_a(&world, 0, 1)), (BreakerState::Closed, true));
 }

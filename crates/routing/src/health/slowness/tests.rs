@@ -7,7 +7,7 @@ use fastrand::Rng;
 
 use super::*;
 use crate::testing::{World, endpoint};
-use crate::{Affinity, AttemptEnd, AttemptPlan, EndpointSpec, Intent, Outcome, Placement, Plan};
+use crate::{Affinity, AttemptEnd, AttemptOutcome, AttemptPlan, EndpointSpec, Intent, Placement, Plan};
 
 #[derive(Clone, Copy)]
 struct Scenario {
@@ -54,7 +54,7 @@ impl Scenario {
         let mut slow = SlowEndpoints::default();
         let mut rng = Rng::with_seed(seed);
         let mut run = Run { requests: Vec::new(), slow: Vec::new() };
-        let mut running: Vec<(Plan, AttemptPlan, Outcome)> = Vec::new();
+        let mut running: Vec<(Plan, AttemptPlan, AttemptOutcome)> = Vec::new();
         for tick in -1_000..750_i64 {
             let second = tick.div_euclid(5);
             world.pass(Duration::from_millis(200));
@@ -78,11 +78,11 @@ impl Scenario {
             let is_alpha = world.name(attempt.endpoint).starts_with("alpha");
             let (first_token, output) = (self.times)(is_alpha, second);
             let [first_token, output] = [first_token, output].map(|mean| Duration::from_secs_f64(mean * (0.8 + 0.4 * rng.f64())));
-            let outcome = Outcome {
+            let outcome = AttemptOutcome {
                 first_token: self.streamed.then_some(first_token),
                 prompt_tokens: 100,
                 output_tokens: Some(100),
-                ..Outcome::new(AttemptEnd::Success, first_token + output)
+                ..AttemptOutcome::new(AttemptEnd::Success, first_token + output)
             };
             run.requests.push((second, is_alpha));
             running.push((plan, attempt, outcome));

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::time::Duration;
 
-use tidegate_routing::{AttemptEnd, Outcome, Plan, Timestamp};
+use tidegate_routing::{AttemptEnd, AttemptOutcome, Plan, Timestamp};
 
 use super::providers::{ALPHA, Behavior, Fault, Providers};
 use super::workload::{DEADLINE, EDGES_PER_REGION, END, FAULT, MENDED, Request, SPEED};
@@ -29,7 +29,7 @@ pub(super) trait Gateway {
     /// When to check again; `None` abandons the attempt. `last_chunk` is `None` before the first token.
     fn check(&mut self, id: usize, last_chunk: Option<Timestamp>, now: Timestamp) -> Option<Duration>;
 
-    fn ended(&mut self, id: usize, outcome: &Outcome, now: Timestamp);
+    fn ended(&mut self, id: usize, outcome: &AttemptOutcome, now: Timestamp);
 }
 
 /// Sums over the requests that arrive from the start of the fault on.
@@ -203,11 +203,11 @@ impl Run<'_> {
     fn end(&mut self, id: usize, attempt: Attempt, end: AttemptEnd, now: Timestamp) {
         let request = self.requests[id];
         let behavior = attempt.behavior;
-        let outcome = Outcome {
+        let outcome = AttemptOutcome {
             first_token: attempt.is_streaming.then(|| Duration::from_secs_f64(behavior.first_token)),
             prompt_tokens: request.prompt_tokens,
             output_tokens: (end == AttemptEnd::Success).then_some(request.output_tokens + (request.thinking * SPEED) as u32),
-            ..Outcome::new(end, now - attempt.started)
+            ..AttemptOutcome::new(end, now - attempt.started)
         };
         self.attempts[id] = None;
         self.gateway.ended(id, &outcome, now);

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use fastrand::Rng;
-use tidegate_routing::{AttemptEnd, Outcome, Timestamp};
+use tidegate_routing::{AttemptEnd, AttemptOutcome, Timestamp};
 
 use super::clients::{Gateway, seconds};
 use super::providers::PROVIDERS;
@@ -95,7 +95,7 @@ impl Gateway for Envoy {
         (!routed.is_timed_out).then_some(left)
     }
 
-    fn ended(&mut self, id: usize, outcome: &Outcome, now: Timestamp) {
+    fn ended(&mut self, id: usize, outcome: &AttemptOutcome, now: Timestamp) {
         let routed = &self.requests[&id];
         self.hosts[routed.edge][routed.tried[routed.tried.len() - 1]].active -= 1;
         match outcome.end {

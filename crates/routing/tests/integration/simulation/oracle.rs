@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use tidegate_routing::{Health, Intent, Next, Outcome, Plan, Preferences, Settings, Snapshot, Timestamp};
+use tidegate_routing::{AttemptOutcome, Health, Intent, Next, Plan, Preferences, Settings, Snapshot, Timestamp};
 
 use super::clients::{Gateway, seconds};
 use super::providers::{Fault, PROVIDERS};
@@ -45,7 +45,7 @@ impl Gateway for Oracle {
         Some(NEVER)
     }
 
-    fn ended(&mut self, _id: usize, _outcome: &Outcome, _now: Timestamp) {}
+    fn ended(&mut self, _id: usize, _outcome: &AttemptOutcome, _now: Timestamp) {}
 }
 
 const NEVER: Duration = Duration::from_secs(2 * DEADLINE as u64);

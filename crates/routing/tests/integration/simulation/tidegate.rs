@@ -7,8 +7,8 @@ use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
 use tidegate_routing::{
-    Affinity, AttemptEnd, AttemptPlan, Check, CredentialSpec, EndpointIndex, EndpointSpec, FailureRate, FailureRates, Health, Intent,
-    Judge, ModelIndex, ModelSpec, Needs, Next, Observer, Outcome, Placement, Plan, Price, Progress, ProviderIndex, ProviderSpec,
+    Affinity, AttemptEnd, AttemptOutcome, AttemptPlan, Check, CredentialSpec, EndpointIndex, EndpointSpec, FailureRate, FailureRates,
+    Health, Intent, Judge, ModelIndex, ModelSpec, Needs, Next, Observer, Placement, Plan, Price, Progress, ProviderIndex, ProviderSpec,
     RegionOutages, SelfTest, SelfVerdict, Settings, Sight, SlowEndpoints, Snapshot, SnapshotSpec, Tally, Timestamp, UpTime, UptimeWindow,
     pool_id,
 };
@@ -256,7 +256,7 @@ impl Gateway for Tidegate<'_> {
         }
     }
 
-    fn ended(&mut self, id: usize, outcome: &Outcome, now: Timestamp) {
+    fn ended(&mut self, id: usize, outcome: &AttemptOutcome, now: Timestamp) {
         let Some(Running { request, plan, attempt: Some(attempt) }) = self.running.get_mut(&id) else { return };
         let edge = &mut self.edges[request.edge];
         plan.ended(&self.snapshot, &edge.health, attempt, outcome, now);

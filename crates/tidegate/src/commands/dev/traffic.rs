@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidegate_console::demo::TENANTS;
 use tidegate_runtime::Tasks;
-use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
+use tidegate_runtime::http_client::{ClientLimits, HttpClient, Transport};
 
 /// Demo requests to the address that callers use, at a steady pace.
 pub(super) struct Traffic(Tasks);
@@ -105,7 +105,7 @@ async fn one(client: &HttpClient, edge: SocketAddr, Call { key, app, model, has_
 }
 
 /// The timeout is the edge's default deadline, so that the edge decides when a stalled provider has failed.
-const LIMITS: Limits = Limits { timeout: Duration::from_secs(600), max_response_bytes: 1 << 20 };
+const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(600), max_response_bytes: 1 << 20 };
 /// Most demo requests at the same time: slow responses must not pile up.
 const MOST_AT_ONCE: usize = 48;
 /// Requests per second: enough to keep the state of most endpoints known.

@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, header};
 use serde_json::{Value, json};
-use tidegate_runtime::http_client::Limits;
+use tidegate_runtime::http_client::ClientLimits;
 
 use super::Cluster;
 use crate::blocking_client::BlockingClient;
@@ -39,7 +39,7 @@ impl ApiServer {
     /// The server that the arguments name, or that of the pod's own cluster. `timeout` is for each call.
     pub(super) fn of(cluster: &Cluster, timeout: Duration) -> anyhow::Result<ApiServer> {
         let namespace = cluster.namespace.clone();
-        let limits = Limits { timeout, max_response_bytes: MAX_RESPONSE_BYTES };
+        let limits = ClientLimits { timeout, max_response_bytes: MAX_RESPONSE_BYTES };
         if let Some(url) = &cluster.api {
             return Ok(ApiServer { client: BlockingClient::new(url, None, limits)?, token: None, namespace });
         }

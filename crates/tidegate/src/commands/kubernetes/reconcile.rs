@@ -95,14 +95,14 @@ struct Reconciler<'a> {
     server: ApiServer,
     keys: KeyIssuer<'a>,
     /// The digest of the inputs that were tried last, and what came of it.
-    last: Option<(blake3::Hash, Outcome)>,
+    last: Option<(blake3::Hash, ReconcileOutcome)>,
     /// The last problem that was logged.
     logged: String,
     applied: Condition,
     accepted: Condition,
 }
 
-enum Outcome {
+enum ReconcileOutcome {
     Applied,
     /// The cause may be outside of the inputs, such as a feature level or a permission, so they are tried again.
     Rejected {
@@ -126,22 +126,22 @@ impl<'a> Reconciler<'a> {
             Err(error) => {
                 // What is applied stays so while the API server is away.
                 let reason = self.log(&error, output);
-                if !matches!(self.last, Some((_, Outcome::Applied))) {
+                if !matches!(self.last, Some((_, ReconcileOutcome::Applied))) {
                     self.applied.unmet(reason);
                 }
                 return;
             }
         };
         match &self.last {
-            Some((tried, Outcome::Applied)) if *tried == digest => return,
-            Some((tried, Outcome::Rejected { retry_at })) if *tried == digest && Instant::now() < *retry_at => return,
+            Some((tried, ReconcileOutcome::Applied)) if *tried == digest => return,
+            Some((tried, ReconcileOutcome::Rejected { retry_at })) if *tried == digest && Instant::now() < *retry_at => return,
             Some(_) | None => {}
         }
         match self.apply(&environment, output) {
             Ok(()) => {
                 output.line("the configuration is applied");
                 self.logged.clear();
-                self.last = Some((digest, Outcome::Applied));
+                self.last = Some((digest, ReconcileOutcome::Applied));
                 self.applied.met();
                 self.accepted.met();
             }
@@ -152,7 +152,7 @@ impl<'a> Reconciler<'a> {
                 self.accepted.met();
             }
             Err(error) => {
-                self.last = Some((digest, Outcome::Rejected { retry_at: Instant::now() + RETRY }));
+                self.last = Some((digest, ReconcileOutcome::Rejected { retry_at: Instant::now() + RETRY }));
                 let reason = self.log(&error, output);
                 self.accepted.unmet(reason);
                 self.applied.met();

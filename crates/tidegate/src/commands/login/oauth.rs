@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidegate_identity::{Authorization, Metadata, Pkce, SecretIn, is_confidential};
-use tidegate_runtime::http_client::{Limits, Transport};
+use tidegate_runtime::http_client::{ClientLimits, Transport};
 
 use super::session::{Session, Tokens};
 use crate::blocking_client::BlockingClient;
@@ -249,7 +249,7 @@ fn seconds(value: &Value) -> Option<Duration> {
 
 const NO_ENDPOINT: &str = "the identity provider publishes no such endpoint with HTTPS";
 const SECRET_HELP: &str = "If the client has a secret, set TIDEGATE_CLIENT_SECRET, or ask the operator to set `login.client_secret`";
-const LIMITS: Limits = Limits { timeout: Duration::from_secs(10), max_response_bytes: 1 << 20 };
+const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(10), max_response_bytes: 1 << 20 };
 /// RFC 8628's default polling interval, and its step for `slow_down`.
 const INTERVAL: Duration = Duration::from_secs(5);
 const LONGEST_WAIT: Duration = Duration::from_secs(30 * 60);

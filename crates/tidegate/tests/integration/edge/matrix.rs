@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 use tidegate_testkit::Caller;
-use tidegate_testkit::matrix::{CatalogEndpoint, Cell, Charge, Feature, Fleet, Outcome, Table, asks};
+use tidegate_testkit::matrix::{CatalogEndpoint, Cell, CellOutcome, Charge, Feature, Fleet, Table, asks};
 
 use super::{Edge, KEY_VARIABLE};
 
@@ -50,12 +50,12 @@ async fn one_case_of_each_kind() {
     let stage = Stage::set();
     let asks = asks();
     for (provider, model, name, wanted) in [
-        ("openai", "openai/gpt-4.1", "tools", Outcome::Served),
-        ("anthropic", "anthropic/claude-haiku-4.5", "tools", Outcome::Served),
-        ("google-ai-studio", "google/gemini-3.8-flash", "text", Outcome::Served),
-        ("anthropic", "anthropic/claude-haiku-4.5", "audio", Outcome::Refused),
-        ("anthropic", "anthropic/claude-haiku-4.5", "inference in the US", Outcome::PassedOn),
-        ("nebius", "z-ai/glm-5.3", "text", Outcome::Unknown),
+        ("openai", "openai/gpt-4.1", "tools", CellOutcome::Served),
+        ("anthropic", "anthropic/claude-haiku-4.5", "tools", CellOutcome::Served),
+        ("google-ai-studio", "google/gemini-3.8-flash", "text", CellOutcome::Served),
+        ("anthropic", "anthropic/claude-haiku-4.5", "audio", CellOutcome::Refused),
+        ("anthropic", "anthropic/claude-haiku-4.5", "inference in the US", CellOutcome::PassedOn),
+        ("nebius", "z-ai/glm-5.3", "text", CellOutcome::Unknown),
     ] {
         let ask = asks.iter().find(|ask| ask.name == name).unwrap();
         for stream in [false, true] {
@@ -101,7 +101,7 @@ async fn one_case_of_each_kind_of_charge() {
         for stream in modes(ask) {
             let mut cell = stage.cell(&CatalogEndpoint::new(provider, model), ask, stream).await;
             if cell.outcome.is_good() && !cell.invoices.iter().any(|invoice| invoice.kinds().any(|kind| kind == billed)) {
-                cell.outcome = Outcome::Withheld(format!("the invoice has no {billed}"));
+                cell.outcome = CellOutcome::Withheld(format!("the invoice has no {billed}"));
             }
             table.add(cell);
         }
