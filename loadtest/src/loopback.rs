@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn other_machines_are_refused_with_the_reason() {
+    fn other_machines_are_rejected_with_the_reason() {
         for url in ["http://192.0.2.1:80/v1", "http://0.0.0.0:8080", "https://[2001:db8::1]/v1"] {
             let error = format!("{:#}", Target::parse(url).unwrap_err());
             assert!(error.contains("not a loopback address"), "{url}: {error}");
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_url_is_refused() {
+    fn what_is_not_a_url_is_rejected() {
         for url in ["", "127.0.0.1:80", "ftp://127.0.0.1", "http://"] {
             assert!(Target::parse(url).is_err(), "{url}");
         }

@@ -86,7 +86,7 @@ fn an_open_loop_keeps_its_rate() {
 }
 
 #[test]
-fn a_dead_target_is_reported_and_a_foreign_one_refused() {
+fn a_dead_target_is_reported_and_a_foreign_one_rejected() {
     let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port");
     let mut command = Command::new(BINARY);
     command.args(["run", &format!("http://{free}/v1"), "--json", "--warm-up", "0.1", "--connections", "1", "--seconds", "0.2"]);

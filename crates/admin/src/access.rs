@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_token_is_refused_even_over_a_good_certificate() {
+    fn a_wrong_token_is_rejected_even_over_a_good_certificate() {
         let ann = Some("spiffe://mesh/region/eu/admin/ann");
         assert_eq!(caller(ann, Some("Bearer guess")).unwrap_err().status, StatusCode::UNAUTHORIZED);
     }

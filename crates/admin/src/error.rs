@@ -6,7 +6,7 @@ use http::header::RETRY_AFTER;
 use schemars::JsonSchema;
 use serde::Serialize;
 use tidegate_proto::Problem;
-use tidegate_proto::v1::{RefusalCode, Refused};
+use tidegate_proto::v1::{Rejected, RejectionCode};
 
 use crate::response::Json;
 
@@ -107,19 +107,19 @@ impl<'a> From<&'a Problem> for ProblemView<'a> {
     }
 }
 
-impl From<Refused> for AdminError {
-    fn from(refused: Refused) -> AdminError {
-        let (status, code) = match refused.code() {
-            RefusalCode::NotFound => (StatusCode::NOT_FOUND, "not_found"),
-            RefusalCode::Exists => (StatusCode::CONFLICT, "exists"),
-            RefusalCode::Conflict => (StatusCode::CONFLICT, "conflict"),
-            RefusalCode::Limit => (StatusCode::UNPROCESSABLE_ENTITY, "limit"),
-            RefusalCode::RequestReused => (StatusCode::UNPROCESSABLE_ENTITY, "request_reused"),
-            RefusalCode::StaleTerm => (StatusCode::CONFLICT, "stale_term"),
-            RefusalCode::TooOld => (StatusCode::UNPROCESSABLE_ENTITY, "too_old"),
-            RefusalCode::Malformed | RefusalCode::Unspecified => (StatusCode::BAD_REQUEST, "malformed"),
+impl From<Rejected> for AdminError {
+    fn from(rejected: Rejected) -> AdminError {
+        let (status, code) = match rejected.code() {
+            RejectionCode::NotFound => (StatusCode::NOT_FOUND, "not_found"),
+            RejectionCode::Exists => (StatusCode::CONFLICT, "exists"),
+            RejectionCode::Conflict => (StatusCode::CONFLICT, "conflict"),
+            RejectionCode::Limit => (StatusCode::UNPROCESSABLE_ENTITY, "limit"),
+            RejectionCode::RequestReused => (StatusCode::UNPROCESSABLE_ENTITY, "request_reused"),
+            RejectionCode::StaleTerm => (StatusCode::CONFLICT, "stale_term"),
+            RejectionCode::TooOld => (StatusCode::UNPROCESSABLE_ENTITY, "too_old"),
+            RejectionCode::Malformed | RejectionCode::Unspecified => (StatusCode::BAD_REQUEST, "malformed"),
         };
-        let revision = (refused.code() == RefusalCode::Conflict).then_some(refused.revision);
-        AdminError { revision, ..AdminError::new(status, code, refused.message) }
+        let revision = (rejected.code() == RejectionCode::Conflict).then_some(rejected.revision);
+        AdminError { revision, ..AdminError::new(status, code, rejected.message) }
     }
 }

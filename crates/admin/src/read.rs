@@ -33,7 +33,7 @@ pub use detours::{Detour, ProviderState, Unusable};
 pub use edges::{DiscoveredEndpoint, EdgeSettings, StorageBackend};
 pub use failing::{FailingRequests, ModelOutcomes, UNNAMED_REGION, in_region};
 pub use failures::{Failure, FailureCause, FailureKind, FailureList, FailureQuery, Minute, ProcessProblem};
-pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow, UptimeSlot};
+pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RejectionRow, UptimeSlot};
 pub use models::{Model, ModelEndpoint, ModelList};
 pub use quality::{ExperimentList, FindingRow, QualityTable, ValidRow};
 pub use requests::{

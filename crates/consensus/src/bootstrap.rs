@@ -86,7 +86,7 @@ impl Consensus {
     /// When this node or a peer belongs to a cluster already.
     pub async fn init(&self, cluster_id: &str) -> Result<(), InitError> {
         if cluster_id.is_empty() {
-            return Err(InitError::Refused("a cluster needs an id".to_owned()));
+            return Err(InitError::Rejected("a cluster needs an id".to_owned()));
         }
         let life = self.node.life.lock().await;
         self.alive(*life)?;
@@ -148,7 +148,7 @@ impl Consensus {
                         reasons.push(format!("{peer} does not lead"));
                         hints.extend(address.filter(|address| !hints.contains(address)));
                     }
-                    Ok(Outcome::Refused(reason)) => return Err(InitError::Join(format!("{peer} rejects it: {reason}"))),
+                    Ok(Outcome::Rejected(reason)) => return Err(InitError::Join(format!("{peer} rejects it: {reason}"))),
                     Err(reason) => reasons.push(format!("{peer}: {reason}")),
                 }
             }
@@ -248,7 +248,7 @@ impl Consensus {
     }
 
     fn alive(&self, life: Life) -> Result<(), InitError> {
-        if life == Life::On { Ok(()) } else { Err(InitError::Refused(self.node.why_not())) }
+        if life == Life::On { Ok(()) } else { Err(InitError::Rejected(self.node.why_not())) }
     }
 
     async fn ask_to_join(&self, peer: &str) -> Result<Outcome, String> {

@@ -209,8 +209,8 @@ async fn three_nodes_agree_and_any_of_them_reads_what_was_written() {
         let status = host.up().status();
         assert_eq!((status.cluster_id.as_str(), status.leader), ("north", Some(hosts[lead].id())));
         if place != lead {
-            let refused = host.up().propose(Bytes::from_static(b"two")).await.unwrap_err();
-            assert!(matches!(&refused, ProposeError::NotLeader { leader: Some(member) } if member.id == hosts[lead].id()), "{refused}");
+            let rejected = host.up().propose(Bytes::from_static(b"two")).await.unwrap_err();
+            assert!(matches!(&rejected, ProposeError::NotLeader { leader: Some(member) } if member.id == hosts[lead].id()), "{rejected}");
         }
     }
     let ids: Vec<u64> = hosts.iter().map(Host::id).collect();
@@ -319,8 +319,8 @@ async fn learners_stay_learners_until_they_are_promoted_and_voters_can_be_taken_
     hosts[next].up().remove(leaving).await.unwrap();
     assert_eq!(voters(&hosts[next]).len(), 2);
     hosts[next].up().replace(leaving, successor.id).await.unwrap();
-    let refused = hosts[next].up().promote(999).await.unwrap_err();
-    assert!(matches!(refused, ChangeError::Refused(_)), "{refused}");
+    let rejected = hosts[next].up().promote(999).await.unwrap_err();
+    assert!(matches!(rejected, ChangeError::Rejected(_)), "{rejected}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -335,8 +335,8 @@ async fn leadership_is_handed_over_without_waiting_for_an_election_timeout() {
     println!("a planned change of the leader took {:?} of writes", started.elapsed());
     let next = hosts.iter().position(|host| host.id() == successor).unwrap();
     assert_eq!(hosts[next].up().transfer_leader(Some(hosts[first].id())).await.unwrap(), hosts[first].id());
-    let refused = hosts[next].up().transfer_leader(None).await.unwrap_err();
-    assert!(matches!(refused, ChangeError::NotLeader { .. }), "{refused}");
+    let rejected = hosts[next].up().transfer_leader(None).await.unwrap_err();
+    assert!(matches!(rejected, ChangeError::NotLeader { .. }), "{rejected}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -346,8 +346,8 @@ async fn a_leader_that_is_shut_down_hands_over_first() {
     let first = leader(&hosts).unwrap();
     let term = hosts[first].up().status().term;
     hosts[first].up().shutdown().await;
-    let refused = hosts[first].up().propose(Bytes::new()).await.unwrap_err();
-    assert!(matches!(refused, ProposeError::Stopped(_)), "{refused}");
+    let rejected = hosts[first].up().propose(Bytes::new()).await.unwrap_err();
+    assert!(matches!(rejected, ProposeError::Stopped(_)), "{rejected}");
     assert_eq!(hosts[first].up().status().role, Role::Stopped);
     hosts[first].consensus = None;
     let others: Vec<&Host> = hosts.iter().filter(|host| host.consensus.is_some()).collect();
@@ -360,23 +360,23 @@ async fn founding_is_idempotent_and_never_makes_a_second_cluster() {
     let first = Host::empty("a", as_they_are).await;
     first.up().init("north").await.unwrap();
     first.up().init("north").await.unwrap();
-    let refused = first.up().init("south").await.unwrap_err();
-    assert!(matches!(refused, InitError::OtherCluster { .. }), "{refused}");
+    let rejected = first.up().init("south").await.unwrap_err();
+    assert!(matches!(rejected, InitError::OtherCluster { .. }), "{rejected}");
     let mut second = Host::empty("b", as_they_are).await;
     second.kill().await;
     second.peers = vec![first.address.to_string(), "127.0.0.1:1".to_owned()];
     second.start().await;
     for id in ["north", "south"] {
-        let refused = second.up().init(id).await.unwrap_err();
-        assert!(matches!(refused, InitError::PeerInitialised { .. }), "{refused}");
+        let rejected = second.up().init(id).await.unwrap_err();
+        assert!(matches!(rejected, InitError::PeerInitialised { .. }), "{rejected}");
     }
     assert_eq!(second.up().status().role, Role::Unassigned);
-    let refused = second.up().propose(Bytes::new()).await.unwrap_err();
-    assert!(refused.to_string().contains("belongs to no cluster"), "{refused}");
+    let rejected = second.up().propose(Bytes::new()).await.unwrap_err();
+    assert!(rejected.to_string().contains("belongs to no cluster"), "{rejected}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_calls_by_mistake_is_refused_with_the_reason() {
+async fn a_node_that_calls_by_mistake_is_rejected_with_the_reason() {
     let hosts = cluster(&["a"], as_they_are).await;
     let channel = tidegate_runtime::mesh::channel(
         Arc::new(PlainDialer::default()),
@@ -409,15 +409,15 @@ async fn a_backup_becomes_a_new_cluster_that_the_old_members_cannot_join() {
     }
     let backup = old[1].up().backup().await.unwrap();
     let state = old[1].seen.kept.lock().clone();
-    let refused = old[0].up().restore_from("south", backup.clone()).await.unwrap_err();
-    assert!(matches!(refused, BackupError::NotEmpty(_)), "{refused}");
+    let rejected = old[0].up().restore_from("south", backup.clone()).await.unwrap_err();
+    assert!(matches!(rejected, BackupError::NotEmpty(_)), "{rejected}");
     let new = vec![Host::empty("x", as_they_are).await];
     let mut damaged = backup.to_vec();
     damaged[40] ^= 1;
-    let refused = new[0].up().restore_from("south", damaged.into()).await.unwrap_err();
-    assert!(matches!(refused, BackupError::Damaged(_)), "{refused}");
-    let refused = new[0].up().restore_from("north", backup.clone()).await.unwrap_err();
-    assert!(refused.to_string().contains("another id"), "{refused}");
+    let rejected = new[0].up().restore_from("south", damaged.into()).await.unwrap_err();
+    assert!(matches!(rejected, BackupError::Damaged(_)), "{rejected}");
+    let rejected = new[0].up().restore_from("north", backup.clone()).await.unwrap_err();
+    assert!(rejected.to_string().contains("another id"), "{rejected}");
     new[0].up().restore_from("south", backup).await.unwrap();
     assert_eq!(*new[0].seen.kept.lock(), state);
     let committed = propose(&new, "in the new one").await;

@@ -132,7 +132,7 @@ impl Consensus {
         let running = self.node.running().filter(|running| !running.is_removed());
         let running = running.ok_or_else(|| ProposeError::Stopped(self.node.why_not()))?;
         if *self.node.room.borrow() == Room::None {
-            return Err(ProposeError::Refused("the disk of the leader is nearly full".to_owned()));
+            return Err(ProposeError::Rejected("the disk of the leader is nearly full".to_owned()));
         }
         if payload.len() > LARGEST_PAYLOAD {
             return Err(ProposeError::TooLarge { bytes: payload.len(), most: LARGEST_PAYLOAD });

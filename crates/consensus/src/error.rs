@@ -18,7 +18,7 @@ pub enum ProposeError {
     },
     /// Nothing was proposed, for a reason that is not a matter of who leads.
     #[error("proposal rejected: {0}")]
-    Refused(String),
+    Rejected(String),
     /// Nothing was proposed, and never can be: one entry cannot hold it.
     #[error("{bytes} bytes in one entry; the most is {most}")]
     TooLarge {
@@ -65,7 +65,7 @@ pub enum ChangeError {
     },
     /// The change makes no sense, or not now; the text says why.
     #[error("membership change rejected: {0}")]
-    Refused(String),
+    Rejected(String),
     /// Not done in time; it may still happen.
     #[error("membership change not finished: {0}")]
     Unfinished(String),
@@ -100,7 +100,7 @@ pub enum InitError {
     Join(String),
     /// The request makes no sense.
     #[error("found or join a cluster: {0}")]
-    Refused(String),
+    Rejected(String),
     /// The disk or the core has failed.
     #[error(transparent)]
     Start(#[from] StartError),

@@ -106,7 +106,7 @@ pub struct Status {
     /// with the leader still hears it: only this number shows it.
     pub millis_since_leader: Option<u64>,
     /// Why proposals are refused for now, when the disk is nearly full.
-    pub refusing: Option<String>,
+    pub rejecting: Option<String>,
     /// Why the node has stopped by itself.
     pub fatal: Option<String>,
     /// Everyone that the newest membership names, in order of the id.

@@ -20,13 +20,13 @@ impl Running {
     /// Gives the instance a node id and takes it in as a learner.
     pub(crate) async fn join(&self, instance: Instance) -> Result<u64, ChangeError> {
         if instance.address.is_empty() || instance.name.is_empty() {
-            return Err(ChangeError::Refused("a node must tell its name and its address".to_owned()));
+            return Err(ChangeError::Rejected("a node must tell its name and its address".to_owned()));
         }
         let _one = self.changes.lock().await;
         let allocate = self.raft.client_write(Command::AllocateNodeId(instance.clone())).await;
         let id = match allocate.map_err(|error| self.change_error(error))?.data {
             Applied::NodeId(id) => id,
-            other => return Err(ChangeError::Refused(format!("expected a node id, got {other:?}"))),
+            other => return Err(ChangeError::Rejected(format!("expected a node id, got {other:?}"))),
         };
         let membership = self.membership();
         match membership.membership().get_node(&id) {
@@ -54,10 +54,10 @@ impl Running {
                 return Ok(());
             }
             if membership.membership().get_node(&id).is_none() {
-                return Err(ChangeError::Refused(format!("node {id} is no member; it must join first")));
+                return Err(ChangeError::Rejected(format!("node {id} is no member; it must join first")));
             }
             if let Some(old) = instead.filter(|old| !voters.contains(old)) {
-                return Err(ChangeError::Refused(format!("node {old} is no voter, so nobody can take its place")));
+                return Err(ChangeError::Rejected(format!("node {old} is no voter, so nobody can take its place")));
             }
             if instead == Some(*self.raft.node_id()) {
                 drop(_one);
@@ -79,7 +79,7 @@ impl Running {
         if id == *self.raft.node_id() {
             self.must_lead()?;
             if self.membership().voter_ids().count() < 2 {
-                return Err(ChangeError::Refused("the only voter cannot leave".to_owned()));
+                return Err(ChangeError::Rejected("the only voter cannot leave".to_owned()));
             }
             // A leader that has removed itself would go on leading the members, so a successor removes it.
             let successor = self.transfer_leader(None).await?;
@@ -107,11 +107,11 @@ impl Running {
         let targets = match to {
             Some(to) if to == own => return Ok(own),
             Some(to) if metrics.membership_config.voter_ids().any(|voter| voter == to) => vec![to],
-            Some(to) => return Err(ChangeError::Refused(format!("node {to} is no voter"))),
+            Some(to) => return Err(ChangeError::Rejected(format!("node {to} is no voter"))),
             None => self.successors(&metrics),
         };
         if targets.is_empty() {
-            return Err(ChangeError::Refused("there is no other voter to lead".to_owned()));
+            return Err(ChangeError::Rejected("there is no other voter to lead".to_owned()));
         }
         let deadline = Instant::now() + TRANSFER;
         // The request to take over is sent only once and may be lost, as may the votes: a connection that broke when the other node restarted is
@@ -249,7 +249,7 @@ impl Running {
             RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
                 ChangeError::Unfinished("leadership was lost before the outcome was known".to_owned())
             }
-            RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => ChangeError::Refused(error_text(&error)),
+            RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => ChangeError::Rejected(error_text(&error)),
             RaftError::APIError(ClientWriteError::PreconditionFailed(error)) => {
                 ChangeError::Unfinished(format!("another change was faster: {error}"))
             }

@@ -228,7 +228,7 @@ mod tests {
         }
 
         #[test]
-        fn bytes_of_others_are_refused_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        fn bytes_of_others_are_rejected_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
             if let Ok(proto) = v1::RaftEntry::decode(bytes.as_slice()) {
                 let _ = Entry::from_proto(proto);
             }
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_membership_without_its_voters_is_refused() {
+    fn a_membership_without_its_voters_is_rejected() {
         let orphan = v1::RaftMembership { voters: vec![v1::RaftVoters { ids: vec![7] }], members: Vec::new() };
         assert!(Membership::from_proto(orphan).is_err());
         let of_a_later_version = v1::RaftEntry { log_id: Some(v1::RaftLogId::default()), payload: None };

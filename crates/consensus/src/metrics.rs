@@ -20,7 +20,7 @@ pub(crate) struct Metrics {
     applied: IntGauge,
     snapshot: IntGauge,
     voters: IntGauge,
-    refusing: IntGauge,
+    rejecting: IntGauge,
     lag: IntGaugeVec,
     flush: Histogram,
     applied_entries: IntCounterVec,
@@ -63,7 +63,7 @@ impl Metrics {
             applied: gauge("tidegate_raft_applied_index", "Index up to which the log has been applied.")?,
             snapshot: gauge("tidegate_raft_snapshot_index", "Index that the newest snapshot covers.")?,
             voters: gauge("tidegate_raft_voters", "Members that count in the quorum.")?,
-            refusing: gauge("tidegate_raft_refusing", "1 while proposals are refused because the disk is nearly full.")?,
+            rejecting: gauge("tidegate_raft_refusing", "1 while proposals are refused because the disk is nearly full.")?,
             lag,
             flush,
             applied_entries,
@@ -98,7 +98,7 @@ impl Metrics {
         set(&self.applied, status.applied);
         set(&self.snapshot, status.snapshot);
         set(&self.voters, status.members.iter().filter(|member| member.voter).count() as u64);
-        set(&self.refusing, u64::from(status.refusing.is_some()));
+        set(&self.rejecting, u64::from(status.rejecting.is_some()));
         // Members come and go; those that are gone must not stay as labels.
         self.lag.reset();
         for member in &status.members {

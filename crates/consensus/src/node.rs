@@ -181,14 +181,14 @@ impl Node {
     /// The present status of this node.
     pub(crate) fn look(&self) -> Status {
         let room = *self.room.borrow();
-        let refusing = (room == Room::None).then(|| "the disk is nearly full".to_owned());
+        let rejecting = (room == Room::None).then(|| "the disk is nearly full".to_owned());
         let failed = self.log.failure();
         let placed = |why: String| format!("{why} (data directory {})", self.config.directory.display());
         let Some(running) = self.running() else {
             let over = self.stopped.lock().is_some();
             let role = if over || failed.is_some() { Role::Stopped } else { Role::Unassigned };
             let applied = *self.state.applied().borrow();
-            return Status { role, applied, refusing, fatal: failed.map(placed), ..Status::default() };
+            return Status { role, applied, rejecting, fatal: failed.map(placed), ..Status::default() };
         };
         let metrics = running.raft.metrics().borrow_watched().clone();
         let mut status = status(&running.own, &metrics);
@@ -197,7 +197,7 @@ impl Node {
             Role::Leader => status.millis_since_quorum_ack,
             _ => running.heard.lock().map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
         };
-        status.refusing = refusing;
+        status.rejecting = rejecting;
         if running.is_removed() {
             // A removed node knows the members only as they were when it was one of them.
             status.role = Role::Removed;
@@ -289,7 +289,7 @@ fn status(own: &RaftHello, metrics: &RaftMetrics<Tokio>) -> Status {
         snapshot: metrics.snapshot.map_or(0, |id| id.index),
         millis_since_quorum_ack: quorum_age(metrics),
         millis_since_leader: None,
-        refusing: None,
+        rejecting: None,
         fatal: metrics.running_state.as_ref().err().map(|error| error_text(error)),
         members: members.collect(),
     }

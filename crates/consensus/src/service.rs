@@ -97,8 +97,8 @@ impl Raft for Served {
         let followed = Arc::new(Mutex::new(None));
         let heard = Arc::clone(&followed);
         // Why the stream ends early: the sender is told, or it would try the same for ever without a reason.
-        let refusal = Arc::new(Mutex::new(None));
-        let refused = Arc::clone(&refusal);
+        let rejection = Arc::new(Mutex::new(None));
+        let rejected = Arc::clone(&rejection);
         // The first message that is not as it should be ends the stream, as does the end of the connection.
         let requests = stream::once(async { Ok(first) }).chain(inbound).scan((), move |(), message| {
             let request = message.ok().and_then(|message| {
@@ -107,7 +107,7 @@ impl Raft for Served {
                     Ok(request) => Some(request),
                     Err(error) => {
                         tracing::error!(%error, "cannot take what the leader appends");
-                        *refused.lock() = Some(malformed(error));
+                        *rejected.lock() = Some(malformed(error));
                         None
                     }
                 }
@@ -124,7 +124,7 @@ impl Raft for Served {
             }
             Err(fatal) => Err(stopped(fatal)),
         });
-        let end = stream::once(async move { refusal.lock().take().map(Err) }).filter_map(std::future::ready);
+        let end = stream::once(async move { rejection.lock().take().map(Err) }).filter_map(std::future::ready);
         Ok(Response::new(responses.chain(end).boxed()))
     }
 
@@ -203,12 +203,12 @@ impl Raft for Served {
         let v1::RaftJoinRequest { node, cluster_id } = request.into_inner();
         let instance = Instance::from_proto(node.ok_or_else(|| Status::invalid_argument("no node"))?).map_err(malformed)?;
         let outcome = if !cluster_id.is_empty() && cluster_id != running.own.cluster_id {
-            Outcome::Refused(format!("this is cluster `{}`, not `{cluster_id}`", running.own.cluster_id))
+            Outcome::Rejected(format!("this is cluster `{}`, not `{cluster_id}`", running.own.cluster_id))
         } else {
             match running.join(instance).await {
                 Ok(node_id) => Outcome::Joined(v1::RaftJoined { cluster_id: running.own.cluster_id.clone(), node_id }),
                 Err(ChangeError::NotLeader { leader }) => Outcome::NotLeader(v1::RaftLeaderHint { leader: leader.map(member) }),
-                Err(ChangeError::Refused(reason)) => Outcome::Refused(reason),
+                Err(ChangeError::Rejected(reason)) => Outcome::Rejected(reason),
                 Err(error) => return Err(stopped(error)),
             }
         };

@@ -203,7 +203,7 @@ mod tests {
 
     /// The digest is right and what it covers is not: damage by a bug of a writer, or by malice.
     #[test]
-    fn lengths_that_lie_are_refused() {
+    fn lengths_that_lie_are_rejected() {
         for (stored, length) in [(u64::MAX, 1), (1, u64::MAX), (0, 5), (3, 1 << 31)] {
             let head = v1::RaftSnapshotHead {
                 membership: Some(StoredMembership::default().to_proto()),
@@ -230,7 +230,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_refused_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        fn any_bytes_are_rejected_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
             let mut file = MAGIC.to_vec();
             file.extend_from_slice(&bytes);
             prop_assert!(Snapshot::decode(&file.into()).is_err());

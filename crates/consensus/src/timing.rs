@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_refused_with_a_reason() {
+    fn what_cannot_work_is_rejected_with_a_reason() {
         let mut timing = Timing::LOCAL;
         timing.election_max = timing.election_min;
         assert!(timing.check().unwrap_err().contains("longest election timeout"));

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_proto::v1::{CredentialOut, FieldRefusal, FleetExchange, HealthReport};
+use tidegate_proto::v1::{CredentialOut, FieldRejection, FleetExchange, HealthReport};
 use tidegate_routing::{
     EndpointId, FailureRate, FailureRates, ObservedState, Outage, RegionOutages, RegionVerdict, Seen, Settings, StateTimes, Tally,
     Timestamp, VerdictRules,
@@ -148,7 +148,7 @@ struct Edge {
     /// Credentials that providers refuse to this edge.
     credentials_out: Vec<CredentialOut>,
     /// Fields of requests that endpoints refuse, as this edge has learnt.
-    refusals: Vec<FieldRefusal>,
+    rejections: Vec<FieldRejection>,
 }
 
 /// What the log says, as last looked at.
@@ -175,7 +175,7 @@ pub enum Taken {
     /// Seen before: dropped, and acknowledged again.
     Repeated,
     /// Not taken: too large, or from a process that was replaced.
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
 impl Fleet {
@@ -231,7 +231,7 @@ impl Fleet {
     /// Takes an edge's report in. `edge` is who the connection proved to be, whatever the report says.
     pub fn take_report(&mut self, edge: &str, mut report: HealthReport, unix_ms: u64, now: Timestamp) -> Taken {
         if report.cells.len() > MOST_ENDPOINTS {
-            return Taken::Refused("more cells than there can be endpoints");
+            return Taken::Rejected("more cells than there can be endpoints");
         }
         let taken = self.merge(edge, &report, true, now);
         if taken == Taken::New {
@@ -273,7 +273,7 @@ impl Fleet {
     fn merge(&mut self, edge: &str, report: &HealthReport, here: bool, now: Timestamp) -> Taken {
         let name: Arc<str> = match self.edges.known.get_key_value(edge) {
             Some((name, _)) => Arc::clone(name),
-            None if self.edges.known.len() >= MOST_EDGES => return Taken::Refused("too many edges for one region"),
+            None if self.edges.known.len() >= MOST_EDGES => return Taken::Rejected("too many edges for one region"),
             None => edge.into(),
         };
         let known = self.edges.known.entry(Arc::clone(&name)).or_insert(Edge {
@@ -284,10 +284,10 @@ impl Fleet {
             confidence: 0.0,
             suspect: false,
             credentials_out: Vec::new(),
-            refusals: Vec::new(),
+            rejections: Vec::new(),
         });
         if report.incarnation < known.incarnation {
-            return Taken::Refused("of a process that was replaced");
+            return Taken::Rejected("of a process that was replaced");
         }
         if report.incarnation > known.incarnation {
             known.incarnation = report.incarnation;
@@ -306,7 +306,7 @@ impl Fleet {
         known.suspect = report.suspect;
         self.edges.any_suspect |= report.suspect;
         known.credentials_out.clone_from(&report.credentials_out);
-        known.refusals.clone_from(&report.refusals);
+        known.rejections.clone_from(&report.rejections);
         known.confidence = if report.suspect { 0.0 } else { f64::from(report.confidence.min(100)) / 100.0 };
         let age = match report.window_ms {
             0..=NEWEST_WINDOW_MS => Age::New,

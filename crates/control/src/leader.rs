@@ -9,7 +9,7 @@ mod tests;
 use std::time::Duration;
 
 use tidegate_consensus::{Role, Status};
-use tidegate_proto::v1::{Command, PutMember, RefusalCode, command};
+use tidegate_proto::v1::{Command, PutMember, RejectionCode, command};
 use tidegate_runtime::{Clock, Tasks};
 
 pub use rollout::{BAKE, EdgeView, Outcomes, Step, step};
@@ -68,7 +68,7 @@ pub fn start(parts: LeaderParts, tasks: &Tasks) {
 /// Whether this node may act as the leader.
 pub(crate) fn leads(status: &Status, lease: Duration) -> bool {
     let fresh = status.millis_since_quorum_ack.is_some_and(|age| u128::from(age) < lease.as_millis());
-    status.role == Role::Leader && fresh && status.refusing.is_none()
+    status.role == Role::Leader && fresh && status.rejecting.is_none()
 }
 
 impl LeaderParts {
@@ -104,7 +104,7 @@ impl LeaderParts {
             Err(error) => {
                 tracing::debug!(%error, task, "a task of the leader did not get its way");
                 match error {
-                    SubmitError::Refused(refused) if refused.code() != RefusalCode::Conflict => Acted::Refused,
+                    SubmitError::Rejected(rejected) if rejected.code() != RejectionCode::Conflict => Acted::Rejected,
                     _ => Acted::NotYet,
                 }
             }
@@ -116,7 +116,7 @@ impl LeaderParts {
 enum Acted {
     Done,
     /// Refused for good: trying again gives the same response.
-    Refused,
+    Rejected,
     NotYet,
 }
 

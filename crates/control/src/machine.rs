@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 use tidegate_proto::FeatureLevel;
-use tidegate_proto::v1::{Command, RefusalCode, Refused, Reply, command, reply};
+use tidegate_proto::v1::{Command, Rejected, RejectionCode, Reply, command, reply};
 
 use crate::packing;
 use crate::published::Published;
@@ -93,7 +93,7 @@ impl Default for Machine {
 
 fn malformed(error: &str) -> Reply {
     let message = format!("the entry is not a command: {error}");
-    Reply { outcome: Some(reply::Outcome::Refused(Refused { code: RefusalCode::Malformed.into(), message, revision: 0 })) }
+    Reply { outcome: Some(reply::Outcome::Rejected(Rejected { code: RejectionCode::Malformed.into(), message, revision: 0 })) }
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_packed_is_refused_with_its_size() {
+    fn what_cannot_be_packed_is_rejected_with_its_size() {
         let mut random = fastrand::Rng::with_seed(7);
         let noise: Vec<Bytes> = (0..20).map(|_| (0..200_000).map(|_| random.u8(..)).collect()).collect();
         let TooLarge { bytes } = pack(declared(20, |number| noise[number].clone())).unwrap_err();

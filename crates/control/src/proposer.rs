@@ -11,7 +11,7 @@ use prost::Message;
 use thiserror::Error;
 use tidegate_consensus::{LARGEST_PAYLOAD, Member, ProposeError, Role};
 use tidegate_proto::FeatureLevel;
-use tidegate_proto::v1::{Applied, Command, Committed, NotLeading, Outdated, Proposed, Refused, Reply, command, proposed, reply};
+use tidegate_proto::v1::{Applied, Command, Committed, NotLeading, Outdated, Proposed, Rejected, Reply, command, proposed, reply};
 use tidegate_runtime::Clock;
 use tokio::time::{Instant, timeout_at};
 
@@ -36,7 +36,7 @@ pub(crate) const FINALIZE_HELP: &str =
 pub enum SubmitError {
     /// The state refused it.
     #[error("{}", .0.message)]
-    Refused(Refused),
+    Rejected(Rejected),
     /// Nobody leads, or the leader cannot be reached; nothing was done.
     #[error("no control node leads: {0}")]
     NoLeader(String),
@@ -146,7 +146,7 @@ impl Proposer {
         }
         match reply.outcome {
             Some(reply::Outcome::Applied(applied)) => Ok(applied),
-            Some(reply::Outcome::Refused(refused)) => Err(SubmitError::Refused(refused)),
+            Some(reply::Outcome::Rejected(rejected)) => Err(SubmitError::Rejected(rejected)),
             None => Err(SubmitError::Unknown("the state machine's response is empty".to_owned())),
         }
     }
@@ -162,7 +162,7 @@ impl Proposer {
                 Here::NotLeader(Some(leader)) => return self.there(&leader.instance.address, command).await,
                 Here::NotLeader(None) => return ProposalOutcome::NoLeader("this node has just lost the lead".to_owned()),
                 Here::Unknown => return ProposalOutcome::Unknown("the leader changed".to_owned()),
-                Here::Refused(why) | Here::Stopped(why) => return ProposalOutcome::Stopped(why),
+                Here::Rejected(why) | Here::Stopped(why) => return ProposalOutcome::Stopped(why),
             }
         }
         match status.leader_member() {
@@ -185,7 +185,7 @@ impl Proposer {
         match outcome {
             Some(proposed::Outcome::Committed(committed)) => ProposalOutcome::Done(committed.index, committed.reply.unwrap_or_default()),
             Some(proposed::Outcome::NotLeading(_)) => ProposalOutcome::NoLeader(format!("{address} does not lead any more")),
-            Some(proposed::Outcome::Refused(why)) => ProposalOutcome::Stopped(why),
+            Some(proposed::Outcome::Rejected(why)) => ProposalOutcome::Stopped(why),
             Some(proposed::Outcome::Unknown(why)) => ProposalOutcome::Unknown(why),
             Some(proposed::Outcome::Outdated(node)) => ProposalOutcome::Outdated(node),
             None => ProposalOutcome::Unknown(format!("{address} returned something that this version does not know")),
@@ -198,13 +198,13 @@ impl Proposer {
     /// As [`Proposer::submit`], but at once.
     pub async fn here_only(&self, command: Command) -> Result<(), SubmitError> {
         match self.here(command).await {
-            Here::Done(Committed { reply: Some(Reply { outcome: Some(reply::Outcome::Refused(refused)) }), .. }) => {
-                Err(SubmitError::Refused(refused))
+            Here::Done(Committed { reply: Some(Reply { outcome: Some(reply::Outcome::Rejected(rejected)) }), .. }) => {
+                Err(SubmitError::Rejected(rejected))
             }
             Here::Done(_) => Ok(()),
             Here::NotLeader(_) => Err(SubmitError::NoLeader("this node does not lead".to_owned())),
             Here::Unknown => Err(SubmitError::Unknown("the leader changed".to_owned())),
-            Here::Refused(why) | Here::Stopped(why) => Err(SubmitError::Stopped(why)),
+            Here::Rejected(why) | Here::Stopped(why) => Err(SubmitError::Stopped(why)),
         }
     }
 
@@ -217,7 +217,7 @@ impl Proposer {
                 proposed::Outcome::NotLeading(NotLeading { leader_address })
             }
             Here::Unknown => proposed::Outcome::Unknown("the leader changed".to_owned()),
-            Here::Refused(why) | Here::Stopped(why) => proposed::Outcome::Refused(why),
+            Here::Rejected(why) | Here::Stopped(why) => proposed::Outcome::Rejected(why),
         };
         Proposed { outcome: Some(outcome) }
     }
@@ -234,7 +234,7 @@ impl Proposer {
     async fn here(&self, command: Command) -> Here {
         let mut command = match self.within_feature_level(command) {
             Ok(command) => command,
-            Err(error) => return Here::Refused(error.to_string()),
+            Err(error) => return Here::Rejected(error.to_string()),
         };
         command.leader_time_ms = self.clock.unix_millis();
         match self.agreement.propose(command.encode_to_vec().into()).await {
@@ -244,9 +244,9 @@ impl Proposer {
             },
             Err(ProposeError::NotLeader { leader }) => Here::NotLeader(leader),
             Err(ProposeError::Unknown) => Here::Unknown,
-            Err(ProposeError::Refused(why)) => Here::Refused(why),
+            Err(ProposeError::Rejected(why)) => Here::Rejected(why),
             // Commands of people were packed before, and commands of the leader's own tasks are small.
-            Err(error @ ProposeError::TooLarge { .. }) => Here::Refused(error.to_string()),
+            Err(error @ ProposeError::TooLarge { .. }) => Here::Rejected(error.to_string()),
             Err(ProposeError::Stopped(why)) => Here::Stopped(why),
         }
     }
@@ -256,7 +256,7 @@ enum Here {
     Done(Committed),
     NotLeader(Option<Member>),
     Unknown,
-    Refused(String),
+    Rejected(String),
     Stopped(String),
 }
 

@@ -118,14 +118,14 @@ fn admit<T>(request: &Request<T>) -> Result<(), Status> {
 pub(crate) async fn change_here(agreement: &Agreement, change: ClusterChange) -> ClusterChanged {
     let outcome = |outcome| ClusterChanged { outcome: Some(outcome) };
     let Some(consensus) = agreement.consensus() else {
-        return outcome(cluster_changed::Outcome::Refused("this node has no cluster that others could be in".to_owned()));
+        return outcome(cluster_changed::Outcome::Rejected("this node has no cluster that others could be in".to_owned()));
     };
     let result = match change.change {
         Some(cluster_change::Change::Promote(id)) => consensus.promote(id).await.map(|()| id),
         Some(cluster_change::Change::Remove(id)) => consensus.remove(id).await.map(|()| id),
         Some(cluster_change::Change::Replace(ReplaceMember { old, new })) => consensus.replace(old, new).await.map(|()| new),
         Some(cluster_change::Change::TransferLeader(to)) => consensus.transfer_leader((to != 0).then_some(to)).await,
-        None => return outcome(cluster_changed::Outcome::Refused("not a change that this version knows".to_owned())),
+        None => return outcome(cluster_changed::Outcome::Rejected("not a change that this version knows".to_owned())),
     };
     outcome(match result {
         Ok(id) => cluster_changed::Outcome::Done(id),
@@ -133,7 +133,7 @@ pub(crate) async fn change_here(agreement: &Agreement, change: ClusterChange) ->
             let leader_address = leader.map(|leader| leader.instance.address).unwrap_or_default();
             cluster_changed::Outcome::NotLeading(NotLeading { leader_address })
         }
-        Err(ChangeError::Refused(why) | ChangeError::Stopped(why)) => cluster_changed::Outcome::Refused(why),
+        Err(ChangeError::Rejected(why) | ChangeError::Stopped(why)) => cluster_changed::Outcome::Rejected(why),
         Err(ChangeError::Unfinished(why)) => cluster_changed::Outcome::Unfinished(why),
     })
 }

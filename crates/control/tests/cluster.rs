@@ -246,8 +246,8 @@ async fn a_backup_bootstraps_another_cluster_with_the_same_state() {
     let (early, _) = call(&first, Method::POST, "/apply", model(1)).await;
     assert_eq!(early, StatusCode::SERVICE_UNAVAILABLE, "a node without a cluster takes no commands");
     good(&first, Method::POST, "/cluster/init", json!({ "cluster_id": "test" })).await;
-    let (other, refused) = call(&first, Method::POST, "/cluster/init", json!({ "cluster_id": "other" })).await;
-    assert_eq!(other, StatusCode::CONFLICT, "{refused}");
+    let (other, rejected) = call(&first, Method::POST, "/cluster/init", json!({ "cluster_id": "other" })).await;
+    assert_eq!(other, StatusCode::CONFLICT, "{rejected}");
     good(&first, Method::POST, "/apply", model(1)).await;
     let (status, backup) = send(first.bound().admin, Method::GET, "/cluster/backup", Bytes::new()).await;
     assert_eq!(status, StatusCode::OK);
@@ -590,8 +590,8 @@ async fn a_cluster_that_an_edge_remembers_is_not_bootstrapped_again() {
     // The edge asks a node that may not found anything; the founder hears of it there.
     let hello = Hello { cluster_id: "lost".into(), edge_id: "e".into(), region: "eu".into(), schema_max: u32::MAX, ..Hello::default() };
     let stream = tokio_stream::once(EdgeMessage { body: Some(edge_message::Body::Hello(hello)) });
-    let refused = SyncClient::connect(format!("http://{}", b.bound().sync)).await.unwrap().follow(stream).await;
-    assert!(refused.unwrap_err().message().contains("no cluster"));
+    let rejected = SyncClient::connect(format!("http://{}", b.bound().sync)).await.unwrap().follow(stream).await;
+    assert!(rejected.unwrap_err().message().contains("no cluster"));
     let c = start(by_itself(directory.path(), 2, &raft, Duration::ZERO)).await;
     let founder = by_itself(directory.path(), 0, &raft, Duration::ZERO);
     let a = start(ControlConfig { operations: Some(OpsAddress::Set(([127, 0, 0, 1], 0).into())), ..founder }).await;

@@ -27,7 +27,7 @@ use crate::files::{Files, Listed, Result, if_readable};
 use crate::worker::Workers;
 pub(crate) use inline::Splitter;
 pub(crate) use input::Checker;
-pub(crate) use line::refusal;
+pub(crate) use line::rejection;
 pub(crate) use record::{Batch, Format, Progress, Stop};
 
 /// Begins the batches that were created here or have lost their edge, until `stop`.

@@ -124,7 +124,7 @@ impl Edge {
 
     /// Shows in `/status` how the file that this edge was started with differs from what runs.
     pub fn differs_from_file(&self, difference: FileDifference) {
-        match difference.refused {
+        match difference.rejected {
             Some(_) => self.shared.problems.file.holds(self.shared.clock.unix_seconds()),
             None => self.shared.problems.file.ends(),
         }

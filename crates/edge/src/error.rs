@@ -11,14 +11,14 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use tidegate_http::BadHead;
-use tidegate_quota::RefusalKind;
+use tidegate_quota::RejectionKind;
 use tidegate_routing::{Exclusion, NoRoute};
 use tidegate_wire::{ErrorType, RequestError, Task};
 
 use crate::active_config::auth::{AuthFailure, WINDOW};
 use crate::active_config::management::ManageError;
 use crate::net::unreadable::Unreadable;
-use crate::spend::quota::Refused;
+use crate::spend::quota::Rejected;
 use crate::spend::totals::TotalsUnavailable;
 
 pub(crate) use attempts::{FailedAttempts, NoCapacity};
@@ -98,7 +98,7 @@ pub(crate) enum EdgeError {
         reason: String,
     },
     /// A limit of the caller refuses, or its use cannot be counted.
-    Quota(Box<Refused>),
+    Quota(Box<Rejected>),
     /// A rule of the operator rejects the request or its response, or cannot be applied.
     Policy {
         error_type: ErrorType,
@@ -134,7 +134,7 @@ pub(crate) enum EdgeError {
     /// The control plane gives no response to a management key.
     Management(ManageError),
     /// What a management key asks is refused.
-    ManagementRefused {
+    ManagementRejected {
         status: u16,
         message: String,
         retry_after: Option<Duration>,
@@ -160,9 +160,9 @@ impl From<RequestError> for EdgeError {
     }
 }
 
-impl From<Box<Refused>> for EdgeError {
-    fn from(refused: Box<Refused>) -> Self {
-        Self::Quota(refused)
+impl From<Box<Rejected>> for EdgeError {
+    fn from(rejected: Box<Rejected>) -> Self {
+        Self::Quota(rejected)
     }
 }
 
@@ -272,7 +272,7 @@ impl EdgeError {
             Self::BadPreferences { reason } => {
                 Fault { param: Some("provider".to_owned()), ..Fault::of(ErrorType::InvalidRequest, format!("`provider`: {reason}.")) }
             }
-            Self::Quota(refused) => quota(refused),
+            Self::Quota(rejected) => quota(rejected),
             Self::Policy { error_type, reason, message } => Fault {
                 reason: Some(reason),
                 retry_after: (*error_type == ErrorType::ProviderOverloaded).then_some(UNDECIDED_WAIT),
@@ -305,7 +305,7 @@ impl EdgeError {
                 ..Fault::of(ErrorType::InvalidRequest, format!("The query parameter `{name}` is missing."))
             },
             Self::Management(error) => management(*error),
-            Self::ManagementRefused { status, message, retry_after } => {
+            Self::ManagementRejected { status, message, retry_after } => {
                 let error_type = match status {
                     401 => ErrorType::Authentication,
                     403 => ErrorType::PermissionDenied,
@@ -352,19 +352,19 @@ fn management(error: ManageError) -> Fault {
     }
 }
 
-fn quota(refused: &Refused) -> Fault {
-    let explanation = refused.explanation();
-    let error_type = match refused.refusal.kind {
-        RefusalKind::Funds => ErrorType::PaymentRequired,
-        RefusalKind::Rate => ErrorType::RateLimitExceeded,
-        RefusalKind::Unavailable => ErrorType::ProviderOverloaded,
+fn quota(rejected: &Rejected) -> Fault {
+    let explanation = rejected.explanation();
+    let error_type = match rejected.rejection.kind {
+        RejectionKind::Funds => ErrorType::PaymentRequired,
+        RejectionKind::Rate => ErrorType::RateLimitExceeded,
+        RejectionKind::Unavailable => ErrorType::ProviderOverloaded,
     };
     Fault {
-        retry_after: refused.refusal.retry_after,
+        retry_after: rejected.rejection.retry_after,
         reason: Some(explanation.reason),
         limit_source: Some(explanation.limit_source),
         remedy: Some(explanation.remedy),
-        limit_headers: refused.headers(),
+        limit_headers: rejected.headers(),
         ..Fault::of(error_type, explanation.message)
     }
 }

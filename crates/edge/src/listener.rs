@@ -83,7 +83,7 @@ impl Accepting {
 
     fn admit(&self, stream: TcpStream, peer: SocketAddr) {
         let Some(permit) = self.shared.connections.admit(peer.ip()) else {
-            self.shared.metrics.connections_refused.inc();
+            self.shared.metrics.connections_rejected.inc();
             return; // Dropping the socket resets the connection: cheaper than any response, and over TLS there is none to give.
         };
         self.workers.give(self.worker, Arrival { stream, peer, listener: Arc::clone(&self.meta), permit });

@@ -41,7 +41,7 @@ pub(crate) struct Metrics {
     pub(crate) request_bytes: IntCounter,
     pub(crate) response_bytes: IntCounter,
     pub(crate) streams: IntGauge,
-    pub(crate) connections_refused: IntCounter,
+    pub(crate) connections_rejected: IntCounter,
     tls_handshakes: IntCounterVec,
     retries: IntCounterVec,
     abandoned: IntCounterVec,
@@ -55,7 +55,7 @@ pub(crate) struct Metrics {
     pub(crate) control_connected: IntGauge,
     control_streams: IntCounterVec,
     pub(crate) control_snapshots: IntCounter,
-    refused_revisions: IntCounterVec,
+    rejected_revisions: IntCounterVec,
     /// See [`Metrics::unroutable`].
     unroutable: IntCounter,
     /// Durations of requests, by whether they streamed.
@@ -144,7 +144,7 @@ impl Metrics {
             request_bytes: counter(registry, "tidegate_edge_request_bytes_total", "Bytes of request bodies read from callers.")?,
             response_bytes: counter(registry, "tidegate_edge_response_bytes_total", "Bytes of answer bodies given to callers.")?,
             streams: gauge(registry, "tidegate_edge_streams_active", "Streams being relayed.")?,
-            connections_refused: counter(
+            connections_rejected: counter(
                 registry,
                 "tidegate_edge_connections_refused_total",
                 "Connections closed at once because a cap was reached.",
@@ -221,7 +221,7 @@ impl Metrics {
                 "tidegate_edge_unroutable_requests_total",
                 "Requests for a model without an endpoint, or that the configuration before had and this one, on trial, has not.",
             )?,
-            refused_revisions: counters(
+            rejected_revisions: counters(
                 registry,
                 "tidegate_edge_refused_revisions_total",
                 "Revisions of the agreed state that this edge refused, by the stage that did.",
@@ -243,12 +243,12 @@ impl Metrics {
 
     /// Makes the counter of a stage appear, as 0, before anything was refused there.
     pub(crate) fn knows_stage(&self, stage: &'static str) {
-        self.refused_revisions.with_label_values(&[stage]);
+        self.rejected_revisions.with_label_values(&[stage]);
     }
 
     /// Counts a revision that was refused.
-    pub(crate) fn refused_revision(&self, stage: &'static str) {
-        self.refused_revisions.with_label_values(&[stage]).inc();
+    pub(crate) fn rejected_revision(&self, stage: &'static str) {
+        self.rejected_revisions.with_label_values(&[stage]).inc();
     }
 
     /// Counts a request that cannot be routed because of the configuration, not because of the caller.

@@ -75,7 +75,7 @@ pub(crate) async fn respond(
     let mut relayed = Relayed::begin(request, admitted);
     let attempt = match relayed.attempt().await {
         Ok(attempt) => attempt,
-        Err(error) => return Ok(relayed.refuse(&error)),
+        Err(error) => return Ok(relayed.reject(&error)),
     };
     let own_url =
         format!("{}{}/{}", origin(&shared.config, connection, &head).unwrap_or_default(), Api::PassThrough.path(), route.provider);

@@ -39,7 +39,7 @@ mod phase;
 mod prefetching;
 pub(crate) mod receive;
 mod recording;
-pub(crate) mod refusal;
+pub(crate) mod rejection;
 mod relay;
 pub(crate) mod relayed;
 mod sampling;
@@ -71,7 +71,7 @@ pub(crate) use phase::attempt::attempts;
 pub(crate) use phase::native;
 use phase::read::{self, Purpose};
 pub(crate) use phase::route::needs_of;
-pub(crate) use phase::settle::refuse;
+pub(crate) use phase::settle::reject;
 use phase::{Attempting, Begun, settle};
 use receive::Sender;
 

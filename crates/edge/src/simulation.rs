@@ -59,7 +59,7 @@ pub enum Decision {
     /// 401: no such key.
     Unknown,
     /// 401 or 403: the key is known and may not call.
-    Refused,
+    Rejected,
     /// 503 with `Retry-After`: the edge cannot tell at the moment.
     Undecided,
     /// No endpoint serves it.
@@ -140,7 +140,7 @@ impl SimulatedEdge {
             Err(EdgeError::Auth(AuthFailure::Undecided)) => return Decision::Undecided,
             // A guesser is told to wait before anything is looked up; here every caller has the same address.
             Err(EdgeError::Auth(AuthFailure::Unknown) | EdgeError::Guessing) => return Decision::Unknown,
-            Err(_) => return Decision::Refused,
+            Err(_) => return Decision::Rejected,
         }
         let state = self.shared.state.load();
         let Some(model) = state.snapshot.model(model) else { return Decision::NoRoute };

@@ -41,7 +41,7 @@ use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
 use crate::net::websocket::Handshake;
-use crate::pipeline::refusal::refusal;
+use crate::pipeline::rejection::rejection;
 use crate::pipeline::session::{Closing, Incoming, Session};
 use crate::worker::Worker;
 
@@ -108,7 +108,7 @@ pub(crate) fn live(
             Ok(opened) => return relay(session, opened).await,
             Err(Rejected::Recorded(_, error)) => error,
             Err(Rejected::Before(error)) => {
-                refusal(&client.worker.shared, Some(Api::Realtime), &error, &id, created_ms);
+                rejection(&client.worker.shared, Some(Api::Realtime), &error, &id, created_ms);
                 error
             }
         };

@@ -160,7 +160,7 @@ impl Workers {
             lane.worker.open.fetch_add(1, Ordering::Relaxed);
             match lane.arrivals.try_send(arrival) {
                 Ok(()) => return,
-                Err(TrySendError::Full(refused) | TrySendError::Closed(refused)) => arrival = refused,
+                Err(TrySendError::Full(rejected) | TrySendError::Closed(rejected)) => arrival = rejected,
             }
             lane.worker.open.fetch_sub(1, Ordering::Relaxed);
         }

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_that_two_readers_could_read_differently_are_refused() {
+    fn chunks_that_two_readers_could_read_differently_are_rejected() {
         for wire in ["\r\n", "g\r\n", "-1\r\n", "0x1\r\n", "1\nx", "1\r\nxy", "1;a\nx", "ffffffffffffffff\r\n", "1\r\nx\r\n0\r\na\r\r"] {
             assert!(decode(&mut Framing::chunked(), wire.as_bytes(), &[1]).is_err(), "{wire:?}");
         }

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn two_meanings_are_refused() {
+    fn two_meanings_are_rejected() {
         for (authority, host) in [
             (Authority::Missing, &[][..]),
             (Authority::Missing, &[("host", "a"), ("host", "a")]),

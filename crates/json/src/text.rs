@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn other_values_are_refused() {
+    fn other_values_are_rejected() {
         assert!(crate::from_str::<JsonStr<'_>>("1").is_err());
         assert!(crate::from_str::<Option<JsonStr<'_>>>("null").unwrap().is_none());
     }

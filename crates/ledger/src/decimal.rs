@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_not_exact_or_not_a_number() {
+    fn rejects_what_is_not_exact_or_not_a_number() {
         assert_eq!(parse_scaled("0.0000000000001", 12), Err(MoneyError::TooPrecise));
         for text in ["", "-", ".", "1..2", "1_000", "0x10", "NaN", "inf", "1e", "1e+", "1,5", " 1", "1 ", "--1", "१"] {
             assert_eq!(parse_scaled(text, 12), Err(MoneyError::NotANumber), "{text:?}");

@@ -280,7 +280,7 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_read_or_refused(text in "\\PC{0,70}") {
+        fn any_text_is_read_or_rejected(text in "\\PC{0,70}") {
             if let Ok(amount) = Money::parse_usd(&text) {
                 prop_assert_eq!(Money::parse_usd(&amount.to_string()), Ok(amount));
             }

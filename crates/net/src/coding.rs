@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_not_compressed_is_refused() {
+    async fn what_is_not_compressed_is_rejected() {
         for coding in [Coding::Gzip, Coding::Zstd] {
             let decoded = coding.decode(Bytes::from_static(b"{\"model\":\"m\"}"), 1_000).await;
             assert!(matches!(decoded, Err(Unreadable::WrongCoding { .. })), "{coding:?}");

@@ -92,7 +92,7 @@ where
         async move {
             let reply = match request_of(request) {
                 Ok(request) => service.respond(&info, request).await,
-                Err(error) => service.refuse(error),
+                Err(error) => service.reject(error),
             };
             Awaits::Caller.tell();
             Ok::<_, Infallible>(Response::from(reply))

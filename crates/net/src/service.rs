@@ -27,5 +27,5 @@ pub trait Service: Send + Sync + 'static {
     fn respond(self: &Arc<Self>, connection: &ConnectionInfo, request: Request) -> impl Future<Output = Reply> + Send;
 
     /// Responds to input that is not a valid request.
-    fn refuse(&self, error: Unreadable) -> Reply;
+    fn reject(&self, error: Unreadable) -> Reply;
 }

@@ -71,7 +71,7 @@ impl Exchange {
         let time = self.timing.draw_first_token(&mut self.random) + self.timing.span(output.usage.completion);
         pause(time).await;
         if let Some(Fault::ErrorEvent { .. }) = fault {
-            return Ok(self.refuse(&ApiError::of_status(500), None, standing));
+            return Ok(self.reject(&ApiError::of_status(500), None, standing));
         }
         let text = Bytes::from(self.dialect.whole(&self.reply(ask, output)).to_string());
         let headers = self.head(200, "application/json", standing);
@@ -93,15 +93,15 @@ impl Exchange {
         });
         let request = match request {
             Ok(request) => request,
-            Err(error) => return Ok(self.refuse(&error, None, None)),
+            Err(error) => return Ok(self.reject(&error, None, None)),
         };
         let standing = self.state.take_rate(request.tokens);
         if let Some(exceeded) = standing.filter(|standing| standing.exceeded) {
-            return Ok(self.refuse(&ApiError::of_status(429), Some(exceeded.reset), Some(&exceeded)));
+            return Ok(self.reject(&ApiError::of_status(429), Some(exceeded.reset), Some(&exceeded)));
         }
         pause(self.timing.draw_first_token(&mut self.random)).await;
         if matches!(fault, Some(Fault::ErrorEvent { .. })) {
-            return Ok(self.refuse(&ApiError::of_status(500), None, standing.as_ref()));
+            return Ok(self.reject(&ApiError::of_status(500), None, standing.as_ref()));
         }
         let mut response =
             if matches!(fault, Some(Fault::Empty)) { Value::Object(serde_json::Map::new()) } else { service.respond(&request) };
@@ -129,7 +129,7 @@ impl Exchange {
         });
         let (output, invoice) = match served {
             Ok(served) => served,
-            Err(error) => return self.refuse(&error, None, None),
+            Err(error) => return self.reject(&error, None, None),
         };
         pause(self.timing.draw_first_token(&mut self.random)).await;
         self.state.billed(Invoice { request: self.serving.number, ..invoice });
@@ -201,7 +201,7 @@ impl Exchange {
     }
 
     /// Responds with an error of the dialect.
-    pub(crate) fn refuse(
+    pub(crate) fn reject(
         mut self,
         error: &ApiError,
         retry_after: Option<Duration>,

@@ -53,7 +53,7 @@ impl Exchange {
     ) -> io::Result<Response<SimBody>> {
         let script = match self.script() {
             Ok(script) => script,
-            Err(error) => return Ok(self.refuse(&error, None, None)),
+            Err(error) => return Ok(self.reject(&error, None, None)),
         };
         let body = self.parse();
         let named = path_model.clone();
@@ -69,7 +69,7 @@ impl Exchange {
             Some(Fault::Hang) => std::future::pending().await,
             Some(Fault::Status { status, retry_after }) => {
                 let error = ApiError::of_status(*status);
-                return Ok(self.refuse(&error, *retry_after, None));
+                return Ok(self.reject(&error, *retry_after, None));
             }
             Some(Fault::DeadAccount(account)) => return Ok(self.turn_away(account)),
             _ => {}
@@ -87,23 +87,23 @@ impl Exchange {
         }
         let mut ask = match self.admit(body.as_ref()) {
             Ok(ask) => ask,
-            Err(error) => return Ok(self.refuse(&error, None, None)),
+            Err(error) => return Ok(self.reject(&error, None, None)),
         };
         if self.dialect == Dialect::Gemini {
             ask.model = model.unwrap_or_default();
             ask.stream = path_stream;
         }
         if let Err(error) = self.check_vendor(&mut ask, body.as_ref()).and_then(|()| self.check_limits(&ask)) {
-            return Ok(self.refuse(&error, None, None));
+            return Ok(self.reject(&error, None, None));
         }
         let standing = self.state.take_rate(ask.prompt_tokens());
         if let Some(exceeded) = standing.filter(|standing| standing.exceeded) {
             let error = ApiError::of_status(429);
-            return Ok(self.refuse(&error, Some(exceeded.reset), Some(&exceeded)));
+            return Ok(self.reject(&error, Some(exceeded.reset), Some(&exceeded)));
         }
         let turn = match body.as_ref().map_or(Ok(None), |body| conversation::due(body, &ask.tools)) {
             Ok(turn) => turn,
-            Err(error) => return Ok(self.refuse(&ApiError::invalid(format!("<sim-answers>: {error}"), None), None, None)),
+            Err(error) => return Ok(self.reject(&ApiError::invalid(format!("<sim-answers>: {error}"), None), None, None)),
         };
         let response = self.compose(&mut ask, body.as_ref(), script, turn, drawn.fault.as_ref());
         if ask.stream {
@@ -177,9 +177,9 @@ impl Exchange {
         let (Some(vendor), Some(body)) = (self.state.vendor, body) else {
             return Ok(());
         };
-        vendor.admit(self.dialect, &ask.model, body).map_err(|refused| {
-            self.state.refused(self.serving.number, &refused);
-            refused.error
+        vendor.admit(self.dialect, &ask.model, body).map_err(|rejected| {
+            self.state.rejected(self.serving.number, &rejected);
+            rejected.error
         })?;
         vendor.think(ask, body);
         ask.signature = Some(signed_prefix(body, usize::MAX));
@@ -189,9 +189,9 @@ impl Exchange {
     /// What the vendor that is played refuses of a request for vectors or a ranking.
     pub(crate) fn check_texts(&self, service: Service, model: &str, body: Option<&Value>) -> Result<(), ApiError> {
         let (Some(vendor), Some(body)) = (self.state.vendor, body) else { return Ok(()) };
-        vendor.admit_texts(service, model, body).map_err(|refused| {
-            self.state.refused(self.serving.number, &refused);
-            refused.error
+        vendor.admit_texts(service, model, body).map_err(|rejected| {
+            self.state.rejected(self.serving.number, &rejected);
+            rejected.error
         })
     }
 

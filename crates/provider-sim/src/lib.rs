@@ -52,7 +52,7 @@ pub use script::{Script, ScriptError};
 pub use sim::{Sim, SimHandle};
 pub use spec::{FixedResponse, ResponseMode, SimSpec, Timing};
 pub use state::{Disconnect, Stats};
-pub use vendor::{DeadAccount, Refusal, Vendor};
+pub use vendor::{DeadAccount, Rejection, Vendor};
 
 #[cfg(test)]
 mod tests;

@@ -21,7 +21,7 @@ use crate::server;
 use crate::socket::{ResetSwitch, Socket};
 use crate::spec::{ResponseMode, SimSpec, Timing};
 use crate::state::{State, Stats};
-use crate::vendor::Refusal;
+use crate::vendor::Rejection;
 
 /// Starts simulated providers.
 #[derive(Debug)]
@@ -74,8 +74,8 @@ impl SimHandle {
     }
 
     /// What the vendor that is played has refused, oldest first, the last thousand.
-    pub fn refusals(&self) -> Vec<Refusal> {
-        self.state.refusals()
+    pub fn rejections(&self) -> Vec<Rejection> {
+        self.state.rejections()
     }
 
     /// The invoices for the requests after the one of this number, oldest first, of the last thousand. 0 gives all.

@@ -19,7 +19,7 @@ use crate::recorded::RecordedRequest;
 use crate::request::Prefix;
 use crate::script::Script;
 use crate::spec::{ResponseMode, SimSpec, Timing};
-use crate::vendor::{Refusal, Refused, Vendor};
+use crate::vendor::{Rejected, Rejection, Vendor};
 
 /// Figures of a simulation, all since its start.
 #[derive(Debug, Clone, Default)]
@@ -94,7 +94,7 @@ pub(crate) struct State {
     rate_limit_spec: Option<RateLimitSpec>,
     pub(crate) keep_requests: usize,
     recorded: Mutex<VecDeque<RecordedRequest>>,
-    refusals: Mutex<VecDeque<Refusal>>,
+    rejections: Mutex<VecDeque<Rejection>>,
     invoices: Mutex<VecDeque<Invoice>>,
     counts: Mutex<Stats>,
     events_sent: AtomicU64,
@@ -131,7 +131,7 @@ impl State {
             rate_limit_spec: spec.rate_limit,
             keep_requests: spec.keep_requests,
             recorded: Mutex::default(),
-            refusals: Mutex::default(),
+            rejections: Mutex::default(),
             invoices: Mutex::default(),
             counts: Mutex::default(),
             events_sent: AtomicU64::new(0),
@@ -225,19 +225,19 @@ impl State {
     }
 
     /// A strict vendor has refused a request.
-    pub(crate) fn refused(&self, request: u64, refused: &Refused) {
-        let Refused { error, source, date } = refused;
-        let refusal =
-            Refusal { request, status: error.status, message: error.message.clone(), source: format!("{source}, read on {date}") };
-        let mut refusals = self.refusals.lock();
-        if refusals.len() >= MOST_REFUSALS {
-            refusals.pop_front();
+    pub(crate) fn rejected(&self, request: u64, rejected: &Rejected) {
+        let Rejected { error, source, date } = rejected;
+        let rejection =
+            Rejection { request, status: error.status, message: error.message.clone(), source: format!("{source}, read on {date}") };
+        let mut rejections = self.rejections.lock();
+        if rejections.len() >= MOST_REJECTIONS {
+            rejections.pop_front();
         }
-        refusals.push_back(refusal);
+        rejections.push_back(rejection);
     }
 
-    pub(crate) fn refusals(&self) -> Vec<Refusal> {
-        self.refusals.lock().iter().cloned().collect()
+    pub(crate) fn rejections(&self) -> Vec<Rejection> {
+        self.rejections.lock().iter().cloned().collect()
     }
 
     pub(crate) fn billed(&self, invoice: Invoice) {
@@ -391,5 +391,5 @@ impl Drop for Serving {
 }
 
 const MOST_DISCONNECTS: usize = 1_000;
-const MOST_REFUSALS: usize = 1_000;
+const MOST_REJECTIONS: usize = 1_000;
 const MOST_INVOICES: usize = 1_000;

@@ -60,7 +60,7 @@ pub struct DeadAccount {
 
 /// A request that a rule refuses.
 #[derive(Debug)]
-pub(crate) struct Refused {
+pub(crate) struct Rejected {
     pub(crate) error: ApiError,
     /// Where the rule can be read; `date` says when it was read.
     pub(crate) source: String,
@@ -69,7 +69,7 @@ pub(crate) struct Refused {
 
 /// What a strict vendor refused, for those who want to know why.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct Rejection {
     /// Number of the request, from 1.
     pub request: u64,
     /// Status of the response.
@@ -107,24 +107,24 @@ impl Vendor {
     }
 
     /// Refuses what the vendor refuses for this model.
-    pub(crate) fn admit(&self, dialect: Dialect, model: &str, body: &Value) -> Result<(), Box<Refused>> {
-        let refused = |rule: &Rule| {
-            let error = rule.refuses(dialect, model, body)?;
-            Some(Box::new(Refused { error, source: rule.source.clone(), date: rule.date.clone() }))
+    pub(crate) fn admit(&self, dialect: Dialect, model: &str, body: &Value) -> Result<(), Box<Rejected>> {
+        let rejected = |rule: &Rule| {
+            let error = rule.rejects(dialect, model, body)?;
+            Some(Box::new(Rejected { error, source: rule.source.clone(), date: rule.date.clone() }))
         };
-        match self.rules.iter().find_map(refused) {
-            Some(refused) => Err(refused),
+        match self.rules.iter().find_map(rejected) {
+            Some(rejected) => Err(rejected),
             None => self.model_vendor().map_or(Ok(()), |vendor| vendor.admit(dialect, model, body)),
         }
     }
 
     /// The same of a request for vectors or a ranking.
-    pub(crate) fn admit_texts(&self, service: Service, model: &str, body: &Value) -> Result<(), Box<Refused>> {
-        let refused = |rule: &Rule| {
-            let error = rule.refuses_texts(service, model, body)?;
-            Some(Box::new(Refused { error, source: rule.source.clone(), date: rule.date.clone() }))
+    pub(crate) fn admit_texts(&self, service: Service, model: &str, body: &Value) -> Result<(), Box<Rejected>> {
+        let rejected = |rule: &Rule| {
+            let error = rule.rejects_texts(service, model, body)?;
+            Some(Box::new(Rejected { error, source: rule.source.clone(), date: rule.date.clone() }))
         };
-        self.rules.iter().find_map(refused).map_or(Ok(()), Err)
+        self.rules.iter().find_map(rejected).map_or(Ok(()), Err)
     }
 
     /// How this model thinks when it gets this request.

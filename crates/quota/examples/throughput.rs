@@ -127,7 +127,7 @@ async fn hot_key(address: &str) {
                         busy += thread_time() - now;
                         sliced += 1;
                     }
-                    Some(Decision::Refused(refusal)) => panic!("{refusal:?}"),
+                    Some(Decision::Rejected(rejection)) => panic!("{rejection:?}"),
                     None => {
                         if let Decision::Allowed(reservation) = gate.reserve(&request).await {
                             gate.settle(reservation, &USAGE);

@@ -11,7 +11,7 @@ use ulid::Ulid;
 
 use crate::bucket::{Bucket, Cost, Rule};
 use crate::clock::Micros;
-use crate::decision::{Decision, Entry, Mode, Refusal, RefusalKind, Reservation};
+use crate::decision::{Decision, Entry, Mode, Rejection, RejectionKind, Reservation};
 use crate::limit::{Dimension, StoreDown};
 use crate::period::Period;
 use crate::set::{LimitSet, Selection};
@@ -55,7 +55,7 @@ pub(crate) enum StoreDecision {
     /// Per row: what was granted, what is left after that, and the microseconds until the limit is whole again.
     Granted(SmallVec<[Given; 4]>),
     /// The row whose limit refuses, how long it will refuse, and what is left of it.
-    Refused { row: usize, wait: Micros, left: i64 },
+    Rejected { row: usize, wait: Micros, left: i64 },
 }
 
 /// A store's numbers of one row.
@@ -166,14 +166,14 @@ impl<'a> Ask<'a> {
                     spared: 0,
                 })
             }
-            StoreDecision::Refused { row, wait, left } => {
+            StoreDecision::Rejected { row, wait, left } => {
                 let row = &self.rows[row];
                 // Too big means larger than the whole limit, not larger than this region's or this edge's part of it.
                 let whole = row.bucket.rule(row.bucket.limit.amount, now, 1);
                 let too_big = row.least > whole.capacity();
                 let waits = wait < Period::NEVER && !too_big;
-                Decision::Refused(Refusal {
-                    kind: if row.bucket.limit.dimension.is_spend() { RefusalKind::Funds } else { RefusalKind::Rate },
+                Decision::Rejected(Rejection {
+                    kind: if row.bucket.limit.dimension.is_spend() { RejectionKind::Funds } else { RejectionKind::Rate },
                     bucket: Some(row.bucket.clone()),
                     retry_after: waits.then(|| Duration::from_micros(wait)),
                     remaining: amount_left(&row.rule, left),

@@ -18,7 +18,7 @@ pub enum Decision {
     /// Yes; settle the reservation when it has ended.
     Allowed(Reservation),
     /// No.
-    Refused(Refusal),
+    Rejected(Rejection),
 }
 
 /// How a decision was made.
@@ -139,9 +139,9 @@ impl Reservation {
 
 /// Why a request may not run, and when to try again.
 #[derive(Debug, Clone)]
-pub struct Refusal {
+pub struct Rejection {
     /// What kind of refusal it is.
-    pub kind: RefusalKind,
+    pub kind: RejectionKind,
     /// The limit that refused: the one that takes longest to recover when several did. Absent when the store is away and the key is `closed`.
     pub bucket: Option<Arc<Bucket>>,
     /// When to try again; `None` when waiting does not help.
@@ -154,7 +154,7 @@ pub struct Refusal {
     pub mode: Mode,
 }
 
-impl Refusal {
+impl Rejection {
     /// The scope of the limit that refused.
     pub fn scope(&self) -> Option<Scope> {
         self.bucket.as_ref().map(|bucket| bucket.limit.scope)
@@ -163,7 +163,7 @@ impl Refusal {
 
 /// What kind of refusal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RefusalKind {
+pub enum RejectionKind {
     /// Too many requests, tokens or slots: 429.
     Rate,
     /// Not enough money: 402.
@@ -172,7 +172,7 @@ pub enum RefusalKind {
     Unavailable,
 }
 
-impl RefusalKind {
+impl RejectionKind {
     /// The HTTP status for this kind.
     pub const fn status(self) -> u16 {
         match self {

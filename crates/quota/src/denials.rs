@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::ask::Ask;
 use crate::bucket::{Cost, Meter};
 use crate::clock::Micros;
-use crate::decision::{Decision, Mode, Refusal, RefusalKind};
+use crate::decision::{Decision, Mode, Rejection, RejectionKind};
 
 /// The refusals of this edge that still hold.
 #[derive(Debug)]
@@ -45,11 +45,11 @@ impl Denials {
     }
 
     /// The remembered refusal of any limit of this question.
-    pub(crate) fn find(&self, ask: &Ask<'_>, now: Micros) -> Option<Refusal> {
+    pub(crate) fn find(&self, ask: &Ask<'_>, now: Micros) -> Option<Rejection> {
         ask.rows.iter().filter(|row| row.bucket.meter() == Meter::Rate && !row.bucket.limit.shadow).find_map(|row| {
             let denial = *self.shard(&row.bucket.key).lock().get(&row.bucket.key)?;
-            (denial.until > now && row.least >= denial.cost && row.amount == denial.amount).then(|| Refusal {
-                kind: RefusalKind::Rate,
+            (denial.until > now && row.least >= denial.cost && row.amount == denial.amount).then(|| Rejection {
+                kind: RejectionKind::Rate,
                 bucket: Some(row.bucket.clone()),
                 retry_after: Some(Duration::from_micros(denial.again - now)),
                 remaining: 0,
@@ -61,7 +61,7 @@ impl Denials {
 
     /// Remembers what the store refused.
     pub(crate) fn remember(&self, ask: &Ask<'_>, decision: &Decision, now: Micros) {
-        let Decision::Refused(Refusal { bucket: Some(bucket), retry_after: Some(wait), too_big: false, .. }) = decision else { return };
+        let Decision::Rejected(Rejection { bucket: Some(bucket), retry_after: Some(wait), too_big: false, .. }) = decision else { return };
         let Some(row) = ask.rows.iter().find(|row| row.bucket.key == bucket.key) else { return };
         if bucket.meter() != Meter::Rate {
             return;

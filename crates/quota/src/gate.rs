@@ -21,7 +21,7 @@ pub use self::worker::GateWorker;
 use self::worker::Work;
 use crate::ask::{Ask, micros};
 use crate::clock::{Clock, Micros, monotonic};
-use crate::decision::{Decision, Mode, Refusal, RefusalKind, Reservation};
+use crate::decision::{Decision, Mode, Rejection, RejectionKind, Reservation};
 use crate::denials::Denials;
 use crate::edges::Edges;
 use crate::local::Local;
@@ -222,7 +222,7 @@ impl Gate {
                 Decision::Allowed(reservation)
             }
             Some(Taken::Local) => self.local.reserve(request, now, self.edges.known()),
-            None => Decision::Refused(self.denials.find(&ask, now)?),
+            None => Decision::Rejected(self.denials.find(&ask, now)?),
         };
         Some(decision)
     }
@@ -255,8 +255,8 @@ impl Gate {
     }
 
     /// Asks again whenever a share has changed, for a second and a half.
-    async fn wait_for_share(&self, request: &ReserveRequest<'_>, source: Source, refused: Decision, share: Arc<Share>) -> Decision {
-        let mut decision = refused;
+    async fn wait_for_share(&self, request: &ReserveRequest<'_>, source: Source, rejected: Decision, share: Arc<Share>) -> Decision {
+        let mut decision = rejected;
         let deadline = Instant::now() + SHARE_TIMEOUT;
         let leader = share.leader().clone();
         // Counted while this request waits, so that home knows how much is needed.
@@ -375,7 +375,7 @@ impl Gate {
             Ok(decision) => {
                 match &decision {
                     Decision::Allowed(reservation) => self.wallets.observe(owner, reservation, now),
-                    Decision::Refused(_) => self.refused(request, &decision, now),
+                    Decision::Rejected(_) => self.rejected(request, &decision, now),
                 }
                 decision
             }
@@ -384,9 +384,9 @@ impl Gate {
     }
 
     /// Remembers a refusal of the store for the next requests.
-    fn refused(&self, request: &ReserveRequest<'_>, decision: &Decision, now: Micros) {
-        if let Decision::Refused(refusal) = decision {
-            self.local.refused(refusal, now);
+    fn rejected(&self, request: &ReserveRequest<'_>, decision: &Decision, now: Micros) {
+        if let Decision::Rejected(rejection) = decision {
+            self.local.rejected(rejection, now);
         }
         self.denials.remember(&Ask::reserve(request, now, 1), decision, now);
     }
@@ -406,7 +406,7 @@ impl Gate {
             }
             Ok(decision) => {
                 reserving.finish(None, request.lifetime);
-                self.refused(request, &decision, now);
+                self.rejected(request, &decision, now);
                 decision
             }
             Err(error) => {
@@ -451,7 +451,7 @@ impl Gate {
         self.wallets.failed(owner, now + LOCAL_FOR);
         tracing::debug!(%error, "decided by this edge alone");
         let decision = self.local.reserve(request, now, self.edges.known());
-        if matches!(decision, Decision::Refused(_)) {
+        if matches!(decision, Decision::Rejected(_)) {
             // The store may have made the reservation although it did not respond.
             self.send(self.telling(Settlement::nothing(Ask::reserve(request, now, 1).blank(now))));
         }
@@ -514,35 +514,35 @@ impl Gate {
 
 /// The share that was too small for the request, if it may soon grow. `None` when the refusal has another reason.
 fn shortage(decision: &Decision, usage: &Usage, now: Micros) -> Option<Arc<Share>> {
-    let Decision::Refused(refusal @ Refusal { bucket: Some(bucket), too_big: false, .. }) = decision else { return None };
+    let Decision::Rejected(rejection @ Rejection { bucket: Some(bucket), too_big: false, .. }) = decision else { return None };
     // When this edge refused alone, it told the store that the request holds nothing. Asked again under the same id, the store would let the request
     // run without counting it.
-    if refusal.kind == RefusalKind::Unavailable || refusal.mode == Mode::Local {
+    if rejection.kind == RejectionKind::Unavailable || rejection.mode == Mode::Local {
         return None;
     }
     let share = bucket.share.as_ref()?;
-    share.may_grow(bucket.period_start(now), missing(refusal, share, usage)).then(|| Arc::clone(share))
+    share.may_grow(bucket.period_start(now), missing(rejection, share, usage)).then(|| Arc::clone(share))
 }
 
-/// Turns a refusal by a shared budget into [`RefusalKind::Unavailable`] when home has not said what is left of the budget, or when enough is left in
+/// Turns a refusal by a shared budget into [`RejectionKind::Unavailable`] when home has not said what is left of the budget, or when enough is left in
 /// other regions: the caller is not out of funds. Leaves refusals in [`Mode::Local`] as they are.
 fn unknown_budget(mut decision: Decision, usage: &Usage, now: Micros) -> Decision {
-    if let Decision::Refused(refusal) = &mut decision
-        && let Some(bucket) = &refusal.bucket
+    if let Decision::Rejected(rejection) = &mut decision
+        && let Some(bucket) = &rejection.bucket
         && let Some(share) = &bucket.share
-        && !refusal.too_big
-        && refusal.mode != Mode::Local
-        && share.is_unknown(bucket.period_start(now), missing(refusal, share, usage))
+        && !rejection.too_big
+        && rejection.mode != Mode::Local
+        && share.is_unknown(bucket.period_start(now), missing(rejection, share, usage))
     {
-        refusal.kind = RefusalKind::Unavailable;
-        refusal.retry_after = Some(LEADER_WAIT);
+        rejection.kind = RejectionKind::Unavailable;
+        rejection.retry_after = Some(LEADER_WAIT);
     }
     decision
 }
 
 /// What a refused request needs beyond what is left of its region's share.
-fn missing(refusal: &Refusal, share: &Share, usage: &Usage) -> u64 {
-    usage.amount(share.name().dimension).saturating_sub(u64::try_from(refusal.remaining).unwrap_or(0))
+fn missing(rejection: &Rejection, share: &Share, usage: &Usage) -> u64 {
+    usage.amount(share.name().dimension).saturating_sub(u64::try_from(rejection.remaining).unwrap_or(0))
 }
 
 /// Gives back what the store may have reserved for a caller who left before the store responded.

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use crate::ask::{Ask, Given, StoreDecision};
 use crate::bucket::{Bucket, Meter, Rule};
 use crate::clock::Micros;
-use crate::decision::{Decision, Mode, Refusal, RefusalKind};
+use crate::decision::{Decision, Mode, Rejection, RejectionKind};
 use crate::limit::{Funding, StoreDown};
 use crate::memory::Cells;
 use crate::settlement::Settlement;
@@ -42,7 +42,7 @@ impl Local {
     pub(crate) fn reserve(&self, request: &ReserveRequest<'_>, now: Micros, edges: u32) -> Decision {
         let mut ask = Ask::reserve(request, now, edges.max(1));
         match request.limits.on_store_down {
-            StoreDown::Closed => Decision::Refused(unavailable(None)),
+            StoreDown::Closed => Decision::Rejected(unavailable(None)),
             StoreDown::Open => {
                 let given = ask.rows.iter().map(|row| Given { held: 0, left: untouched(&row.rule), full_in: 0 }).collect();
                 ask.decision(StoreDecision::Granted(given), now, Mode::Open)
@@ -54,7 +54,7 @@ impl Local {
                         continue;
                     }
                     if limit.funding == Funding::Prepaid {
-                        return Decision::Refused(unavailable(Some(row.bucket.clone())));
+                        return Decision::Rejected(unavailable(Some(row.bucket.clone())));
                     }
                     let part = row.bucket.beyond_budget().saturating_sub(self.outrun(row.bucket, now)) / u64::from(edges.max(1));
                     if let Rule::Budget { limit, .. } = &mut row.rule {
@@ -63,12 +63,12 @@ impl Local {
                 }
                 let verdict = self.shard(&request.limits.slot).lock().reserve(&ask, now);
                 let mut decision = ask.decision(verdict, now, Mode::Local);
-                if let Decision::Refused(refusal) = &mut decision
-                    && refusal.bucket.as_ref().is_some_and(|bucket| matches!(bucket.meter(), Meter::Budget(_)))
-                    && !refusal.too_big
+                if let Decision::Rejected(rejection) = &mut decision
+                    && rejection.bucket.as_ref().is_some_and(|bucket| matches!(bucket.meter(), Meter::Budget(_)))
+                    && !rejection.too_big
                 {
                     // The caller need not wait until the period ends: the store may know that enough is left.
-                    refusal.retry_after = Some(STORE_WAIT);
+                    rejection.retry_after = Some(STORE_WAIT);
                 }
                 decision
             }
@@ -81,12 +81,12 @@ impl Local {
 
     /// Takes note of a refusal by the store. When a budget is exceeded already, this edge may let in that much less alone in the same period. (Not
     /// for a shared budget, of which the store knows only the region's part.)
-    pub(crate) fn refused(&self, refusal: &Refusal, now: Micros) {
-        let Some(bucket) = refusal.bucket.as_ref().filter(|bucket| bucket.share.is_none() && refusal.remaining < 0) else { return };
+    pub(crate) fn rejected(&self, rejection: &Rejection, now: Micros) {
+        let Some(bucket) = rejection.bucket.as_ref().filter(|bucket| bucket.share.is_none() && rejection.remaining < 0) else { return };
         if let (true, Rule::Budget { period, .. }) = (bucket.limit.dimension.is_spend(), bucket.rule(0, now, 1)) {
             let mut outrun = self.outrun.lock();
             outrun.retain(|_, (until, _)| *until > now);
-            outrun.insert(bucket.key.clone(), (period.end, refusal.remaining.unsigned_abs()));
+            outrun.insert(bucket.key.clone(), (period.end, rejection.remaining.unsigned_abs()));
         }
     }
 
@@ -112,6 +112,6 @@ fn untouched(rule: &Rule) -> i64 {
     i64::try_from(rule.capacity()).unwrap_or(i64::MAX)
 }
 
-fn unavailable(bucket: Option<Arc<Bucket>>) -> Refusal {
-    Refusal { kind: RefusalKind::Unavailable, bucket, retry_after: Some(STORE_WAIT), remaining: 0, too_big: false, mode: Mode::Local }
+fn unavailable(bucket: Option<Arc<Bucket>>) -> Rejection {
+    Rejection { kind: RejectionKind::Unavailable, bucket, retry_after: Some(STORE_WAIT), remaining: 0, too_big: false, mode: Mode::Local }
 }

@@ -73,8 +73,8 @@ impl Metrics {
                 }
                 return;
             }
-            Decision::Refused(refusal) => {
-                (refusal.bucket.as_ref().map_or("store", |bucket| bucket.limit.dimension.as_str()), "refused", refusal.mode)
+            Decision::Rejected(rejection) => {
+                (rejection.bucket.as_ref().map_or("store", |bucket| bucket.limit.dimension.as_str()), "refused", rejection.mode)
             }
         };
         self.decisions.with_label_values(&[kind, word, mode.as_str()]).inc();

@@ -57,7 +57,8 @@ pub enum Exclusion {
     /// Cannot use the request's tools or response schema.
     Capability,
     /// Was seen to refuse a field of the request.
-    Refusing,
+    #[serde(rename = "refusing")]
+    Rejecting,
     /// Others support the output format or verbosity asked for; this one does not.
     Steering,
     /// Prompt and response together may be longer than the context, and other endpoints have room for both.
@@ -84,7 +85,7 @@ impl Exclusion {
             Exclusion::Inputs => "input modality not accepted",
             Exclusion::Parameters => "parameter not supported",
             Exclusion::Capability => "tools or response schema not supported",
-            Exclusion::Refusing => "rejects a field of the request",
+            Exclusion::Rejecting => "rejects a field of the request",
             Exclusion::Steering => "others support the format or verbosity asked for",
             Exclusion::TightContext => "others have room for prompt and output",
         }
@@ -101,7 +102,7 @@ impl Exclusion {
             Exclusion::Quantization => Some("quantization"),
             Exclusion::MaxPrice => Some("max_price"),
             Exclusion::ContextLength | Exclusion::OutputLength | Exclusion::TightContext => Some("context_length"),
-            Exclusion::Inputs | Exclusion::Parameters | Exclusion::Capability | Exclusion::Refusing | Exclusion::Steering => {
+            Exclusion::Inputs | Exclusion::Parameters | Exclusion::Capability | Exclusion::Rejecting | Exclusion::Steering => {
                 Some("require_parameters")
             }
         }
@@ -121,7 +122,7 @@ impl Exclusion {
             | Exclusion::Inputs
             | Exclusion::Parameters
             | Exclusion::Capability
-            | Exclusion::Refusing
+            | Exclusion::Rejecting
             | Exclusion::Steering
             | Exclusion::TightContext => NoRouteCode::ConstraintFiltered,
         }
@@ -210,8 +211,8 @@ pub(crate) fn filter(snapshot: &Snapshot, model: ModelIndex, intent: &Intent) ->
     let distillable = snapshot.models().get(model.get()).is_some_and(|model| model.distillable());
     for at in endpoints {
         let endpoint = snapshot.endpoint(*at);
-        let refuses = || intent.refusing.iter().any(|(refusing, _)| refusing == at).then_some(Exclusion::Refusing);
-        match filter.exclusion(endpoint, distillable).or_else(refuses) {
+        let rejects = || intent.rejecting.iter().any(|(rejecting, _)| rejecting == at).then_some(Exclusion::Rejecting);
+        match filter.exclusion(endpoint, distillable).or_else(rejects) {
             None => filtered.kept.push(*at),
             Some(reason) => filtered.excluded.push(Excluded { endpoint: *at, reason }),
         }
@@ -373,8 +374,8 @@ fn constraint(snapshot: &Snapshot, intent: &Intent, reason: Exclusion, excluded:
             let what = if field == "tools" { "tools" } else { "a response schema" };
             (field, format!("no provider of this model supports {what}. Leave the field out, or use another model"))
         }
-        Exclusion::Refusing => {
-            let field = intent.refusing.first().map_or("provider", |(_, field)| field);
+        Exclusion::Rejecting => {
+            let field = intent.rejecting.first().map_or("provider", |(_, field)| field);
             (field, "no provider of this model takes it at present".to_owned())
         }
         Exclusion::Parameters | Exclusion::Steering => {

@@ -20,7 +20,7 @@ mod observed;
 mod outage;
 mod outages;
 mod quality;
-mod refusals;
+mod rejections;
 mod remote;
 mod ring;
 mod self_test;

@@ -22,7 +22,7 @@ pub struct Intent {
     /// Endpoints that can do only something close to what is asked; other endpoints go first.
     pub only_nearly: SmallVec<[EndpointIndex; 4]>,
     /// Endpoints that get no such request, each with the field that they refuse.
-    pub refusing: SmallVec<[(EndpointIndex, &'static str); 1]>,
+    pub rejecting: SmallVec<[(EndpointIndex, &'static str); 1]>,
     /// Endpoints whose responses to such requests are known to be poor.
     pub poor: Vec<PoorQuality>,
     /// Endpoints that come after all others.
@@ -61,7 +61,7 @@ impl Intent {
             preferences: Arc::default(),
             needs: Needs::default(),
             only_nearly: SmallVec::new(),
-            refusing: SmallVec::new(),
+            rejecting: SmallVec::new(),
             poor: Vec::new(),
             last_resort: Vec::new(),
             lowers_output: false,

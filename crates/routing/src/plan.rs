@@ -72,7 +72,7 @@ pub struct Plan {
     /// Whether an attempt after a provider's failure was made already.
     has_retried: bool,
     /// The model for which one provider has refused this request. If a second provider refuses too, the model is closed.
-    refused_model: Option<u8>,
+    rejected_model: Option<u8>,
     decision: Decision,
 }
 
@@ -199,7 +199,7 @@ impl Plan {
             waiting: None,
             skips_retry_budget: false,
             has_retried: false,
-            refused_model: None,
+            rejected_model: None,
             decision,
         })
     }

@@ -157,8 +157,8 @@ mod tests {
         let address = sockets[0].local_addr().unwrap();
         assert_ne!(address.port(), 0);
         assert!(sockets.iter().all(|socket| socket.local_addr().unwrap() == address));
-        for refused in [bind(address).map(drop), bind_shared(address, 3).map(drop)] {
-            assert_eq!(refused.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        for rejected in [bind(address).map(drop), bind_shared(address, 3).map(drop)] {
+            assert_eq!(rejected.unwrap_err().kind(), io::ErrorKind::AddrInUse);
         }
         // The kernel spreads by a hash over addresses and ports: that one of three gets none of 64 happens less than once in 10^10.
         let callers: Vec<_> = (0..64).map(|_| std::net::TcpStream::connect(address).unwrap()).collect();

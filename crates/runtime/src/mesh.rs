@@ -11,7 +11,7 @@ mod identity;
 mod mtls;
 mod name;
 mod plain;
-mod refusal;
+mod rejection;
 mod security;
 mod verdict;
 mod verify;
@@ -32,7 +32,7 @@ pub use mtls::{MtlsDialer, MtlsListener, MtlsOptions};
 pub use name::{MeshName, NameError, Role};
 pub(crate) use plain::connect as connect_tcp;
 pub use plain::{PlainDialer, PlainListener};
-pub use refusal::MeshMetrics;
+pub use rejection::MeshMetrics;
 pub use security::{Security, SecurityError};
 pub use verify::Admit;
 
@@ -167,7 +167,7 @@ pub enum DialError {
     },
     /// The other side does not let us in.
     #[error("{address} refused us: {reason}")]
-    Refused {
+    Rejected {
         /// Whom we called.
         address: String,
         /// Its reason.

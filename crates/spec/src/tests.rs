@@ -73,7 +73,7 @@ fn the_file_of_the_getting_started_guide_is_good() {
 }
 
 #[test]
-fn a_file_that_says_nothing_is_refused_and_one_that_says_little_gets_defaults() {
+fn a_file_that_says_nothing_is_rejected_and_one_that_says_little_gets_defaults() {
     for text in ["", "# nothing yet\n", "---\n", "{}"] {
         let (config, report) = checked(text, &Environment::default());
         assert!(config.is_none() && report.problems[0].message.starts_with("the file is empty"), "{text:?}");
@@ -207,7 +207,7 @@ fn aliases_inside_aliases_do_not_eat_the_memory() {
 }
 
 #[test]
-fn deep_nesting_is_refused_and_does_not_eat_the_stack() {
+fn deep_nesting_is_rejected_and_does_not_eat_the_stack() {
     let mut linked = String::from("x0: &x0 [a]\n");
     for level in 1..1_000 {
         linked.push_str(&format!("x{level}: &x{level} [*x{}]\n", level - 1));

@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_no_moment() {
+    fn rejects_what_is_no_moment() {
         for text in ["", "2027", "2027-02-29", "2027-13-01", "2027-01-31T00:00:00", "2027-01-31T24:00:00Z", "1969-12-31", "31.1.2027"] {
             assert_eq!(unix_seconds(text), None, "{text}");
         }

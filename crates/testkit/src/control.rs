@@ -336,8 +336,8 @@ impl ControlNode {
     }
 
     /// Waits until an edge refuses an index.
-    pub async fn until_refused(&self, name: &str, index: u64) -> EdgeStatus {
-        until(|| self.edge(name).filter(|status| status.refused.as_ref().is_some_and(|nack| nack.index >= index))).await
+    pub async fn until_rejected(&self, name: &str, index: u64) -> EdgeStatus {
+        until(|| self.edge(name).filter(|status| status.rejected.as_ref().is_some_and(|nack| nack.index >= index))).await
     }
 
     /// Sends every edge away.

@@ -102,7 +102,7 @@ impl World {
         let index = self.log.len() as u64 + 1;
         let reply = self.newest.apply(index, 1, &command);
         // What is refused is part of the log too.
-        let _ = matches!(reply.outcome, Some(reply::Outcome::Refused(_)));
+        let _ = matches!(reply.outcome, Some(reply::Outcome::Rejected(_)));
         self.log.push(command);
         self.digests.insert(index, self.newest.for_edge(EDGE).digest());
     }

@@ -188,7 +188,7 @@ impl ChatCall {
         }
         limits.check_count(cursor.count())?;
         let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };
-        refuse_duplicates(&fields, &body)?;
+        reject_duplicates(&fields, &body)?;
         let Some(messages) = messages else {
             return Err(RequestError::invalid("messages", "`messages` is required"));
         };
@@ -276,7 +276,7 @@ fn check_field(name: StringToken, index: usize, body: &[u8]) -> Result<(), Reque
 }
 
 /// Compares all pairs of fields; [`check_field`] bounds their number and length.
-fn refuse_duplicates(fields: &[JsonField], body: &[u8]) -> Result<(), RequestError> {
+fn reject_duplicates(fields: &[JsonField], body: &[u8]) -> Result<(), RequestError> {
     for (index, field) in fields.iter().enumerate() {
         let same = |other: &JsonField| match (field.field, other.field) {
             (Some(one), Some(two)) => one == two,

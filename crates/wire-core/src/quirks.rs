@@ -408,7 +408,7 @@ impl RequiredFeatures {
 
 impl Quirks {
     /// Whether the top-level field `name` is refused if the caller asks for this `thinking`.
-    pub fn refuses(&self, name: &str, thinking: impl FnOnce() -> Thinking) -> bool {
+    pub fn rejects(&self, name: &str, thinking: impl FnOnce() -> Thinking) -> bool {
         let is_in = |names: &[String]| names.iter().any(|known| known == name);
         let can_be_off = || self.efforts.is_empty() || self.efforts.contains(&Effort::None);
         is_in(&self.rejects) && !(is_in(&self.accepts_without_reasoning) && can_be_off() && thinking() == Thinking::Off)
@@ -433,7 +433,7 @@ impl Quirks {
         };
         let calls = calls && (self.custom_tools || !required.custom_tools);
         let by_chat = own == Dialect::OpenaiChat && !self.responses_api;
-        let reasons = !(by_chat && required.tools && self.chat_refuses_tools_while(required.thinking));
+        let reasons = !(by_chat && required.tools && self.chat_rejects_tools_while(required.thinking));
         let speaks = required.only.is_none_or(|only| only == own || (only == Dialect::OpenaiResponses && self.responses_api));
         thinks && calls && reasons && speaks && (self.prefill || !required.prefill)
     }
@@ -444,7 +444,7 @@ impl Quirks {
         let searches = || !self.chat_search && call.paid_options().is_some() && call.raw(Field::WebSearchOptions).is_some();
         match self.cloud_api.dialect().unwrap_or(own) {
             Dialect::OpenaiChat if self.responses_api && (self.responses_only || call.api() == Api::Responses) => Dialect::OpenaiResponses,
-            Dialect::OpenaiChat if self.responses_api && (shows() || searches() || self.chat_refuses_tools(call)) => {
+            Dialect::OpenaiChat if self.responses_api && (shows() || searches() || self.chat_rejects_tools(call)) => {
                 Dialect::OpenaiResponses
             }
             own => own,
@@ -452,11 +452,11 @@ impl Quirks {
     }
 
     /// Whether chat completions refuse `call` because it has tools and the model would reason.
-    pub fn chat_refuses_tools(&self, call: &RequestFacts) -> bool {
-        self.chat_tools != ChatTools::Always && call.has_tools() && self.chat_refuses_tools_while(call.thinking())
+    pub fn chat_rejects_tools(&self, call: &RequestFacts) -> bool {
+        self.chat_tools != ChatTools::Always && call.has_tools() && self.chat_rejects_tools_while(call.thinking())
     }
 
-    fn chat_refuses_tools_while(&self, thinking: Thinking) -> bool {
+    fn chat_rejects_tools_while(&self, thinking: Thinking) -> bool {
         match self.chat_tools {
             ChatTools::Always => false,
             ChatTools::WithoutEffort => matches!(thinking, Thinking::Effort(_) | Thinking::Budget(_)),
@@ -510,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn the_responses_api_serves_what_chat_refuses() {
+    fn the_responses_api_serves_what_chat_rejects() {
         let tools = r#","tools":[{"type":"function","function":{"name":"f"}}]"#;
         let read = |messages: &str, fields: &str| {
             let body = format!(r#"{{"messages":[{{"role":"user","content":"x"}}{messages}]{fields}}}"#);

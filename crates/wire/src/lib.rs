@@ -28,7 +28,7 @@ pub use model::{
     event::{KEEP_ALIVE, data_of_each},
     facts::{Closing, Cost, Extras, Facts, FinishReason, Stamp, Step},
     failure::{Failure, FailureKind, classify, retry_after},
-    learned_quirks::{RefusedField, RefusedFields, refused_field},
+    learned_quirks::{RejectedField, RejectedFields, rejected_field},
     media::{Media, MediaWork},
     paid::{IMAGE_TOOL_OUTPUT, PaidOptions, ServerTool, ToolCost, nonstandard_tier},
     provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderError, ProviderInfo, providers},

@@ -47,14 +47,16 @@ pub struct HealthTable {
     /// Credentials that providers reject in this region.
     pub credentials_out: Vec<CredentialRow>,
     /// Request fields that endpoints reject in this region, although they are configured as supported.
-    pub refusals: Vec<RefusalRow>,
+    #[serde(rename = "refusals")]
+    pub rejections: Vec<RejectionRow>,
     /// Whether responses are usable.
     pub quality: super::QualityTable,
 }
 
 /// A field of requests that an endpoint refuses.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
-pub struct RefusalRow {
+#[schemars(rename = "RefusalRow")]
+pub struct RejectionRow {
     /// Its provider.
     pub provider: Option<String>,
     /// Name, or the id in hexadecimal of one that is no longer declared.

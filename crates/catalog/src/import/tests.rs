@@ -263,7 +263,7 @@ fn openrouter_endpoints_go_to_their_own_providers() {
 }
 
 #[test]
-fn another_file_is_refused_by_name() {
+fn another_file_is_rejected_by_name() {
     for error in [
         litellm::read("[]", &Selection::default(), validate).unwrap_err(),
         models_dev::read("{\"a\": 1}", &Selection::default(), validate).unwrap_err(),

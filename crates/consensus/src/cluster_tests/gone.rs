@@ -40,10 +40,10 @@ async fn a_node_that_was_removed_says_so_and_can_come_back() {
     until("it knows", || hosts[out].up().status().role == Role::Removed).await;
     let status = hosts[out].up().status();
     assert!(status.leader.is_none() && status.members.iter().all(|member| member.id != id), "{status:?}");
-    let refused = hosts[out].up().propose(Bytes::new()).await.unwrap_err();
-    assert!(refused.to_string().contains("removed from cluster `north`"), "{refused}");
-    let refused = hosts[out].up().read_barrier().await.unwrap_err();
-    assert!(matches!(refused, ReadError::Stopped(_)), "{refused}");
+    let rejected = hosts[out].up().propose(Bytes::new()).await.unwrap_err();
+    assert!(rejected.to_string().contains("removed from cluster `north`"), "{rejected}");
+    let rejected = hosts[out].up().read_barrier().await.unwrap_err();
+    assert!(matches!(rejected, ReadError::Stopped(_)), "{rejected}");
     propose(&hosts, "without it").await;
     assert!(!hosts[out].seen.has(b"without it"));
     assert_eq!(hosts[out].up().join_through(&[hosts[lead].address.to_string()]).await.unwrap(), id);

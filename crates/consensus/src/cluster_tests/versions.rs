@@ -25,7 +25,7 @@ async fn a_node_that_meets_a_newer_command_stops_and_goes_on_from_there_when_it_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_entry_of_a_kind_that_is_yet_to_come_is_refused_with_a_reason() {
+async fn an_entry_of_a_kind_that_is_yet_to_come_is_rejected_with_a_reason() {
     let hosts = cluster(&["a"], as_they_are).await;
     propose(&hosts, "one").await;
     let before = hosts[0].up().status();
@@ -42,9 +42,9 @@ async fn an_entry_of_a_kind_that_is_yet_to_come_is_refused_with_a_reason() {
         ..Default::default()
     };
     let mut responses = crate::network::client(channel).stream_append(futures_util::stream::iter([append])).await.unwrap().into_inner();
-    let refused = responses.message().await.unwrap_err();
-    assert_eq!(refused.code(), tonic::Code::InvalidArgument);
-    assert!(refused.message().contains("of a kind this version does not know"), "{refused}");
+    let rejected = responses.message().await.unwrap_err();
+    assert_eq!(rejected.code(), tonic::Code::InvalidArgument);
+    assert!(rejected.message().contains("of a kind this version does not know"), "{rejected}");
     let after = hosts[0].up().status();
     assert_eq!((after.term, after.last_log, after.role), (before.term, before.last_log, Role::Leader));
 }

@@ -44,7 +44,7 @@ impl Running {
                 }
                 Err(RaftError::APIError(
                     error @ (ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_)),
-                )) => return Err(ProposeError::Refused(error.to_string())),
+                )) => return Err(ProposeError::Rejected(error.to_string())),
             }
         }
     }

@@ -222,7 +222,7 @@ async fn many_appends_share_a_transaction() {
 }
 
 #[tokio::test]
-async fn a_hole_is_refused() {
+async fn a_hole_is_rejected() {
     let mut log = on_memory(TailLimits::default());
     log.append([entry(1, 0), entry(1, 1)], IOFlushed::noop()).await.unwrap();
     let error = log.append([entry(1, 3)], IOFlushed::noop()).await.unwrap_err();

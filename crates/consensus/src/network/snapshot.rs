@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_damaged_or_out_of_place_is_refused() {
+    fn what_is_damaged_or_out_of_place_is_rejected() {
         let file = vec![7; 1_000];
         let mut partial = Partial::default();
         partial.resume(&announced(&file));
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_larger_than_any_is_refused_at_once() {
+    fn a_snapshot_larger_than_any_is_rejected_at_once() {
         let vote = v1::RaftVote { term: 1, node: 1, committed: true };
         let begin = v1::RaftSnapshotBegin { vote: Some(vote), length: u64::MAX, ..Default::default() };
         assert!(Announced::read(begin).is_err());

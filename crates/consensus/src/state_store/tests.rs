@@ -77,7 +77,7 @@ async fn a_restart_begins_at_the_newest_snapshot() {
 }
 
 #[tokio::test]
-async fn a_snapshot_of_another_cluster_is_refused() {
+async fn a_snapshot_of_another_cluster_is_rejected() {
     let north = tempfile::tempdir().unwrap();
     let south = tempfile::tempdir().unwrap();
     let mut sender = store(north.path(), "north").unwrap();

@@ -59,21 +59,21 @@ impl Impact {
 
 /// The runs of minutes in which a provider limited or rejected the gateway's account: provider, region and time. That is no downtime, so the
 /// history of uptime lacks them. `all` is sorted by time.
-pub(super) fn refusals(all: &[Detour]) -> Vec<(&str, &str, Range<u64>)> {
+pub(super) fn rejections(all: &[Detour]) -> Vec<(&str, &str, Range<u64>)> {
     let mut runs: Vec<(&str, &str, Range<u64>)> = Vec::new();
     let mut by_place: Vec<&Detour> = all.iter().collect();
     by_place.sort_by_key(|one| (&one.provider, &one.region));
     for one in by_place {
-        let is_refusal = |response: &str| ["401", "402", "403", "429"].iter().any(|status| response.starts_with(status));
-        let refused: u64 = one.responses.iter().filter(|(response, _)| is_refusal(response)).map(|(_, count)| count).sum();
+        let is_rejection = |response: &str| ["401", "402", "403", "429"].iter().any(|status| response.starts_with(status));
+        let rejected: u64 = one.responses.iter().filter(|(response, _)| is_rejection(response)).map(|(_, count)| count).sum();
         // An endpoint that is blocked gets no attempts, but its requests go elsewhere or are lost.
         let avoided = if one.responses.is_empty() { one.diverted + one.lost } else { 0 };
         match runs
             .last_mut()
             .filter(|(provider, region, time)| (*provider, *region, time.end) == (&one.provider, &one.region, one.start_ms))
         {
-            Some((.., time)) if refused + avoided > 0 => time.end += MINUTE_MS,
-            _ if refused > 0 && refused + one.diverted + one.lost >= LEAST_REQUESTS => {
+            Some((.., time)) if rejected + avoided > 0 => time.end += MINUTE_MS,
+            _ if rejected > 0 && rejected + one.diverted + one.lost >= LEAST_REQUESTS => {
                 runs.push((&one.provider, &one.region, one.start_ms..one.start_ms + MINUTE_MS));
             }
             _ => {}
@@ -111,9 +111,9 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_lasts_while_requests_avoid_the_provider() {
+    fn a_rejection_lasts_while_requests_avoid_the_provider() {
         let blocked =
             [minute(1, "a", "401 auth", 1, 5), minute(1, "b", "429 limit", 1, 0), minute(2, "a", "", 0, 5), minute(3, "a", "500 x", 9, 9)];
-        assert_eq!(refusals(&blocked), [("a", "eu", MINUTE_MS..3 * MINUTE_MS)]);
+        assert_eq!(rejections(&blocked), [("a", "eu", MINUTE_MS..3 * MINUTE_MS)]);
     }
 }

@@ -275,7 +275,8 @@ pub(super) struct IncidentRow {
     pub(super) incident: Incident,
     pub(super) ongoing: bool,
     /// The provider limited or rejected the gateway's account, which is no downtime.
-    pub(super) refused: bool,
+    #[serde(rename = "refused")]
+    pub(super) rejected: bool,
     /// Only in the scope of all organisations, and for a week.
     pub(super) impact: Option<Impact>,
 }
@@ -302,7 +303,7 @@ pub(super) fn incidents(
                 region: region.clone(),
                 ongoing: is_present && incident.outage.end_ms + HISTORY_LAG_MS > now_ms,
                 incident,
-                refused: false,
+                rejected: false,
                 impact: None,
             }));
         }

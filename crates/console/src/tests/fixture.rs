@@ -202,7 +202,7 @@ impl Source for Fixture {
     }
 
     fn health(&self) -> Result<Health> {
-        let (rows, credentials_out, refusals) = Default::default();
+        let (rows, credentials_out, rejections) = Default::default();
         let table = HealthTable {
             region: "eu".into(),
             active_edges: 1,
@@ -211,7 +211,7 @@ impl Source for Fixture {
             leader_time_ms: 0,
             rows,
             credentials_out,
-            refusals,
+            rejections,
             quality: self.quality.lock().clone(),
         };
         Ok(Health { table, overrides: Vec::new() })

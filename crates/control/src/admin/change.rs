@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::{AdminError, Result};
-use tidegate_proto::v1::{Change, RefusalCode, SealedCredential, command};
+use tidegate_proto::v1::{Change, RejectionCode, SealedCredential, command};
 use tidegate_proto::{Kind, Problem};
 
 use super::Admin;
@@ -134,7 +134,7 @@ impl Admin {
         precondition: impl Fn(&State) -> Result<()>,
     ) -> Result<ChangeResponse> {
         let edges = self.connected().await;
-        let mut refusal = None;
+        let mut rejection = None;
         for _ in 0..ATTEMPTS {
             let state = self.read(context.consistency).await?;
             if !options.dry_run && state.has_applied(&context.request_id) {
@@ -185,11 +185,11 @@ impl Admin {
             match self.write(context, command::Body::Change(change)).await {
                 Ok(applied) => return Ok(ChangeResponse { written: Some((&applied).into()), ..response }),
                 // Another change came first: plan again on the new state.
-                Err(SubmitError::Refused(refused)) if refused.code() == RefusalCode::Conflict => refusal = Some(refused),
+                Err(SubmitError::Rejected(rejected)) if rejected.code() == RejectionCode::Conflict => rejection = Some(rejected),
                 Err(error) => return Err(error.into()),
             }
         }
-        Err(refusal.unwrap_or_default().into())
+        Err(rejection.unwrap_or_default().into())
     }
 
     /// As after a restore without the sealing key. In a mesh, edges may have a key that this node does not know.

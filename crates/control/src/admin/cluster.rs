@@ -76,7 +76,7 @@ impl Admin {
             Some(cluster_changed::Outcome::NotLeading(_)) => {
                 Err(AdminError::unavailable("no_leader", "leadership moved while we asked: ask again"))
             }
-            Some(cluster_changed::Outcome::Refused(why)) => Err(AdminError::new(StatusCode::CONFLICT, "refused", why)),
+            Some(cluster_changed::Outcome::Rejected(why)) => Err(AdminError::new(StatusCode::CONFLICT, "refused", why)),
             Some(cluster_changed::Outcome::Unfinished(why)) => Err(AdminError::unavailable("unfinished", why)),
             None => Err(AdminError::unavailable("outcome_unknown", "the leader sent a response that this version does not understand")),
         }
@@ -96,7 +96,7 @@ pub(super) async fn init(admin: Admin, Write(context, body): Write<Init>) -> Res
     if body.cluster_id.trim().is_empty() {
         return Err(AdminError::bad_request("a cluster has a name: `cluster_id`"));
     }
-    admin.upgrades().bootstrap(admin.consensus()?, &body.cluster_id).await.map_err(refused)?;
+    admin.upgrades().bootstrap(admin.consensus()?, &body.cluster_id).await.map_err(rejected)?;
     let audited = admin.note(&context, format!("init {}", body.cluster_id)).await;
     Ok(Json(Membership { cluster_id: body.cluster_id, node_id: admin.consensus()?.status().node_id, audited }))
 }
@@ -122,12 +122,12 @@ pub(super) async fn join(admin: Admin, Write(context, body): Write<Join>) -> Res
         let help = "give some in `peers`, or as `raft.peers` of the configuration";
         return Err(AdminError::bad_request(format!("no node is known that could be asked for a place: {help}")));
     }
-    let node_id = admin.consensus()?.join_through(&peers).await.map_err(refused)?;
+    let node_id = admin.consensus()?.join_through(&peers).await.map_err(rejected)?;
     let audited = admin.note(&context, format!("join {node_id}")).await;
     Ok(Json(Membership { cluster_id: admin.consensus()?.status().cluster_id, node_id, audited }))
 }
 
-fn refused(error: InitError) -> AdminError {
+fn rejected(error: InitError) -> AdminError {
     AdminError::new(StatusCode::CONFLICT, "refused", error.to_string())
 }
 

@@ -12,7 +12,7 @@ use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use tidegate_admin::{AdminError, Json, Result};
 use tidegate_proto::v1::{
-    Change, Command, PutCredential, RefusalCode, ReplacedSecret, RewrapCredentials, RewrappedKey, SealedCredential, command,
+    Change, Command, PutCredential, RejectionCode, ReplacedSecret, RewrapCredentials, RewrappedKey, SealedCredential, command,
 };
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::Shutdown;
@@ -70,7 +70,7 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewCredential>
     context.needs_reason()?;
     let edges = admin.connected().await;
     let secrets = Secrets::from([(format!("{}/{}", body.provider, body.credential), body.secret.clone())]);
-    let mut refusal = None;
+    let mut rejection = None;
     for _ in 0..ATTEMPTS {
         let state = admin.read(context.consistency).await?;
         admin.validate_secrets(&state, &edges, &secrets).await?;
@@ -84,11 +84,11 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewCredential>
                 let configured = Configured { written: (&applied).into(), rejecting_edges: edges.rejecting };
                 return Ok(Json(CredentialWritten { configured, version, destinations }));
             }
-            Err(SubmitError::Refused(refused)) if refused.code() == RefusalCode::Conflict => refusal = Some(refused),
+            Err(SubmitError::Rejected(rejected)) if rejected.code() == RejectionCode::Conflict => rejection = Some(rejected),
             Err(error) => return Err(error.into()),
         }
     }
-    Err(refusal.unwrap_or_default().into())
+    Err(rejection.unwrap_or_default().into())
 }
 
 #[derive(Serialize, JsonSchema)]

@@ -54,7 +54,7 @@ impl Admin {
         let revision = self.parts.published.load().revision().max(1);
         let edges = self.parts.edges.here_when(START_TIMEOUT, |edges| edges.iter().any(|edge| has_tried(edge, revision))).await;
         match edges.into_iter().find(|edge| has_tried(edge, revision)) {
-            Some(edge) => edge.refused.map_or(Ok(()), |refused| Err(refused.reason)),
+            Some(edge) => edge.rejected.map_or(Ok(()), |rejected| Err(rejected.reason)),
             None => Err(format!("it has not loaded the configuration after {} s", START_TIMEOUT.as_secs())),
         }
     }
@@ -78,7 +78,7 @@ impl Admin {
 }
 
 fn has_tried(edge: &EdgeStatus, revision: u64) -> bool {
-    edge.applied >= revision || (edge.received >= revision && edge.refused.is_some())
+    edge.applied >= revision || (edge.received >= revision && edge.rejected.is_some())
 }
 
 /// An edge compiles a usual configuration in milliseconds, and the largest in a few seconds.

@@ -10,7 +10,7 @@ impl From<SubmitError> for AdminError {
     fn from(error: SubmitError) -> AdminError {
         let message = error.to_string();
         match error {
-            SubmitError::Refused(refused) => refused.into(),
+            SubmitError::Rejected(rejected) => rejected.into(),
             SubmitError::NoLeader(_) => AdminError::unavailable("no_leader", message),
             SubmitError::Unknown(_) => {
                 let message = format!("{message}; send the same request with the same `Idempotency-Key` again to learn it");

@@ -22,7 +22,7 @@ use tidegate_runtime::api_key::{ApiKey, Digester, KeyEnv};
 use super::Admin;
 use super::keys::{belongs, random};
 use crate::state::{State, organisation_of};
-use body::{Edit, New, named, refuse_own_keys};
+use body::{Edit, New, named, reject_own_keys};
 use limit::{limit, policy_of, within};
 use reach::Reach;
 use shown::shown;
@@ -104,7 +104,7 @@ impl Admin {
 
     /// The management key of the request: the text that was sent must be its own, and it must be valid.
     fn authentic(&self, state: &State, asked: &ManageRequest) -> Result<Key, AdminError> {
-        let refused = |message: &str| AdminError::new(StatusCode::UNAUTHORIZED, "unauthorised", message);
+        let rejected = |message: &str| AdminError::new(StatusCode::UNAUTHORIZED, "unauthorised", message);
         let now = self.parts.clock.unix_seconds();
         let holds = |until: u64| until == 0 || until > now;
         let digest = blake3::Hash::from_bytes(Digester::new(self.parts.pepper.as_ref()).digest(&asked.key));
@@ -114,12 +114,12 @@ impl Admin {
             let digests = key.secrets.iter().filter(|secret| holds(secret.expires_at));
             digests.filter_map(|secret| blake3::Hash::from_slice(&secret.digest).ok()).any(|known| known == digest)
         };
-        let key = key.filter(sent).ok_or_else(|| refused("The API key is not known to the control plane."))?;
+        let key = key.filter(sent).ok_or_else(|| rejected("The API key is not known to the control plane."))?;
         if key.disabled {
-            return Err(refused("The API key is disabled. Ask an administrator to enable it."));
+            return Err(rejected("The API key is disabled. Ask an administrator to enable it."));
         }
         if !holds(key.expires_at) {
-            return Err(refused("The API key has expired. Ask an administrator for a new one."));
+            return Err(rejected("The API key has expired. Ask an administrator for a new one."));
         }
         if key.role() != KeyRole::Management {
             let message = "This API key calls models; managing keys takes a management key.";
@@ -148,7 +148,7 @@ impl Managing<'_> {
     async fn create(&self) -> Result<Done, AdminError> {
         let asked: New = self.body()?;
         named(&asked.name)?;
-        refuse_own_keys(asked.include_byok_in_limit)?;
+        reject_own_keys(asked.include_byok_in_limit)?;
         let workspace = asked.workspace_id.unwrap_or_else(|| self.reach.workspace.clone());
         if !self.reach.workspace.is_empty() && workspace != self.reach.workspace {
             let message = format!("this management key makes keys of workspace `{}` only", self.reach.workspace);
@@ -187,7 +187,7 @@ impl Managing<'_> {
         if let Some(name) = &asked.name {
             named(name)?;
         }
-        refuse_own_keys(asked.include_byok_in_limit)?;
+        reject_own_keys(asked.include_byok_in_limit)?;
         let public_id = self.found()?.public_id;
         let mut tries = 0..EDITS;
         let applied = loop {

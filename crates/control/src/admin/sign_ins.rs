@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tidegate_admin::{AdminError, Result};
 use tidegate_identity::Claims;
-use tidegate_proto::v1::{Command, Person, RecordSignIn, RefusalCode, command};
+use tidegate_proto::v1::{Command, Person, RecordSignIn, RejectionCode, command};
 use tokio::sync::oneshot;
 
 use super::Admin;
@@ -62,13 +62,13 @@ impl Admin {
             let command = Command { actor: actor.to_owned(), request_id, body: Some(body), ..Command::default() };
             let Err(error) = self.parts.proposer.submit(command).await else { return Ok(()) };
             let is_too_large = match &error {
-                SubmitError::Refused(refused) => refused.code() == RefusalCode::Limit,
+                SubmitError::Rejected(rejected) => rejected.code() == RejectionCode::Limit,
                 other => matches!(other, SubmitError::TooLarge { .. }),
             };
             if is_too_large && *next != withheld {
                 tracing::warn!(person = sign_in.person, %error, "a sign-in is stored without its claims");
                 next = &withheld;
-            } else if is_too_large || matches!(error, SubmitError::Refused(_) | SubmitError::Stopped(_) | SubmitError::Removed(_)) {
+            } else if is_too_large || matches!(error, SubmitError::Rejected(_) | SubmitError::Stopped(_) | SubmitError::Removed(_)) {
                 return Err(error.into());
             } else {
                 tokio::time::sleep(PAUSE).await;

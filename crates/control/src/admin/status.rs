@@ -29,7 +29,8 @@ struct RaftStatus {
     /// The time since this node was last known to be up to date.
     millis_since_leader: Option<u64>,
     /// Why the node rejects writes.
-    refusing: Option<String>,
+    #[serde(rename = "refusing")]
+    rejecting: Option<String>,
     /// Why the node has stopped.
     fatal: Option<String>,
 }
@@ -47,7 +48,7 @@ impl From<Status> for RaftStatus {
             applied: status.applied,
             millis_since_quorum_ack: status.millis_since_quorum_ack,
             millis_since_leader: status.millis_since_leader,
-            refusing: status.refusing,
+            rejecting: status.rejecting,
             fatal: status.fatal,
         }
     }
@@ -197,11 +198,13 @@ struct Edge {
     /// The newest revocation that it enforces.
     revoked: u64,
     /// The configuration that it rejects.
-    refused: Option<Refusal>,
+    #[serde(rename = "refused")]
+    rejected: Option<Rejection>,
 }
 
 #[derive(Serialize, JsonSchema)]
-struct Refusal {
+#[schemars(rename = "Refusal")]
+struct Rejection {
     index: u64,
     stage: String,
     resource: Option<String>,
@@ -239,7 +242,7 @@ impl From<EdgeStatus> for Edge {
             received: edge.received,
             applied: edge.applied,
             revoked: edge.revoked,
-            refused: edge.refused.map(|nack| Refusal {
+            rejected: edge.rejected.map(|nack| Rejection {
                 index: nack.index,
                 stage: nack.stage,
                 resource: nack.resource.map(|id| format!("{} `{}`", id.kind, id.name)),

@@ -221,10 +221,10 @@ async fn what_is_applied_is_planned_first_and_is_one_revision() {
 #[tokio::test]
 async fn rules_are_asked_before_anything_is_agreed_on() {
     let api = Api::start().await;
-    let refused = api.post("/apply", OPERATOR, json!({ "upserts": [model("a/b", json!("bad"))], "reason": "r" })).await;
-    assert_eq!(code(&refused), (422, "invalid"));
+    let rejected = api.post("/apply", OPERATOR, json!({ "upserts": [model("a/b", json!("bad"))], "reason": "r" })).await;
+    assert_eq!(code(&rejected), (422, "invalid"));
     assert_eq!(
-        refused.1["error"]["problems"][0],
+        rejected.1["error"]["problems"][0],
         json!({ "kind": "model", "name": "a/b", "path": "x", "message": "it is bad", "help": ["be good"] })
     );
     assert_eq!(api.published.load().applied(), 0);

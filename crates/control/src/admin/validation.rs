@@ -55,7 +55,7 @@ impl Admin {
     pub(super) async fn connected(&self) -> Connected {
         let edges = self.parts.edges.everywhere().await.edges;
         let regions = edges.iter().map(|edge| edge.region.clone()).collect();
-        let rejecting = edges.into_iter().filter_map(|edge| Some(RejectingEdge { reason: edge.refused?.reason, edge: edge.edge }));
+        let rejecting = edges.into_iter().filter_map(|edge| Some(RejectingEdge { reason: edge.rejected?.reason, edge: edge.edge }));
         Connected { regions, rejecting: rejecting.collect() }
     }
 

@@ -365,7 +365,7 @@ impl Conversation {
                     reason = %nack.reason,
                     "an edge rejects the configuration"
                 );
-                followers.refused(follower, nack, now_ms);
+                followers.rejected(follower, nack, now_ms);
             }
             Some(edge_message::Body::HealthReport(report)) => {
                 follower.heard(now_ms);

@@ -45,7 +45,7 @@ impl Guests {
     pub(super) fn take(&mut self, region: &str, edge: &str, mut report: HealthReport, now: Timestamp) -> Taken {
         let region = self.regions.entry(region.to_owned()).or_default();
         if !region.edges.contains_key(edge) && region.edges.len() >= MOST_EDGES {
-            return Taken::Refused("too many edges of another region");
+            return Taken::Rejected("too many edges of another region");
         }
         let guest = region.edges.entry(edge.to_owned()).or_insert(Guest { newest: (0, 0), seen: now });
         guest.seen = now;

@@ -175,7 +175,7 @@ impl FleetService {
         let result = match taken {
             Taken::New => "new",
             Taken::Repeated => "repeated",
-            Taken::Refused(reason) => {
+            Taken::Rejected(reason) => {
                 tracing::debug!(edge, reason, "health report rejected");
                 "refused"
             }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidegate_admin::read::{CredentialRow, HealthRow, HealthTable, RefusalRow};
+use tidegate_admin::read::{CredentialRow, HealthRow, HealthTable, RejectionRow};
 use tidegate_proto::{region_verdict, state_reason};
 use tidegate_routing::{EndpointId, Log8, ObservedState, RegionVerdict, Timestamp, UptimeWindow};
 
@@ -76,7 +76,7 @@ impl Fleet {
             leader_time_ms: agreed.leader_time_ms(),
             rows,
             credentials_out: self.credentials_out(),
-            refusals: self.refusals(configured),
+            rejections: self.rejections(configured),
             quality: Default::default(),
         }
     }
@@ -95,16 +95,16 @@ impl Fleet {
         edges.into_iter().map(row).collect()
     }
 
-    fn refusals(&self, configured: &ConfiguredFleet) -> Vec<RefusalRow> {
+    fn rejections(&self, configured: &ConfiguredFleet) -> Vec<RejectionRow> {
         let mut edges: BTreeMap<(u64, &str, bool), u32> = BTreeMap::new();
-        for refusal in self.edges.known.values().flat_map(|edge| &edge.refusals) {
-            *edges.entry((refusal.endpoint, &refusal.field, refusal.left_out)).or_default() += 1;
+        for rejection in self.edges.known.values().flat_map(|edge| &edge.rejections) {
+            *edges.entry((rejection.endpoint, &rejection.field, rejection.left_out)).or_default() += 1;
         }
         let row = |((endpoint, field, left_out), edges): ((u64, &str, bool), u32)| {
             let (endpoint, provider) = named(EndpointId(endpoint), configured);
-            RefusalRow { provider, endpoint, field: field.to_owned(), left_out, edges }
+            RejectionRow { provider, endpoint, field: field.to_owned(), left_out, edges }
         };
-        let mut rows: Vec<RefusalRow> = edges.into_iter().map(row).collect();
+        let mut rows: Vec<RejectionRow> = edges.into_iter().map(row).collect();
         rows.sort();
         rows
     }

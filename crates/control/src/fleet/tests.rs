@@ -173,7 +173,7 @@ fn a_report_counts_once_however_often_it_comes() {
     assert_eq!(fleet.take_report("edge-0", report(9, Vec::new()), UNIX_MS, at(30)), Taken::New);
     let restarted = HealthReport { incarnation: 2, ..report(1, vec![cell(1, 0)]) };
     assert_eq!(fleet.take_report("edge-0", restarted, UNIX_MS, at(40)), Taken::New);
-    assert!(matches!(fleet.take_report("edge-0", report(10, Vec::new()), UNIX_MS, at(50)), Taken::Refused(_)));
+    assert!(matches!(fleet.take_report("edge-0", report(10, Vec::new()), UNIX_MS, at(50)), Taken::Rejected(_)));
 }
 
 #[test]
@@ -449,16 +449,16 @@ fn edges_fill_in_only_the_minutes_that_the_node_has_missed() {
 }
 
 #[test]
-fn refused_fields_are_shown_with_how_many_edges_learnt_of_them() {
+fn rejected_fields_are_shown_with_how_many_edges_learnt_of_them() {
     let mut fleet = fleet();
-    let refusal = |endpoint| FieldRefusal { endpoint, field: "store".to_owned(), left_out: true };
+    let rejection = |endpoint| FieldRejection { endpoint, field: "store".to_owned(), left_out: true };
     let acme = EndpointId::of("acme-model").0;
-    for (edge, refusals) in [("edge-0", vec![refusal(acme)]), ("edge-1", vec![refusal(acme), refusal(0xabc)])] {
-        fleet.take_report(edge, HealthReport { refusals, ..report(1, Vec::new()) }, UNIX_MS, at(0));
+    for (edge, rejections) in [("edge-0", vec![rejection(acme)]), ("edge-1", vec![rejection(acme), rejection(0xabc)])] {
+        fleet.take_report(edge, HealthReport { rejections, ..report(1, Vec::new()) }, UNIX_MS, at(0));
     }
     let shown = |fleet: &Fleet| {
         let table = fleet.table(&Health::default(), &configured(false), at(0));
-        table.refusals.into_iter().map(|row| (row.endpoint, row.field, row.edges)).collect::<Vec<_>>()
+        table.rejections.into_iter().map(|row| (row.endpoint, row.field, row.edges)).collect::<Vec<_>>()
     };
     let row = |endpoint: &str, edges| (endpoint.to_owned(), "store".to_owned(), edges);
     assert_eq!(shown(&fleet), [row("0000000000000abc", 1), row("acme-model", 2)]);

@@ -26,7 +26,7 @@ pub struct EdgeView {
     /// Newest index that it routes by.
     pub applied: u64,
     /// Newest index that it has refused, and why; absent once the edge uses a newer one.
-    pub refused: Option<(u64, String)>,
+    pub rejected: Option<(u64, String)>,
     /// Attempts at providers lately.
     pub attempts: Outcomes,
     /// Requests of callers lately.
@@ -48,7 +48,7 @@ impl From<&EdgeStatus> for EdgeView {
             name: edge.edge.clone(),
             region: edge.region.clone(),
             applied: edge.applied,
-            refused: edge.refused.as_ref().map(|nack| (nack.index, nack.reason.clone())),
+            rejected: edge.rejected.as_ref().map(|nack| (nack.index, nack.reason.clone())),
             attempts: Outcomes { all: edge.attempts, failed: edge.failures },
             requests: Outcomes { all: edge.requests, failed: edge.failed_requests },
         }
@@ -76,7 +76,7 @@ pub fn step(rollout: &Rollout, edges: &[EdgeView], now_ms: u64, bake: Duration) 
     }
     let (with, without): (Vec<_>, Vec<_>) = edges.iter().partition(|edge| rollout.cohort.contains(&edge.name));
     if let Some((edge, reason)) = with.iter().find_map(|edge| {
-        let (index, reason) = edge.refused.as_ref()?;
+        let (index, reason) = edge.rejected.as_ref()?;
         (*index >= rollout.revision).then_some((edge, reason))
     }) {
         return revert(rollout, format!("edge `{}` rejected it: {reason}", edge.name));

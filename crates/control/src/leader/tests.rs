@@ -63,12 +63,12 @@ fn a_small_mesh_skips_the_stage_that_would_prove_nothing_new() {
 }
 
 #[test]
-fn one_refusal_takes_it_back_at_once() {
+fn one_rejection_takes_it_back_at_once() {
     let mut edges = edges(&[("eu", 3)]);
-    edges[0].refused = Some((9, "old news".into()));
+    edges[0].rejected = Some((9, "old news".into()));
     let canary = rollout(RolloutStage::Canary, &["eu-0"]);
     assert_eq!(step(&canary, &edges, 1_001, BAKE), Step::Wait, "a refusal of something older");
-    edges[0].refused = Some((12, "no such dialect".into()));
+    edges[0].rejected = Some((12, "no such dialect".into()));
     assert_eq!(reverted(step(&canary, &edges, 1_001, BAKE)), "edge `eu-0` rejected it: no such dialect");
 }
 
@@ -117,7 +117,7 @@ fn a_leader_without_a_quorum_does_not_act() {
     assert!(!leads(&Status { millis_since_quorum_ack: Some(500), ..leader.clone() }, lease));
     assert!(!leads(&Status { millis_since_quorum_ack: None, ..leader.clone() }, lease));
     assert!(!leads(&Status { role: Role::Follower, ..leader.clone() }, lease));
-    assert!(!leads(&Status { refusing: Some("disk".into()), ..leader }, lease));
+    assert!(!leads(&Status { rejecting: Some("disk".into()), ..leader }, lease));
 }
 
 proptest! {

@@ -111,7 +111,7 @@ impl EmbeddedNode {
     /// If the node cannot write to its disk.
     pub async fn lead(&self, new_id: &str) -> Result<(), InitError> {
         let consensus = self.node.consensus();
-        let failed = |error: &dyn std::error::Error| InitError::Refused(error.to_string());
+        let failed = |error: &dyn std::error::Error| InitError::Rejected(error.to_string());
         let own_id = consensus.status().cluster_id;
         // For a cluster that exists, this only completes a bootstrap that a crash has interrupted.
         consensus.init(if own_id.is_empty() { new_id } else { &own_id }).await?;

@@ -31,7 +31,7 @@ async fn taken_out(consensus: &Consensus, peers: &Peers) -> Result<(), String> {
         }
         match ask(consensus, peers, &status).await {
             Some(cluster_changed::Outcome::Done(_)) => return Ok(()),
-            Some(cluster_changed::Outcome::Refused(why)) => return Err(why),
+            Some(cluster_changed::Outcome::Rejected(why)) => return Err(why),
             // Leadership moves, or a quorum is not there at the moment.
             Some(cluster_changed::Outcome::NotLeading(_) | cluster_changed::Outcome::Unfinished(_)) | None => sleep(ASK_AGAIN).await,
         }

@@ -82,7 +82,7 @@ struct Progress {
     ack: Ack,
     sent: u64,
     most_waiting: u64,
-    refused: Option<Nack>,
+    rejected: Option<Nack>,
     /// Attempts at providers.
     attempts: Tally,
     /// Requests of callers.
@@ -245,8 +245,8 @@ impl Followers {
     pub(crate) fn acknowledged(&self, follower: &Follower, ack: Ack, now_ms: u64) {
         let mut progress = follower.progress.lock();
         progress.heard_ms = now_ms;
-        if progress.refused.as_ref().is_some_and(|refused| ack.applied >= refused.index) {
-            progress.refused = None;
+        if progress.rejected.as_ref().is_some_and(|rejected| ack.applied >= rejected.index) {
+            progress.rejected = None;
         }
         progress.ack =
             Ack { received: progress.ack.received.max(ack.received), applied: ack.applied, revoked: progress.ack.revoked.max(ack.revoked) };
@@ -254,10 +254,10 @@ impl Followers {
         self.changed();
     }
 
-    pub(crate) fn refused(&self, follower: &Follower, nack: Nack, now_ms: u64) {
+    pub(crate) fn rejected(&self, follower: &Follower, nack: Nack, now_ms: u64) {
         let mut progress = follower.progress.lock();
         progress.heard_ms = now_ms;
-        progress.refused = Some(nack);
+        progress.rejected = Some(nack);
         drop(progress);
         self.changed();
     }
@@ -285,7 +285,7 @@ impl Follower {
             applied: progress.ack.applied,
             revoked: progress.ack.revoked,
             sent: progress.sent,
-            refused: progress.refused.clone(),
+            rejected: progress.rejected.clone(),
             attempts,
             failures,
             requests,

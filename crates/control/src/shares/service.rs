@@ -214,7 +214,7 @@ impl Inner {
                 }
             }
             // The same grants are proposed again with the next tick, unless another node leads then. Until then they count as if they were agreed on.
-            Err(error @ (SubmitError::Refused(_) | SubmitError::Stopped(_))) => tracing::warn!(%error, "grants could not be agreed on"),
+            Err(error @ (SubmitError::Rejected(_) | SubmitError::Stopped(_))) => tracing::warn!(%error, "grants could not be agreed on"),
             Err(error) => tracing::debug!(%error, "grants were not agreed on yet"),
         }
     }

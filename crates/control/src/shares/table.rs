@@ -148,7 +148,7 @@ impl ShareTable {
             budget.allocator.agreed(&grant.cell, total);
             if total < grant.total {
                 // The budget was lowered, or there is no room for another cell.
-                budget.allocator.refused(&grant.cell);
+                budget.allocator.rejected(&grant.cell);
             }
         }
     }

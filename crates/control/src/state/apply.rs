@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use tidegate_proto::v1::{
-    AnsweredRequest, Applied, Change, Command, MemberMeta, PutCredential, RefusalCode, Refused, Reply, ResourceId, Rollback, command, reply,
+    AnsweredRequest, Applied, Change, Command, MemberMeta, PutCredential, Rejected, RejectionCode, Reply, ResourceId, Rollback, command,
+    reply,
 };
 
-use super::draft::{Draft, is_declared, refuse};
+use super::draft::{Draft, is_declared, reject};
 use super::requests::Seen;
 use super::resources::BODY_BYTES;
 use super::{Id, State, credentials, feature_level, keys, overrides, people, rollouts};
@@ -30,13 +31,13 @@ pub(super) fn apply(state: &mut State, index: u64, term: u64, command: &Command)
             }
             Seen::Other => {
                 let message = format!("request id `{}` was used for another request: choose a new one", command.request_id);
-                return refused(state, refuse(RefusalCode::RequestReused, message));
+                return rejected(state, reject(RejectionCode::RequestReused, message));
             }
         }
     }
     let outcome = match checked(term, command) {
         Ok((action, body)) => run(Draft::new(state, index, command, action), body),
-        Err(refusal) => Err(refusal),
+        Err(rejection) => Err(rejection),
     };
     let reply = match outcome {
         Ok((next, applied)) => {
@@ -44,7 +45,7 @@ pub(super) fn apply(state: &mut State, index: u64, term: u64, command: &Command)
             feature_level::observe(state, command);
             Reply { outcome: Some(reply::Outcome::Applied(applied)) }
         }
-        Err(refusal) => refused(state, refusal),
+        Err(rejection) => rejected(state, rejection),
     };
     // A refusal is not kept, because its reason may be gone when the request comes again.
     let done = matches!(reply.outcome, Some(reply::Outcome::Applied(_)));
@@ -59,24 +60,24 @@ pub(super) fn apply(state: &mut State, index: u64, term: u64, command: &Command)
     reply
 }
 
-fn refused(state: &State, refusal: Refused) -> Reply {
+fn rejected(state: &State, rejection: Rejected) -> Reply {
     // A refusal that is about one resource has that resource's revision, because its caller knows no other.
-    let revision = if refusal.revision == 0 { state.revision } else { refusal.revision };
-    Reply { outcome: Some(reply::Outcome::Refused(Refused { revision, ..refusal })) }
+    let revision = if rejection.revision == 0 { state.revision } else { rejection.revision };
+    Reply { outcome: Some(reply::Outcome::Rejected(Rejected { revision, ..rejection })) }
 }
 
 /// The body and the name that the audit log gives it.
-fn checked(term: u64, command: &Command) -> Result<(&'static str, &command::Body), Refused> {
+fn checked(term: u64, command: &Command) -> Result<(&'static str, &command::Body), Rejected> {
     let Some(body) = &command.body else {
-        return Err(refuse(RefusalCode::Malformed, "the command has no body that this version knows"));
+        return Err(reject(RejectionCode::Malformed, "the command has no body that this version knows"));
     };
     for (what, text) in [("actor", &command.actor), ("reason", &command.reason), ("request id", &command.request_id)] {
         if text.len() > TEXT_BYTES {
-            return Err(refuse(RefusalCode::Limit, format!("{what} is longer than {TEXT_BYTES} bytes")));
+            return Err(reject(RejectionCode::Limit, format!("{what} is longer than {TEXT_BYTES} bytes")));
         }
     }
     if command.term != 0 && command.term != term {
-        return Err(refuse(RefusalCode::StaleTerm, format!("decided in term {}, and term {term} came", command.term)));
+        return Err(reject(RejectionCode::StaleTerm, format!("decided in term {}, and term {term} came", command.term)));
     }
     Ok((action(body), body))
 }
@@ -111,7 +112,7 @@ fn action(body: &command::Body) -> &'static str {
     }
 }
 
-fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Applied), Refused> {
+fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Applied), Rejected> {
     let mut name = String::new();
     match body {
         command::Body::Change(asked) => change(&mut draft, asked)?,
@@ -149,40 +150,40 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
         command::Body::Note(asked) => draft.note(&asked.action),
         command::Body::SetFeatureLevel(asked) => feature_level::set(&mut draft, asked)?,
         command::Body::PutCredential(PutCredential { credential: None }) => {
-            return Err(refuse(RefusalCode::Malformed, "the credential is missing"));
+            return Err(reject(RejectionCode::Malformed, "the credential is missing"));
         }
-        command::Body::Packed(_) => return Err(refuse(RefusalCode::Malformed, "the body is packed twice")),
+        command::Body::Packed(_) => return Err(reject(RejectionCode::Malformed, "the body is packed twice")),
     }
     if draft.state.resources.newest().len() > RESOURCES {
-        return Err(refuse(RefusalCode::Limit, format!("more than {RESOURCES} resources")));
+        return Err(reject(RejectionCode::Limit, format!("more than {RESOURCES} resources")));
     }
     let (state, changed) = draft.finish();
     let revision = state.revision;
     Ok((state, Applied { revision, changed, replayed: false, name }))
 }
 
-pub(super) fn expect_revision(draft: &Draft<'_>, expected: Option<u64>) -> Result<(), Refused> {
+pub(super) fn expect_revision(draft: &Draft<'_>, expected: Option<u64>) -> Result<(), Rejected> {
     let revision = draft.state.revision;
     match expected {
         Some(expected) if expected != revision => {
             let message = format!("revision {expected} was expected, the state is at revision {revision}: read it again and retry");
-            Err(refuse(RefusalCode::Conflict, message))
+            Err(reject(RejectionCode::Conflict, message))
         }
         Some(_) | None => Ok(()),
     }
 }
 
-fn change(draft: &mut Draft<'_>, asked: &Change) -> Result<(), Refused> {
+fn change(draft: &mut Draft<'_>, asked: &Change) -> Result<(), Rejected> {
     expect_revision(draft, asked.expected_revision)?;
     if asked.upserts.len() + asked.removes.len() + asked.credentials.len() > CHANGE_ENTRIES {
         let help = "declare it in parts, each without `--prune`: what a part does not name stays";
-        return Err(refuse(RefusalCode::Limit, format!("more than {CHANGE_ENTRIES} entries in one change: {help}")));
+        return Err(reject(RejectionCode::Limit, format!("more than {CHANGE_ENTRIES} entries in one change: {help}")));
     }
     let mut wanted = BTreeMap::new();
     for resource in &asked.upserts {
         let id = declared(resource.id.as_ref())?;
         if resource.body.len() > BODY_BYTES {
-            return Err(refuse(RefusalCode::Limit, format!("{id} is larger than {BODY_BYTES} bytes")));
+            return Err(reject(RejectionCode::Limit, format!("{id} is larger than {BODY_BYTES} bytes")));
         }
         wanted.insert(id, Some(resource.body.clone()));
     }
@@ -202,29 +203,29 @@ fn change(draft: &mut Draft<'_>, asked: &Change) -> Result<(), Refused> {
     Ok(())
 }
 
-fn declared(id: Option<&ResourceId>) -> Result<Id, Refused> {
-    let Some(wire) = id else { return Err(refuse(RefusalCode::Malformed, "a resource without an id")) };
+fn declared(id: Option<&ResourceId>) -> Result<Id, Rejected> {
+    let Some(wire) = id else { return Err(reject(RejectionCode::Malformed, "a resource without an id")) };
     let id = Id::from(wire);
     if wire.name.is_empty() || wire.name.len() > TEXT_BYTES || wire.kind.is_empty() || wire.kind.len() > TEXT_BYTES {
-        return Err(refuse(RefusalCode::Malformed, format!("{id}: kind and name have 1 to {TEXT_BYTES} bytes")));
+        return Err(reject(RejectionCode::Malformed, format!("{id}: kind and name have 1 to {TEXT_BYTES} bytes")));
     }
     if !is_declared(&id) {
-        return Err(refuse(
-            RefusalCode::Malformed,
+        return Err(reject(
+            RejectionCode::Malformed,
             format!("{id} is not part of the configuration: kind `{}` has its own commands", id.kind_name()),
         ));
     }
     Ok(id)
 }
 
-fn rollback(draft: &mut Draft<'_>, asked: &Rollback) -> Result<(), Refused> {
+fn rollback(draft: &mut Draft<'_>, asked: &Rollback) -> Result<(), Rejected> {
     expect_revision(draft, asked.expected_revision)?;
     if asked.to > draft.state.revision {
-        return Err(refuse(RefusalCode::NotFound, format!("revision {} is yet to come", asked.to)));
+        return Err(reject(RejectionCode::NotFound, format!("revision {} is yet to come", asked.to)));
     }
     let Some(wanted) = draft.state.history.back_to(asked.to) else {
         let floor = draft.state.history.floor();
-        return Err(refuse(RefusalCode::TooOld, format!("history reaches back to revision {floor} only")));
+        return Err(reject(RejectionCode::TooOld, format!("history reaches back to revision {floor} only")));
     };
     let managers = draft.state.history.managers_at(asked.to);
     rollouts::put_declared(draft, wanted, !asked.staged);
@@ -232,12 +233,12 @@ fn rollback(draft: &mut Draft<'_>, asked: &Rollback) -> Result<(), Refused> {
     Ok(())
 }
 
-fn put_member(draft: &mut Draft<'_>, member: Option<&MemberMeta>) -> Result<(), Refused> {
+fn put_member(draft: &mut Draft<'_>, member: Option<&MemberMeta>) -> Result<(), Rejected> {
     match member {
         Some(member) if member.node_id != 0 => {
             draft.state.members.insert(member.node_id, member.clone());
             Ok(())
         }
-        Some(_) | None => Err(refuse(RefusalCode::Malformed, "a member without a node id")),
+        Some(_) | None => Err(reject(RejectionCode::Malformed, "a member without a node id")),
     }
 }

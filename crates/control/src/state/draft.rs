@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{AuditChange, AuditEntry, Command, FieldManager, RefusalCode, Refused, Resource, Revision, RevisionChange};
+use tidegate_proto::v1::{AuditChange, AuditEntry, Command, FieldManager, Rejected, RejectionCode, Resource, Revision, RevisionChange};
 
 use super::changes::{Changed, Digests};
 use super::managers::to_wire;
@@ -185,8 +185,8 @@ pub(super) fn is_declared(id: &Id) -> bool {
 }
 
 /// A refusal at a revision that the caller fills in.
-pub(super) fn refuse(code: RefusalCode, message: impl Into<String>) -> Refused {
-    Refused { code: code.into(), message: message.into(), revision: 0 }
+pub(super) fn reject(code: RejectionCode, message: impl Into<String>) -> Rejected {
+    Rejected { code: code.into(), message: message.into(), revision: 0 }
 }
 
 fn digest(resource: Option<&Arc<Resource>>) -> Bytes {

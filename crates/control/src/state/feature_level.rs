@@ -4,11 +4,11 @@
 //! level 2 is recognized by its traces: a field that only level 2 writes, or an audit entry that both releases can read.
 
 use prost::Message;
-use tidegate_proto::v1::{Command, Note, Override, RefusalCode, Refused, SetFeatureLevel, command};
+use tidegate_proto::v1::{Command, Note, Override, Rejected, RejectionCode, SetFeatureLevel, command};
 use tidegate_proto::{FeatureLevel, Kind};
 
 use super::State;
-use super::draft::{Draft, refuse};
+use super::draft::{Draft, reject};
 
 impl State {
     /// The level that bounds what may be written. It never affects how an entry is applied.
@@ -42,9 +42,9 @@ pub fn raise_feature_level(level: FeatureLevel, cluster_uid: u64) -> command::Bo
     }
 }
 
-pub(super) fn set(draft: &mut Draft<'_>, set: &SetFeatureLevel) -> Result<(), Refused> {
+pub(super) fn set(draft: &mut Draft<'_>, set: &SetFeatureLevel) -> Result<(), Rejected> {
     let Some(level) = FeatureLevel::new(set.level).filter(|level| *level >= FeatureLevel::V3) else {
-        return Err(refuse(RefusalCode::Malformed, format!("feature level {} cannot be set with this command", set.level)));
+        return Err(reject(RejectionCode::Malformed, format!("feature level {} cannot be set with this command", set.level)));
     };
     if draft.state.cluster_uid == 0 {
         draft.state.cluster_uid = set.cluster_uid;

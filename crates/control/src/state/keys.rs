@@ -2,10 +2,10 @@
 
 use prost::Message;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{CreateKey, EditKey, Key, KeySecret, RefusalCode, Refused, RevokeKeys, RotateKey};
+use tidegate_proto::v1::{CreateKey, EditKey, Key, KeySecret, Rejected, RejectionCode, RevokeKeys, RotateKey};
 
 use super::apply::expect_revision;
-use super::draft::{Draft, refuse};
+use super::draft::{Draft, reject};
 use super::resources::Reach;
 use super::{Id, people};
 
@@ -17,12 +17,12 @@ const SECRETS: usize = 2;
 const NAME_BYTES: usize = 256;
 const POLICY_BYTES: usize = 64 << 10;
 
-pub(super) fn create(draft: &mut Draft<'_>, asked: &CreateKey) -> Result<String, Refused> {
+pub(super) fn create(draft: &mut Draft<'_>, asked: &CreateKey) -> Result<String, Rejected> {
     expect_revision(draft, asked.expected_revision)?;
-    let Some(key) = &asked.key else { return Err(refuse(RefusalCode::Malformed, "the key is missing")) };
+    let Some(key) = &asked.key else { return Err(reject(RejectionCode::Malformed, "the key is missing")) };
     let id = Id::new(Kind::Key, &key.public_id);
     if draft.body(&id).is_some() {
-        return Err(refuse(RefusalCode::Exists, format!("{id} is there already")));
+        return Err(reject(RejectionCode::Exists, format!("{id} is there already")));
     }
     let mut key = key.clone();
     key.created_at = draft.now_seconds();
@@ -37,12 +37,12 @@ pub(super) fn create(draft: &mut Draft<'_>, asked: &CreateKey) -> Result<String,
     Ok(key.public_id)
 }
 
-pub(super) fn edit(draft: &mut Draft<'_>, asked: &EditKey) -> Result<(), Refused> {
+pub(super) fn edit(draft: &mut Draft<'_>, asked: &EditKey) -> Result<(), Rejected> {
     let (id, mut key) = present(draft, &asked.public_id)?;
     let revision = draft.revision_of(&id);
     if let Some(expected) = asked.expected_revision.filter(|expected| *expected != revision) {
         let message = format!("{id} was expected as revision {expected} left it, and revision {revision} has changed it: read it again");
-        return Err(Refused { revision, ..refuse(RefusalCode::Conflict, message) });
+        return Err(Rejected { revision, ..reject(RejectionCode::Conflict, message) });
     }
     if asked.disabled == Some(false) && draft.state.person(&key.person).is_some_and(|person| person.disabled) {
         return Err(people::disabled(&key.person));
@@ -63,9 +63,9 @@ pub(super) fn edit(draft: &mut Draft<'_>, asked: &EditKey) -> Result<(), Refused
     put(draft, &id, &key)
 }
 
-pub(super) fn rotate(draft: &mut Draft<'_>, asked: &RotateKey) -> Result<(), Refused> {
+pub(super) fn rotate(draft: &mut Draft<'_>, asked: &RotateKey) -> Result<(), Rejected> {
     let (id, mut key) = present(draft, &asked.public_id)?;
-    let Some(secret) = &asked.secret else { return Err(refuse(RefusalCode::Malformed, "the new secret is missing")) };
+    let Some(secret) = &asked.secret else { return Err(reject(RejectionCode::Malformed, "the new secret is missing")) };
     let now = draft.now_seconds();
     for old in &mut key.secrets {
         old.expires_at = if old.expires_at == 0 { asked.previous_until } else { old.expires_at.min(asked.previous_until) };
@@ -77,10 +77,10 @@ pub(super) fn rotate(draft: &mut Draft<'_>, asked: &RotateKey) -> Result<(), Ref
     put(draft, &id, &key)
 }
 
-pub(super) fn revoke(draft: &mut Draft<'_>, asked: &RevokeKeys) -> Result<(), Refused> {
+pub(super) fn revoke(draft: &mut Draft<'_>, asked: &RevokeKeys) -> Result<(), Rejected> {
     let ids: Vec<Id> = asked.public_ids.iter().map(|public_id| Id::new(Kind::Key, public_id)).collect();
     if !ids.iter().any(|id| draft.body(id).is_some()) {
-        return Err(refuse(RefusalCode::NotFound, format!("no such key: {}", asked.public_ids.join(", "))));
+        return Err(reject(RejectionCode::NotFound, format!("no such key: {}", asked.public_ids.join(", "))));
     }
     for id in ids {
         draft.put(&id, None, Reach::All);
@@ -104,17 +104,17 @@ pub(super) fn expire(draft: &mut Draft<'_>, public_ids: &[String]) {
     }
 }
 
-pub(super) fn present(draft: &Draft<'_>, public_id: &str) -> Result<(Id, Key), Refused> {
+pub(super) fn present(draft: &Draft<'_>, public_id: &str) -> Result<(Id, Key), Rejected> {
     let id = Id::new(Kind::Key, public_id);
-    let Some(body) = draft.body(&id) else { return Err(refuse(RefusalCode::NotFound, format!("no such key: {public_id}"))) };
+    let Some(body) = draft.body(&id) else { return Err(reject(RejectionCode::NotFound, format!("no such key: {public_id}"))) };
     match Key::decode(body.clone()) {
         Ok(key) => Ok((id, key)),
-        Err(error) => Err(refuse(RefusalCode::Malformed, format!("{id} cannot be read: {error}"))),
+        Err(error) => Err(reject(RejectionCode::Malformed, format!("{id} cannot be read: {error}"))),
     }
 }
 
-pub(super) fn put(draft: &mut Draft<'_>, id: &Id, key: &Key) -> Result<(), Refused> {
-    let malformed = |what: &str| Err(refuse(RefusalCode::Malformed, format!("{id}: {what}")));
+pub(super) fn put(draft: &mut Draft<'_>, id: &Id, key: &Key) -> Result<(), Rejected> {
+    let malformed = |what: &str| Err(reject(RejectionCode::Malformed, format!("{id}: {what}")));
     if key.public_id.is_empty() || key.public_id.len() > NAME_BYTES || key.name.len() > NAME_BYTES {
         return malformed("public id and name have at most 256 bytes, and the public id is not empty");
     }

@@ -2,9 +2,9 @@
 
 use prost::Message;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{LiftOverride, Override, OverrideAction, PutOverride, RefusalCode, Refused, Resource, ResourceId};
+use tidegate_proto::v1::{LiftOverride, Override, OverrideAction, PutOverride, Rejected, RejectionCode, Resource, ResourceId};
 
-use super::draft::{Draft, refuse};
+use super::draft::{Draft, reject};
 use super::resources::Reach;
 use super::{Id, State};
 
@@ -30,22 +30,22 @@ pub fn overrides(state: &State) -> impl Iterator<Item = (&Id, &Resource, Overrid
     })
 }
 
-pub(super) fn put(draft: &mut Draft<'_>, asked: &PutOverride) -> Result<String, Refused> {
+pub(super) fn put(draft: &mut Draft<'_>, asked: &PutOverride) -> Result<String, Rejected> {
     let Some((value, target)) = asked.value.as_ref().and_then(|value| Some((value, value.target.as_ref()?))) else {
-        return Err(refuse(RefusalCode::Malformed, "an override has a target"));
+        return Err(reject(RejectionCode::Malformed, "an override has a target"));
     };
     let target_id = Id::from(target);
     if !matches!(target_id.kind(), Some(Kind::Provider | Kind::Endpoint)) {
-        return Err(refuse(RefusalCode::Malformed, format!("{target_id} cannot be overridden: providers and endpoints can")));
+        return Err(reject(RejectionCode::Malformed, format!("{target_id} cannot be overridden: providers and endpoints can")));
     }
     if value.action() == OverrideAction::Unspecified {
-        return Err(refuse(RefusalCode::Malformed, "an override says what to do: drain, pin or disable"));
+        return Err(reject(RejectionCode::Malformed, "an override says what to do: drain, pin or disable"));
     }
     if draft.body(&target_id).is_none() {
-        return Err(refuse(RefusalCode::NotFound, format!("{target_id} is not configured")));
+        return Err(reject(RejectionCode::NotFound, format!("{target_id} is not configured")));
     }
     if draft.state.newest().of_kind(Kind::Override).take(OVERRIDES).count() == OVERRIDES {
-        return Err(refuse(RefusalCode::Limit, format!("more than {OVERRIDES} overrides: lift some")));
+        return Err(reject(RejectionCode::Limit, format!("more than {OVERRIDES} overrides: lift some")));
     }
     let name = override_name(target, &value.region);
     let value = Override { actor: draft.actor().to_owned(), ..value.clone() };
@@ -53,10 +53,10 @@ pub(super) fn put(draft: &mut Draft<'_>, asked: &PutOverride) -> Result<String, 
     Ok(name)
 }
 
-pub(super) fn lift(draft: &mut Draft<'_>, asked: &LiftOverride) -> Result<(), Refused> {
+pub(super) fn lift(draft: &mut Draft<'_>, asked: &LiftOverride) -> Result<(), Rejected> {
     let id = Id::new(Kind::Override, &asked.name);
     if draft.body(&id).is_none() {
-        return Err(refuse(RefusalCode::NotFound, format!("no such override: {}", asked.name)));
+        return Err(reject(RejectionCode::NotFound, format!("no such override: {}", asked.name)));
     }
     draft.put(&id, None, Reach::All);
     Ok(())

@@ -6,9 +6,9 @@ use prost::Message;
 use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::{Money, UnixMillis};
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{ErasePerson, GrantPerson, Person, PersonGrant, RecordSignIn, RefusalCode, Refused, SetPersonDisabled};
+use tidegate_proto::v1::{ErasePerson, GrantPerson, Person, PersonGrant, RecordSignIn, Rejected, RejectionCode, SetPersonDisabled};
 
-use super::draft::{Draft, refuse};
+use super::draft::{Draft, reject};
 use super::resources::{BODY_BYTES, Reach};
 use super::{Id, State, keys};
 
@@ -41,7 +41,7 @@ impl State {
     }
 }
 
-pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Result<(), Refused> {
+pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Result<(), Rejected> {
     let RecordSignIn { person: id, name, claims, workspaces, keys: to_bind, other_ids, has_issuer } = asked.clone();
     let known = draft.state.person(&id).unwrap_or_default();
     if known.disabled {
@@ -85,12 +85,12 @@ pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Res
     Ok(())
 }
 
-pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> Result<(), Refused> {
+pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> Result<(), Rejected> {
     let ids = std::iter::once(&asked.person).chain(&asked.other_ids);
     let people: Vec<_> =
         ids.filter_map(|id| Some((id, draft.state.person(id).or_else(|| asked.disabled.then(Person::default))?))).collect();
     if people.is_empty() {
-        return Err(refuse(RefusalCode::NotFound, format!("no person `{}` is known", asked.person)));
+        return Err(reject(RejectionCode::NotFound, format!("no person `{}` is known", asked.person)));
     }
     for public_id in people.iter().flat_map(|(_, person)| &person.keys).chain(&asked.other_keys) {
         let Ok((id, mut key)) = keys::present(draft, public_id) else { continue };
@@ -118,8 +118,8 @@ pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> 
     Ok(())
 }
 
-pub(super) fn grant(draft: &mut Draft<'_>, asked: &GrantPerson) -> Result<(), Refused> {
-    let Some(grant) = &asked.grant else { return Err(refuse(RefusalCode::Malformed, "the grant is missing")) };
+pub(super) fn grant(draft: &mut Draft<'_>, asked: &GrantPerson) -> Result<(), Rejected> {
+    let Some(grant) = &asked.grant else { return Err(reject(RejectionCode::Malformed, "the grant is missing")) };
     let now = draft.now_seconds();
     for id in &asked.people {
         let mut person = draft.state.person(id).unwrap_or_default();
@@ -138,10 +138,10 @@ pub(super) fn grant(draft: &mut Draft<'_>, asked: &GrantPerson) -> Result<(), Re
 }
 
 /// Their `sub` stays, which keeps them disabled.
-pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Refused> {
+pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Rejected> {
     let people: Vec<_> = asked.people.iter().filter_map(|id| Some((id, draft.state.person(id)?))).collect();
     if people.is_empty() || people.iter().any(|(_, person)| !person.disabled) {
-        return Err(refuse(RefusalCode::Conflict, "their next sign-in would store the name again: disable the person first"));
+        return Err(reject(RejectionCode::Conflict, "their next sign-in would store the name again: disable the person first"));
     }
     for (id, person) in people {
         let claims = Claims::parse(&person.claims).map(|claims| claims.withheld().to_stored().into()).unwrap_or_default();
@@ -157,28 +157,31 @@ pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Re
 }
 
 /// Makes a key one of a person's.
-pub(super) fn add_key(draft: &mut Draft<'_>, id: &str, public_id: &str) -> Result<(), Refused> {
-    let unknown = || refuse(RefusalCode::NotFound, format!("person `{id}` has not signed in to the console yet"));
+pub(super) fn add_key(draft: &mut Draft<'_>, id: &str, public_id: &str) -> Result<(), Rejected> {
+    let unknown = || reject(RejectionCode::NotFound, format!("person `{id}` has not signed in to the console yet"));
     let mut person = draft.state.person(id).ok_or_else(unknown)?;
     if person.disabled {
         return Err(disabled(id));
     }
     if person.keys.len() >= KEYS {
         let oldest_revoked = person.keys.iter().position(|key| draft.state.get(Kind::Key, key).is_none());
-        let full = || refuse(RefusalCode::Limit, format!("person `{id}` has {KEYS} keys: revoke one first"));
+        let full = || reject(RejectionCode::Limit, format!("person `{id}` has {KEYS} keys: revoke one first"));
         person.keys.remove(oldest_revoked.ok_or_else(full)?);
     }
     person.keys.push(public_id.to_owned());
     put(draft, id, &person)
 }
 
-pub(super) fn disabled(id: &str) -> Refused {
-    refuse(RefusalCode::Conflict, format!("person `{id}` is disabled: enable them first"))
+pub(super) fn disabled(id: &str) -> Rejected {
+    reject(RejectionCode::Conflict, format!("person `{id}` is disabled: enable them first"))
 }
 
-fn put(draft: &mut Draft<'_>, id: &str, person: &Person) -> Result<(), Refused> {
+fn put(draft: &mut Draft<'_>, id: &str, person: &Person) -> Result<(), Rejected> {
     if id.is_empty() || id.len() > ID_BYTES || person.encoded_len() > BODY_BYTES {
-        return Err(refuse(RefusalCode::Limit, format!("a person's id has 1 to {ID_BYTES} bytes, and their claims at most {BODY_BYTES}")));
+        return Err(reject(
+            RejectionCode::Limit,
+            format!("a person's id has 1 to {ID_BYTES} bytes, and their claims at most {BODY_BYTES}"),
+        ));
     }
     draft.put(&Id::new(Kind::Person, id), Some(person.encode_to_vec().into()), Reach::All);
     Ok(())

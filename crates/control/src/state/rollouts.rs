@@ -9,10 +9,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::OrdMap;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{AdvanceRollout, RefusalCode, Refused, RevertRollout, Rollout, RolloutStage};
+use tidegate_proto::v1::{AdvanceRollout, Rejected, RejectionCode, RevertRollout, Rollout, RolloutStage};
 
 use super::Id;
-use super::draft::{Draft, refuse};
+use super::draft::{Draft, reject};
 use super::resources::{Reach, body_of};
 
 /// Rollouts that are kept, the running one included.
@@ -94,11 +94,11 @@ pub(super) fn put_declared(draft: &mut Draft<'_>, wanted: BTreeMap<Id, Option<By
     super::credentials::sweep(draft);
 }
 
-pub(super) fn advance(draft: &mut Draft<'_>, asked: &AdvanceRollout) -> Result<(), Refused> {
+pub(super) fn advance(draft: &mut Draft<'_>, asked: &AdvanceRollout) -> Result<(), Rejected> {
     let rollout = running(draft, asked.revision)?;
     if rollout.stage() != asked.from() {
         let message = format!("rollout {} is not in stage {}", asked.revision, asked.from().as_str_name());
-        return Err(refuse(RefusalCode::Conflict, message));
+        return Err(reject(RejectionCode::Conflict, message));
     }
     match asked.to() {
         RolloutStage::Canary | RolloutStage::Tenth if asked.to() > asked.from() => {}
@@ -111,7 +111,7 @@ pub(super) fn advance(draft: &mut Draft<'_>, asked: &AdvanceRollout) -> Result<(
         | RolloutStage::Reverted
         | RolloutStage::Superseded
         | RolloutStage::Unspecified => {
-            return Err(refuse(RefusalCode::Malformed, "a rollout goes forward: canary, tenth, done"));
+            return Err(reject(RejectionCode::Malformed, "a rollout goes forward: canary, tenth, done"));
         }
     }
     draft.revisit(rollout.changes.iter().map(Id::from));
@@ -122,7 +122,7 @@ pub(super) fn advance(draft: &mut Draft<'_>, asked: &AdvanceRollout) -> Result<(
     Ok(())
 }
 
-pub(super) fn revert(draft: &mut Draft<'_>, asked: &RevertRollout) -> Result<(), Refused> {
+pub(super) fn revert(draft: &mut Draft<'_>, asked: &RevertRollout) -> Result<(), Rejected> {
     let rollout = running(draft, asked.revision)?;
     let differing: Vec<Id> = draft.state.resources.differing().iter().cloned().collect();
     for id in differing {
@@ -135,10 +135,10 @@ pub(super) fn revert(draft: &mut Draft<'_>, asked: &RevertRollout) -> Result<(),
     Ok(())
 }
 
-fn running(draft: &Draft<'_>, revision: u64) -> Result<Arc<Rollout>, Refused> {
+fn running(draft: &Draft<'_>, revision: u64) -> Result<Arc<Rollout>, Rejected> {
     match draft.state.rollouts.running() {
         Some(rollout) if rollout.revision == revision => Ok(rollout.clone()),
-        Some(_) | None => Err(refuse(RefusalCode::NotFound, format!("rollout {revision} does not run"))),
+        Some(_) | None => Err(reject(RejectionCode::NotFound, format!("rollout {revision} does not run"))),
     }
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{
     AdvanceRollout, Applied, Change, Command, CreateKey, Expire, Key, KeySecret, LiftOverride, MemberMeta, Override, OverrideAction,
-    PutMember, PutOverride, RefusalCode, Refused, Reply, Resource, ResourceId, RevokeKeys, Rollback, RolloutStage, command, reply,
+    PutMember, PutOverride, Rejected, RejectionCode, Reply, Resource, ResourceId, RevokeKeys, Rollback, RolloutStage, command, reply,
 };
 
 use super::*;
@@ -64,9 +64,9 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn refused(&mut self, command: &Command) -> Refused {
+    fn rejected(&mut self, command: &Command) -> Rejected {
         match self.send(command).outcome {
-            Some(reply::Outcome::Refused(refused)) => refused,
+            Some(reply::Outcome::Rejected(rejected)) => rejected,
             other => panic!("not refused: {other:?}"),
         }
     }
@@ -106,8 +106,8 @@ fn a_change_that_expects_another_revision_changes_nothing() {
     let mut late = change(&[(Kind::Model, "a/b", "2")], &[], true);
     let Some(command::Body::Change(body)) = &mut late.body else { unreachable!() };
     body.expected_revision = Some(0);
-    let refused = cluster.refused(&late);
-    assert_eq!((refused.code(), refused.revision), (RefusalCode::Conflict, 1));
+    let rejected = cluster.rejected(&late);
+    assert_eq!((rejected.code(), rejected.revision), (RejectionCode::Conflict, 1));
     assert_eq!(cluster.body(Kind::Model, "a/b").as_deref(), Some("1"));
     assert_eq!(cluster.state.applied(), 2);
 }
@@ -122,9 +122,9 @@ fn a_request_sent_again_gets_its_response_again_and_not_done_again() {
     let again = cluster.done(&create);
     assert_eq!(again, Applied { replayed: true, ..first });
     create.request_digest = vec![2; 32].into();
-    assert_eq!(cluster.refused(&create).code(), RefusalCode::RequestReused);
+    assert_eq!(cluster.rejected(&create).code(), RejectionCode::RequestReused);
     create.request_id = "r-2".into();
-    assert_eq!(cluster.refused(&create).code(), RefusalCode::Exists);
+    assert_eq!(cluster.rejected(&create).code(), RejectionCode::Exists);
 }
 
 #[test]
@@ -155,8 +155,8 @@ fn a_rollback_brings_back_what_was_declared_and_leaves_keys_revoked() {
     assert_eq!(cluster.body(Kind::Model, "a/b").as_deref(), Some("1"));
     assert_eq!(cluster.body(Kind::Model, "a/c"), None);
     assert_eq!(cluster.body(Kind::Key, "k1"), None);
-    let forward = cluster.refused(&command(command::Body::Rollback(Rollback { to: 7, ..Rollback::default() })));
-    assert_eq!(forward.code(), RefusalCode::NotFound);
+    let forward = cluster.rejected(&command(command::Body::Rollback(Rollback { to: 7, ..Rollback::default() })));
+    assert_eq!(forward.code(), RejectionCode::NotFound);
     // And back again: a rollback is a revision like any other.
     cluster.done(&command(command::Body::Rollback(Rollback { to: 5, ..Rollback::default() })));
     assert_eq!(cluster.body(Kind::Model, "a/b").as_deref(), Some("3"));
@@ -170,8 +170,8 @@ fn history_is_bounded_and_says_so() {
     }
     assert_eq!(cluster.state.history().revisions().count(), REVISIONS_KEPT);
     assert_eq!(cluster.state.history().floor(), 2);
-    let too_old = cluster.refused(&command(command::Body::Rollback(Rollback { to: 1, ..Rollback::default() })));
-    assert_eq!(too_old.code(), RefusalCode::TooOld);
+    let too_old = cluster.rejected(&command(command::Body::Rollback(Rollback { to: 1, ..Rollback::default() })));
+    assert_eq!(too_old.code(), RejectionCode::TooOld);
     cluster.done(&command(command::Body::Rollback(Rollback { to: 2, ..Rollback::default() })));
     assert_eq!(cluster.body(Kind::Model, "a/b").as_deref(), Some("1"));
 }
@@ -200,7 +200,7 @@ fn overrides_name_what_they_force_and_end_when_they_say() {
             }),
         }))
     };
-    assert_eq!(cluster.refused(&drain("", 0)).code(), RefusalCode::NotFound);
+    assert_eq!(cluster.rejected(&drain("", 0)).code(), RejectionCode::NotFound);
     cluster.done(&change(&[(Kind::Provider, "groq", "{}")], &[], true));
     assert_eq!(cluster.done(&drain("", 0)).name, "provider/groq");
     assert_eq!(cluster.done(&drain("eu", 60)).name, "provider/groq@eu");
@@ -255,7 +255,7 @@ fn the_audit_log_is_bounded_and_its_chain_goes_on() {
 }
 
 #[test]
-fn a_snapshot_with_a_part_that_is_not_known_is_refused() {
+fn a_snapshot_with_a_part_that_is_not_known_is_rejected() {
     let mut sections = State::default().to_sections();
     sections.push(("horoscope".into(), Bytes::new()));
     assert!(matches!(State::from_sections(sections), Err(SectionError::Unknown(name)) if name == "horoscope"));

@@ -311,7 +311,7 @@ impl Caller {
     }
 
     /// The same key, refused from now on.
-    pub(crate) fn refused(&self) -> Self {
+    pub(crate) fn rejected(&self) -> Self {
         Self { disabled: true, ..self.with_person(self.person.clone()) }
     }
 
@@ -359,13 +359,13 @@ impl Caller {
     /// person has no access.
     pub(crate) fn charged(&self, owners: &Arc<Owners>) -> Result<Arc<Account>, AuthFailure> {
         let account = self.resolve(owners);
-        let Some(refusal) = &account.refusal else { return Ok(account) };
-        if refusal.failure != AuthFailure::Ownerless {
-            return Err(refusal.failure);
+        let Some(rejection) = &account.rejection else { return Ok(account) };
+        if rejection.failure != AuthFailure::Ownerless {
+            return Err(rejection.failure);
         }
-        refusal.logged.call_once(|| {
+        rejection.logged.call_once(|| {
             let key = self.counted_as();
-            let error = &refusal.reason;
+            let error = &rejection.reason;
             tracing::warn!(%key, error, "this key is rejected: its owner or a guardrail is missing");
         });
         Err(AuthFailure::Ownerless)
@@ -380,7 +380,7 @@ impl Caller {
         let own = self.own();
         let account = Account::of(&own, owners).unwrap_or_else(|error| {
             let alone = Account::of(&Own { membership: &Membership::default(), ..own }, owners).unwrap_or_else(|_| Account::none(owners));
-            alone.refused(AuthFailure::Ownerless, error)
+            alone.rejected(AuthFailure::Ownerless, error)
         });
         let account = Arc::new(account);
         self.account.store(Some(Arc::clone(&account)));

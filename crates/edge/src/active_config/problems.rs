@@ -62,7 +62,7 @@ impl Since {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FileDifference {
     /// Why the file as a whole is not used, if it is not.
-    pub refused: Option<String>,
+    pub rejected: Option<String>,
     /// Sections that only a restart takes over.
     pub restart: Vec<&'static str>,
 }

@@ -57,7 +57,7 @@ use crate::net::websocket;
 use crate::pipeline::authentication::authenticate;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::receive::Sender;
-use crate::pipeline::refusal::{refusal, served};
+use crate::pipeline::rejection::{rejection, served};
 use crate::pipeline::{self, count_tokens};
 use crate::shared::Shared;
 use crate::worker::Worker;
@@ -116,9 +116,9 @@ impl Service for Worker {
         handle(self, connection, request)
     }
 
-    fn refuse(&self, error: Unreadable) -> Reply {
+    fn reject(&self, error: Unreadable) -> Reply {
         let Arrived { id, created_ms, .. } = pipeline::arrive(&self.shared, Api::default());
-        refusal(&self.shared, None, &error.into(), &id, created_ms)
+        rejection(&self.shared, None, &error.into(), &id, created_ms)
     }
 }
 
@@ -141,7 +141,7 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
     let from_a_page = request.head.fields.get("origin").is_some();
     let mut reply = respond(worker, connection, arrived, &mut id, request)
         .await
-        .unwrap_or_else(|error| refusal(shared, called, &error, &id, created_ms));
+        .unwrap_or_else(|error| rejection(shared, called, &error, &id, created_ms));
     // Not where callers need no key: there, any web page that somebody visits could read responses.
     if from_a_page && !shared.state.load().config.defaults.anonymous {
         reply.headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
@@ -236,7 +236,9 @@ async fn respond(
                 Action::Ollama(operation) => {
                     match Box::pin(async { ollama::respond(operation, &reading.for_caller()?, request.body).await }).await {
                         Ok(reply) => reply,
-                        Err(error) => return Ok(adapted::in_format_of(Adapter::OllamaChat, refusal(shared, None, &error, id, created_ms))),
+                        Err(error) => {
+                            return Ok(adapted::in_format_of(Adapter::OllamaChat, rejection(shared, None, &error, id, created_ms)));
+                        }
                     }
                 }
                 Action::Stored(asked) => Box::pin(responses::respond(asked, shared, &reading)).await?,

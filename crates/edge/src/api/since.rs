@@ -8,11 +8,11 @@ use tidegate_runtime::timestamps::{self, Family, Timestamp};
 
 use crate::shared::Shared;
 
-const REFUSED: &str = "tidegate_config_refused_timestamp_seconds";
+const REJECTED: &str = "tidegate_config_refused_timestamp_seconds";
 const CONTROL_LOST: &str = "tidegate_edge_control_lost_timestamp_seconds";
 const FAMILIES: [Family; 2] = [
     (
-        REFUSED,
+        REJECTED,
         "Since when this edge refuses its newest configuration and goes on with an older one; absent while it refuses none.",
         &["source"],
     ),
@@ -29,8 +29,8 @@ pub(crate) fn register(registry: &Registry, shared: &Arc<Shared>) -> prometheus:
 fn moments(shared: &Shared) -> Vec<Timestamp> {
     let problems = &shared.problems;
     let own = [
-        (REFUSED, vec!["file".to_owned()], problems.file.get()),
-        (REFUSED, vec!["control_plane".to_owned()], problems.revision.get()),
+        (REJECTED, vec!["file".to_owned()], problems.file.get()),
+        (REJECTED, vec!["control_plane".to_owned()], problems.revision.get()),
         (CONTROL_LOST, Vec::new(), problems.control_lost.get()),
     ];
     let own = own.into_iter().filter_map(|(family, labels, since)| Some(Timestamp { family, labels, unix_seconds: since? }));

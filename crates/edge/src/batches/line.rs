@@ -50,11 +50,11 @@ pub(super) fn caller(shared: &Shared, batch: &Batch) -> Result<Option<Arc<Caller
         Err(_) => return Err(Stop::Revoked),
     };
     let account = caller.charged(&shared.state.load().owners).map_err(|_| Stop::Revoked)?;
-    refusal(shared, &account).map_or(Ok(Some(caller)), |_| Err(Stop::Policy))
+    rejection(shared, &account).map_or(Ok(Some(caller)), |_| Err(Stop::Policy))
 }
 
 /// Why an account's data may not be in this edge's store of files.
-pub(crate) fn refusal(shared: &Shared, account: &Account) -> Option<RequestError> {
+pub(crate) fn rejection(shared: &Shared, account: &Account) -> Option<RequestError> {
     let preferences = &account.restrictions.preferences;
     let state = shared.state.load();
     let here = shared.config.files.data_region.as_deref().unwrap_or(&shared.region);

@@ -12,7 +12,7 @@ use tidegate_wire::{ErrorType, Failure, FailureKind, PreviousError};
 use super::EdgeError;
 use super::fault::Fault;
 use crate::health::failure::{AttemptFailure, LOCAL_SHORTAGE};
-use crate::spend::quota::Refused;
+use crate::spend::quota::Rejected;
 
 /// How the attempts of one request failed.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub(crate) struct FailedAttempts {
     /// The stream had begun.
     midstream: bool,
     /// The refusal by a caller's limit for a provider or a model; of several, the one whose limit has room again first.
-    refused: Option<Box<Refused>>,
+    rejected: Option<Box<Rejected>>,
     /// The last failure allows no further attempt.
     pub(crate) is_final: bool,
     no_capacity: Option<NoCapacity>,
@@ -64,7 +64,7 @@ impl FailedAttempts {
             models: Vec::new(),
             retires: None,
             midstream: false,
-            refused: None,
+            rejected: None,
             is_final: false,
             no_capacity: None,
         }
@@ -80,10 +80,10 @@ impl FailedAttempts {
     }
 
     pub(crate) fn push(&mut self, provider: &str, model: ModelIndex, failed: AttemptFailure) {
-        if let Some(refused) = failed.refused {
-            let wait = |refused: &Refused| refused.refusal.retry_after.unwrap_or(Duration::MAX);
-            if self.refused.as_ref().is_none_or(|first| wait(&refused) < wait(first)) {
-                self.refused = Some(refused);
+        if let Some(rejected) = failed.rejected {
+            let wait = |rejected: &Rejected| rejected.rejection.retry_after.unwrap_or(Duration::MAX);
+            if self.rejected.as_ref().is_none_or(|first| wait(&rejected) < wait(first)) {
+                self.rejected = Some(rejected);
             }
             return;
         }
@@ -108,9 +108,9 @@ impl FailedAttempts {
         }
         // A provider that was asked and failed says more than one that could not be asked.
         if self.tried.is_empty()
-            && let Some(refused) = self.refused
+            && let Some(rejected) = self.rejected
         {
-            return EdgeError::Quota(refused);
+            return EdgeError::Quota(rejected);
         }
         self.models = models;
         EdgeError::Attempts(Box::new(self))
@@ -127,7 +127,7 @@ impl FailedAttempts {
         let previous: Vec<PreviousError> = self.tried.iter().map(Tried::as_previous).collect();
         let retry_after = self.tried.iter().filter_map(|tried| tried.failure.retry_after).min();
         let all = |is: fn(AttemptEnd) -> bool| self.tried.iter().all(|tried| is(tried.end));
-        let mut fault = if let Some(status) = last.refused_as() {
+        let mut fault = if let Some(status) = last.rejected_as() {
             Fault { status, param: last.param.clone(), ..Fault::of(last.failure.error_type, last.failure.public_message()) }
         } else if self.midstream {
             // What an upstream says about its internals is not for callers.
@@ -205,8 +205,8 @@ impl FailedAttempts {
 
     /// If a provider of the last model refused the request itself, the caller learns that, whatever another provider returned.
     fn decisive<'a>(&'a self, last: &'a Tried) -> &'a Tried {
-        let refused = self.tried.iter().find(|tried| tried.model == last.model && tried.refused_as().is_some());
-        refused.filter(|_| !self.is_final).unwrap_or(last)
+        let rejected = self.tried.iter().find(|tried| tried.model == last.model && tried.rejected_as().is_some());
+        rejected.filter(|_| !self.is_final).unwrap_or(last)
     }
 
     fn rate_limited(&self, retry_after: Option<Duration>) -> Fault {
@@ -247,7 +247,7 @@ impl Tried {
     }
 
     /// The status with which the provider refused the request itself, if it did.
-    fn refused_as(&self) -> Option<u16> {
+    fn rejected_as(&self) -> Option<u16> {
         match self.end {
             AttemptEnd::Rejected(status) => Some(status),
             AttemptEnd::TooLargeForAccount => Some(self.failure.error_type.status()),

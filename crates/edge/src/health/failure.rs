@@ -6,7 +6,7 @@ use tidegate_routing::{AttemptEnd, RateHint};
 use tidegate_wire::{ErrorType, Facts, Failure, FailureKind};
 
 use crate::net::shortage::Shortage;
-use crate::spend::quota::Refused;
+use crate::spend::quota::Rejected;
 
 /// An attempt that failed before anything was relayed.
 pub(crate) struct AttemptFailure {
@@ -16,13 +16,13 @@ pub(crate) struct AttemptFailure {
     /// The field to blame, when the request cannot be put into this provider's dialect.
     pub(crate) param: Option<String>,
     /// The caller's limit that refused it.
-    pub(crate) refused: Option<Box<Refused>>,
+    pub(crate) rejected: Option<Box<Rejected>>,
 }
 
 impl AttemptFailure {
     pub(crate) fn of(end: AttemptEnd, failure: Failure) -> Box<Self> {
         let details = AttemptDetails { status: failure.status, retry_after: failure.retry_after, ..AttemptDetails::default() };
-        Box::new(Self { end, details, failure, param: None, refused: None })
+        Box::new(Self { end, details, failure, param: None, rejected: None })
     }
 }
 
@@ -30,7 +30,7 @@ impl From<Shortage> for Box<AttemptFailure> {
     /// Nothing was sent. Another provider may still have an idle connection.
     fn from(shortage: Shortage) -> Self {
         let failure = Failure { provider_code: Some(LOCAL_SHORTAGE.to_owned()), ..seen(FailureKind::Overloaded, shortage.to_string()) };
-        Box::new(AttemptFailure { end: AttemptEnd::OverLimit, details: AttemptDetails::default(), failure, param: None, refused: None })
+        Box::new(AttemptFailure { end: AttemptEnd::OverLimit, details: AttemptDetails::default(), failure, param: None, rejected: None })
     }
 }
 

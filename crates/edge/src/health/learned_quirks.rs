@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
-use tidegate_proto::v1::FieldRefusal;
-use tidegate_wire::{Call, Corrections, Failure, Quirks, RefusedField, RefusedFields, refused_field};
+use tidegate_proto::v1::FieldRejection;
+use tidegate_wire::{Call, Corrections, Failure, Quirks, RejectedField, RejectedFields, rejected_field};
 
 use crate::active_config::state::{RoutingState, Target};
 
@@ -24,20 +24,20 @@ pub(crate) struct LearnedQuirks {
 
 struct Known {
     endpoint: Arc<str>,
-    refusals: RefusedFields,
+    rejections: RejectedFields,
 }
 
 impl LearnedQuirks {
     /// Learns from an attempt that failed at `target` for a caller with this `key`; `now` is in Unix seconds.
     pub(crate) fn learn_from(&self, target: &Target, call: &Call, key: u64, failure: &Failure, now: u64) {
-        let Some(field) = refused_field(call, failure) else { return };
+        let Some(field) = rejected_field(call, failure) else { return };
         let mut endpoints = self.endpoints.lock();
         let known =
-            endpoints.entry(target.id).or_insert_with(|| Known { endpoint: target.name.clone(), refusals: RefusedFields::default() });
-        let Some(refusal) = known.refusals.hear(field, key, now) else { return };
+            endpoints.entry(target.id).or_insert_with(|| Known { endpoint: target.name.clone(), rejections: RejectedFields::default() });
+        let Some(rejection) = known.rejections.hear(field, key, now) else { return };
         self.learnt.fetch_add(1, Ordering::Relaxed);
         drop(endpoints);
-        let instead = if refusal.left_out { "left out for a day" } else { "such requests go elsewhere for a day" };
+        let instead = if rejection.left_out { "left out for a day" } else { "such requests go elsewhere for a day" };
         tracing::warn!(endpoint = %target.name, field, instead, "an endpoint rejects a field that it should accept");
     }
 
@@ -50,10 +50,10 @@ impl LearnedQuirks {
         let endpoints = self.endpoints.lock();
         let fields: Vec<String> = endpoints
             .get(&target.id)?
-            .refusals
+            .rejections
             .holding(now)
-            .filter(|refusal| refusal.left_out)
-            .map(|refusal| refusal.field.to_owned())
+            .filter(|rejection| rejection.left_out)
+            .map(|rejection| rejection.field.to_owned())
             .collect();
         drop(endpoints);
         if fields.is_empty() {
@@ -67,8 +67,8 @@ impl LearnedQuirks {
     /// The field of `call` because of which `target` must not get it.
     pub(crate) fn keeps_away(&self, target: &Target, call: &Call, now: u64) -> Option<&'static str> {
         let endpoints = self.endpoints.lock();
-        let mut away = endpoints.get(&target.id)?.refusals.holding(now).filter(|refusal| !refusal.left_out);
-        away.find(|refusal| call.field(refusal.field).is_some()).map(|refusal| refusal.field)
+        let mut away = endpoints.get(&target.id)?.rejections.holding(now).filter(|rejection| !rejection.left_out);
+        away.find(|rejection| call.field(rejection.field).is_some()).map(|rejection| rejection.field)
     }
 
     /// Nothing was ever learnt.
@@ -77,31 +77,34 @@ impl LearnedQuirks {
     }
 
     /// The lessons in force, sorted by endpoint name and field.
-    pub(crate) fn current(&self, now: u64) -> Vec<(Arc<str>, RefusedField)> {
+    pub(crate) fn current(&self, now: u64) -> Vec<(Arc<str>, RejectedField)> {
         let endpoints = self.endpoints.lock();
-        let refusals =
-            endpoints.values().flat_map(|known| known.refusals.holding(now).map(|refusal| (Arc::clone(&known.endpoint), *refusal)));
-        let mut current: Vec<_> = refusals.collect();
+        let rejections =
+            endpoints.values().flat_map(|known| known.rejections.holding(now).map(|rejection| (Arc::clone(&known.endpoint), *rejection)));
+        let mut current: Vec<_> = rejections.collect();
         current.sort_by(|a, b| (&a.0, a.1.field).cmp(&(&b.0, b.1.field)));
         current
     }
 
     /// For the region: each lesson that holds, up to [`MOST_REPORTED`].
-    pub(crate) fn refusals(&self, state: &RoutingState, now: u64) -> Vec<FieldRefusal> {
+    pub(crate) fn rejections(&self, state: &RoutingState, now: u64) -> Vec<FieldRejection> {
         if self.is_empty() {
             return Vec::new();
         }
         let endpoints = self.endpoints.lock();
         let configured = endpoints.iter().filter_map(|(id, known)| Some((state.endpoint(state.endpoint_by_id(*id)?).id().0, known)));
-        let fields = configured.flat_map(|(endpoint, known)| known.refusals.holding(now).map(move |refusal| (endpoint, refusal)));
-        let refusals =
-            fields.map(|(endpoint, refusal)| FieldRefusal { endpoint, field: refusal.field.to_owned(), left_out: refusal.left_out });
-        refusals.take(MOST_REPORTED).collect()
+        let fields = configured.flat_map(|(endpoint, known)| known.rejections.holding(now).map(move |rejection| (endpoint, rejection)));
+        let rejections = fields.map(|(endpoint, rejection)| FieldRejection {
+            endpoint,
+            field: rejection.field.to_owned(),
+            left_out: rejection.left_out,
+        });
+        rejections.take(MOST_REPORTED).collect()
     }
 
     /// How many lessons of each endpoint hold.
     pub(crate) fn counts(&self, now: u64) -> Vec<(u64, usize)> {
-        self.endpoints.lock().iter().map(|(endpoint, known)| (*endpoint, known.refusals.holding(now).count())).collect()
+        self.endpoints.lock().iter().map(|(endpoint, known)| (*endpoint, known.rejections.holding(now).count())).collect()
     }
 }
 

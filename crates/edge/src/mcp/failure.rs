@@ -95,7 +95,7 @@ impl Failure {
         if let EdgeError::Policy { reason, .. } = &self.error {
             data["reason"] = (*reason).into();
         }
-        let own_wait = if let EdgeError::Quota(refused) = &self.error { refused.refusal.retry_after } else { None };
+        let own_wait = if let EdgeError::Quota(rejected) = &self.error { rejected.rejection.retry_after } else { None };
         if let Some(wait) = own_wait.or(self.retry_after) {
             data["retry_after"] = wait.as_secs_f64().ceil().into();
         }

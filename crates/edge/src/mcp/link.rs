@@ -40,7 +40,7 @@ pub(super) struct Opened {
 }
 
 /// A server's response that is no result.
-pub(super) struct Refusal {
+pub(super) struct Rejection {
     status: StatusCode,
     code: Option<i32>,
 }
@@ -67,7 +67,7 @@ impl Link {
         match self.ask(client, server, "ping", Object::default()).await {
             Ok(Ok(_)) => Ok(true),
             // The protocol has 404 for a lost session, and many servers use 400.
-            Ok(Err(refusal)) => Ok(refusal.is_unknown_method() || !refusal.status.is_client_error()),
+            Ok(Err(rejection)) => Ok(rejection.is_unknown_method() || !rejection.status.is_client_error()),
             Err(failure) if matches!(failure.end, Some(AttemptEnd::Server(_))) => Ok(true),
             Err(failure) => Err(failure),
         }
@@ -105,12 +105,12 @@ impl Link {
         {
             return Ok(link);
         }
-        let refusal = match Self::initialize(client, server, session).await? {
+        let rejection = match Self::initialize(client, server, session).await? {
             Ok(link) => return Ok(link),
-            Err(refusal) => refusal,
+            Err(rejection) => rejection,
         };
         let link = if session.is_some() { Self::discover(client, server).await? } else { None };
-        link.ok_or_else(|| Failure::of_server(&server.target, AttemptEnd::Malformed, format!("refuses the handshake with {refusal}")))
+        link.ok_or_else(|| Failure::of_server(&server.target, AttemptEnd::Malformed, format!("refuses the handshake with {rejection}")))
     }
 
     pub(super) async fn store(&self, client: &Client, server: &Server, session: Option<&Session>) {
@@ -156,7 +156,13 @@ impl Link {
     }
 
     /// A request of the gateway's own.
-    pub(super) async fn ask(&self, client: &Client, server: &Server, method: &str, mut params: Object) -> Result<Result<Object, Refusal>> {
+    pub(super) async fn ask(
+        &self,
+        client: &Client,
+        server: &Server,
+        method: &str,
+        mut params: Object,
+    ) -> Result<Result<Object, Rejection>> {
         self.address(&mut params, &Object::default());
         let message = Message::new(method, Some(&format!("{}-{}", client.id, fastrand::u32(..))), params);
         let response = upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::POST, self.headers(), Some(&message)).await?;
@@ -191,7 +197,7 @@ impl Link {
         let mut link = Self(WITH_SESSIONS[0].to_owned(), response.session.clone());
         let result = match link.result(client, server, response).await? {
             Ok(result) => result,
-            Err(refusal) => return Ok(Err(refusal.to_string())),
+            Err(rejection) => return Ok(Err(rejection.to_string())),
         };
         link.0 = result.get("protocolVersion").unwrap_or_default();
         if !WITH_SESSIONS.contains(&link.0.as_str()) {
@@ -202,9 +208,9 @@ impl Link {
         Ok(Ok(Opened::of(link, &result)))
     }
 
-    async fn result(&self, client: &Client, server: &Server, response: Response) -> Result<Result<Object, Refusal>> {
+    async fn result(&self, client: &Client, server: &Server, response: Response) -> Result<Result<Object, Rejection>> {
         let message = match response.body {
-            Body::Other => return Ok(Err(Refusal { status: response.status, code: None })),
+            Body::Other => return Ok(Err(Rejection { status: response.status, code: None })),
             Body::Message(message) => message,
             Body::Events(mut events) => loop {
                 match events.next().await?.ok_or_else(|| upstream::broke_off(server))?.1 {
@@ -218,7 +224,7 @@ impl Link {
                 }
             },
         };
-        Ok(message.get("result").ok_or_else(|| Refusal { status: response.status, code: message.object("error").get("code") }))
+        Ok(message.get("result").ok_or_else(|| Rejection { status: response.status, code: message.object("error").get("code") }))
     }
 }
 
@@ -229,13 +235,13 @@ impl Opened {
     }
 }
 
-impl Refusal {
+impl Rejection {
     pub(super) fn is_unknown_method(&self) -> bool {
         self.code == Some(METHOD_NOT_FOUND)
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Rejection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.code {
             Some(code) => write!(formatter, "{} and the JSON-RPC error {code}", self.status),

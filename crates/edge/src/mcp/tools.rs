@@ -160,8 +160,8 @@ pub(super) async fn fetch(client: &Client, server: &Server, link: &Link) -> Resu
         let page = match page {
             Ok(page) => page,
             // It has only resources or prompts.
-            Err(refusal) if refusal.is_unknown_method() => return Ok(tools),
-            Err(refusal) => return Err(failed(format!("refuses to list its tools, with {refusal}"))),
+            Err(rejection) if rejection.is_unknown_method() => return Ok(tools),
+            Err(rejection) => return Err(failed(format!("refuses to list its tools, with {rejection}"))),
         };
         tools.extend(page.get::<Vec<Object>>("tools").ok_or_else(|| failed("sent a list without `tools`".to_owned()))?);
         bytes += page.to_json().len();

@@ -106,7 +106,7 @@ pub(super) async fn send_reporting(
         let message = format!("The MCP server `{}` denies you access with {status}. Ask its administrator.", server.name());
         return Err(Failure::of(ErrorType::PermissionDenied, "mcp_access_denied", message).about(&server.target));
     }
-    let refusal = match status.as_u16() {
+    let rejection = match status.as_u16() {
         code @ 300..=399 => Some((AttemptEnd::Server(code), "the operator must set `base_url` to the address that it redirects to")),
         // Not relayed: a client would take it for a problem of its own key, and the body may repeat the credential.
         401 => Some((AttemptEnd::Unauthorized, "the operator must correct its `credentials`")),
@@ -115,7 +115,7 @@ pub(super) async fn send_reporting(
         status @ 500.. => Some((AttemptEnd::Server(status), "the request may have had an effect")),
         _ => None,
     };
-    if let Some((end, help)) = refusal {
+    if let Some((end, help)) = rejection {
         let mut failure = failed(end, &format!("responds with {status}: {help}"));
         failure.end.take_if(|end| exchange.is_some() && *end == AttemptEnd::RateLimited);
         failure.retry_after = head

@@ -75,7 +75,7 @@ impl HealthLink {
         if !has_room {
             return None;
         }
-        self.reports.refusals = shared.learned_quirks.refusals(&state, shared.clock.unix_seconds());
+        self.reports.rejections = shared.learned_quirks.rejections(&state, shared.clock.unix_seconds());
         self.reports.sends_evidence = shared.may_store(FeatureLevel::V4);
         if self.reports.quality.is_empty() && self.reports.sends_evidence {
             self.reports.quality = shared.quality.next_report();

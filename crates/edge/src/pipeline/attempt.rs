@@ -155,9 +155,9 @@ pub(crate) async fn run(
 
 /// Reserves from those limits of the caller that apply to a single attempt, for the one that `generation` has just taken up.
 pub(crate) async fn reserve(generation: &mut Generation) -> Result<(), Box<AttemptFailure>> {
-    let Err(refused) = generation.reserve_attempt().await else { return Ok(()) };
+    let Err(rejected) = generation.reserve_attempt().await else { return Ok(()) };
     let failure = seen(FailureKind::RateLimited, "a limit of the client has no room for it");
-    Err(Box::new(AttemptFailure { refused: Some(refused), ..*failed(AttemptEnd::OverLimit, failure) }))
+    Err(Box::new(AttemptFailure { rejected: Some(rejected), ..*failed(AttemptEnd::OverLimit, failure) }))
 }
 
 /// The failure of a hedge for which the vendor's limit has no room.

@@ -89,7 +89,7 @@ pub(crate) fn metadata(generation: &Generation, status: Option<u16>) -> String {
 }
 
 /// Router metadata of a request that nothing could serve.
-pub(crate) fn refused(state: &RoutingState, requested: &str, why: &NoRoute, region: &str) -> String {
+pub(crate) fn rejected(state: &RoutingState, requested: &str, why: &NoRoute, region: &str) -> String {
     json!({
         "requested": requested,
         "strategy": "direct",

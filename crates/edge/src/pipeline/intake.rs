@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_refused_while_memory_is_short() {
+    fn requests_are_rejected_while_memory_is_short() {
         let watch = MemoryWatch::default();
         let in_flight = Arc::default();
         assert!(InFlight::take(&in_flight, 10, &watch).is_ok());

@@ -17,7 +17,7 @@ use super::attempt;
 use super::capacity::{self, Load};
 use super::generation::{Admission, Generation};
 use super::intake::InFlight;
-use super::phase::settle::refuse;
+use super::phase::settle::reject;
 use super::trace::RequestTrace;
 use crate::active_config::auth::{Account, Caller};
 use crate::active_config::inquiry::{Inquiry, OnSent};
@@ -127,7 +127,7 @@ impl Relayed {
     pub(crate) async fn fail(mut self, attempt: AttemptPlan, failure: Box<AttemptFailure>) -> Reply {
         self.failed(attempt, failure);
         let error = self.attempt().await.err().unwrap_or_else(EdgeError::drained);
-        self.refuse(&error)
+        self.reject(&error)
     }
 
     /// The client gets the provider's response. Only the first call counts.
@@ -159,7 +159,7 @@ impl Relayed {
     }
 
     /// Writes the record of a request that has failed, and returns its response.
-    pub(crate) fn refuse(mut self, error: &EdgeError) -> Reply {
-        refuse(&mut self.generation, error).with_id(&self.generation.context.arrived.id)
+    pub(crate) fn reject(mut self, error: &EdgeError) -> Reply {
+        reject(&mut self.generation, error).with_id(&self.generation.context.arrived.id)
     }
 }

@@ -90,9 +90,9 @@ impl Shadow {
         let sent = Box::pin(internal::run(&self.worker, internal)).await;
         // One large request does not end it. While other copies run, their reservations may be all that fills the budget.
         let budget = experiment.config.shadow.as_ref().map_or(0, |shadow| shadow.budget);
-        if let Err(EdgeError::Quota(refused)) = &sent
-            && refused.refusal.kind != tidegate_quota::RefusalKind::Unavailable
-            && refused.refusal.remaining <= (budget / 10).cast_signed()
+        if let Err(EdgeError::Quota(rejected)) = &sent
+            && rejected.rejection.kind != tidegate_quota::RejectionKind::Unavailable
+            && rejected.rejection.remaining <= (budget / 10).cast_signed()
             && quality.running_shadows() == 1
         {
             self.tally(|tally| tally.exhausted_budget = limit);

@@ -121,8 +121,8 @@ async fn a_response_without_a_provider_counts_against_limits() {
     let mut body = chat("Hi");
     body["stream"] = json!(true);
     assert_eq!(respond(fixture.read(&body).await, "data: [DONE]\n\n").await.content, Content::Events);
-    let refused = admit(&mut fixture.read(&body).await).await.err().unwrap();
-    assert_eq!(refused.plain_fault(false).status, 429);
+    let rejected = admit(&mut fixture.read(&body).await).await.err().unwrap();
+    assert_eq!(rejected.plain_fault(false).status, 429);
     fixture.edge.shutdown().await;
 }
 

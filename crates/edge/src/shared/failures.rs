@@ -141,7 +141,7 @@ impl Shared {
     fn process_problems(&self) -> Vec<ProcessProblem> {
         let file = self.file.load();
         let rejected =
-            file.refused.as_ref().map(|why| format!("The configuration file is rejected, and the previous one stays in use: {why}"));
+            file.rejected.as_ref().map(|why| format!("The configuration file is rejected, and the previous one stays in use: {why}"));
         let restart = (!file.restart.is_empty())
             .then(|| format!("Changes of `{}` in the configuration file need a restart.", file.restart.join("`, `")));
         let edge = self.config.control.as_ref().map(|control| control.edge.clone()).unwrap_or_default();

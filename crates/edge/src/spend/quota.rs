@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidegate_ledger::Money;
-use tidegate_quota::{Decision, Dimension, ForModel, Gate, Mode, Refusal, RefusalKind, Reservation, ReserveRequest, Usage};
+use tidegate_quota::{Decision, Dimension, ForModel, Gate, Mode, Rejection, RejectionKind, Reservation, ReserveRequest, Usage};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::Call;
 use ulid::Ulid;
@@ -83,8 +83,8 @@ pub(crate) struct FixedDemand<'a> {
 
 /// A refusal, with what its response says.
 #[derive(Debug)]
-pub(crate) struct Refused {
-    pub(crate) refusal: Refusal,
+pub(crate) struct Rejected {
+    pub(crate) rejection: Rejection,
     /// When the store refused, in milliseconds of Unix time.
     pub(crate) at_ms: u64,
     /// The micro-dollars that were asked for.
@@ -93,15 +93,15 @@ pub(crate) struct Refused {
     pub(crate) about_budget: String,
 }
 
-impl Refused {
+impl Rejected {
     pub(crate) fn explanation(&self) -> limit_response::Explanation {
-        let mut explanation = limit_response::explain(&self.refusal);
+        let mut explanation = limit_response::explain(&self.rejection);
         explanation.message.push_str(&self.about_budget);
         explanation
     }
 
     pub(crate) fn headers(&self) -> LimitHeaders {
-        limit_response::refusal_headers(&self.refusal, self.at_ms)
+        limit_response::rejection_headers(&self.rejection, self.at_ms)
     }
 }
 
@@ -116,7 +116,7 @@ impl Quotas {
     }
 
     /// Reserves the estimate of a request, or refuses the request. The store is not asked about a caller without limits.
-    pub(crate) async fn reserve(self: &Arc<Self>, demand: &Demand<'_>) -> Result<ReservationGuard, Box<Refused>> {
+    pub(crate) async fn reserve(self: &Arc<Self>, demand: &Demand<'_>) -> Result<ReservationGuard, Box<Rejected>> {
         let Some(limits) = demand.account.limits.as_ref() else { return Ok(ReservationGuard::nothing(self)) };
         // A caller who names several models may be served by any of them: the request counts as free only if all of them are free.
         let is_free = demand.models.iter().all(|model| demand.state.model(*model).ceiling.free);
@@ -161,7 +161,7 @@ impl Quotas {
         account: &Account,
         model: ForModel<'_>,
         id: &str,
-    ) -> Result<ReservationGuard, Box<Refused>> {
+    ) -> Result<ReservationGuard, Box<Rejected>> {
         let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model, None)));
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
             return Ok(ReservationGuard::nothing(self));
@@ -177,7 +177,7 @@ impl Quotas {
         caller: &Caller,
         account: &Account,
         FixedDemand { model, provider, price, tokens: (input_tokens, output_tokens), id, timeout }: FixedDemand<'_>,
-    ) -> Result<ReservationGuard, Box<Refused>> {
+    ) -> Result<ReservationGuard, Box<Rejected>> {
         let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model.as_limited(), provider)));
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
             return Ok(ReservationGuard::nothing(self));
@@ -201,7 +201,7 @@ impl Quotas {
         id: Ulid,
         lifetime: Duration,
         micro_dollars: u64,
-    ) -> Result<ReservationGuard, Box<Refused>> {
+    ) -> Result<ReservationGuard, Box<Rejected>> {
         let selected = account.limits.as_ref().map(|limits| (limits, limits.select_spend(model, Some(provider))));
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
             return Ok(ReservationGuard::nothing(self));
@@ -215,7 +215,7 @@ impl Quotas {
         self.guard(self.gate.reserve_in_store(&request).await, &request, caller)
     }
 
-    async fn decide(self: &Arc<Self>, request: &ReserveRequest<'_>, caller: &Caller) -> Result<ReservationGuard, Box<Refused>> {
+    async fn decide(self: &Arc<Self>, request: &ReserveRequest<'_>, caller: &Caller) -> Result<ReservationGuard, Box<Rejected>> {
         let decision = match self.gate.reserve_now(request) {
             Some(decision) => decision,
             // Boxed: most requests never come here, and every request's future would carry its state.
@@ -230,23 +230,23 @@ impl Quotas {
         decision: Decision,
         request: &ReserveRequest<'_>,
         caller: &Caller,
-    ) -> Result<ReservationGuard, Box<Refused>> {
+    ) -> Result<ReservationGuard, Box<Rejected>> {
         match decision {
             Decision::Allowed(reservation) => {
                 self.notice(&reservation, request, caller);
                 Ok(ReservationGuard::of(self, reservation))
             }
-            Decision::Refused(refusal) => {
-                let is_spent = refusal.kind == RefusalKind::Funds && !refusal.too_big && refusal.mode != Mode::Local;
-                if let Some(bucket) = refusal.bucket.as_ref().filter(|_| is_spent) {
-                    self.alerts.raise(Level::Exhausted, bucket, refusal.remaining, request.limits, caller, micros_of(request.id));
+            Decision::Rejected(rejection) => {
+                let is_spent = rejection.kind == RejectionKind::Funds && !rejection.too_big && rejection.mode != Mode::Local;
+                if let Some(bucket) = rejection.bucket.as_ref().filter(|_| is_spent) {
+                    self.alerts.raise(Level::Exhausted, bucket, rejection.remaining, request.limits, caller, micros_of(request.id));
                 }
-                let budget = refusal.bucket.as_ref().filter(|_| refusal.kind == RefusalKind::Funds);
+                let budget = rejection.bucket.as_ref().filter(|_| rejection.kind == RejectionKind::Funds);
                 let about_budget =
                     budget.map(|bucket| limit_response::about_budget(&bucket.limit, request.limits, caller, micros_of(request.id)));
-                Err(Box::new(Refused {
+                Err(Box::new(Rejected {
                     about_budget: about_budget.unwrap_or_default(),
-                    refusal,
+                    rejection,
                     at_ms: request.id.timestamp_ms(),
                     wanted: request.estimate.micro_dollars,
                 }))
@@ -259,7 +259,7 @@ impl Quotas {
     async fn ask(&self, request: &ReserveRequest<'_>, caller: &Caller) -> Decision {
         let mut decision = self.gate.reserve(request).await;
         for pause in SLOT_PAUSES {
-            let full = matches!(&decision, Decision::Refused(refusal) if refusal.bucket.as_ref().is_some_and(|bucket| bucket.limit.dimension == Dimension::Concurrent));
+            let full = matches!(&decision, Decision::Rejected(rejection) if rejection.bucket.as_ref().is_some_and(|bucket| bucket.limit.dimension == Dimension::Concurrent));
             let since_end = micros_of(request.id).saturating_sub(caller.ended_at.load(Ordering::Relaxed));
             if !full || since_end > JUST_ENDED {
                 break;

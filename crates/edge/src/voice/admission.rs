@@ -287,7 +287,7 @@ impl Admissible for Turn<'_> {
         let intent = Intent {
             preferences: Arc::clone(&self.account.restrictions.preferences),
             needs: Needs { buffered: true, ..Needs::default() },
-            refusing: self.endpoints().filter(|endpoint| !self.may_use(*endpoint)).map(|endpoint| (endpoint, "model")).collect(),
+            rejecting: self.endpoints().filter(|endpoint| !self.may_use(*endpoint)).map(|endpoint| (endpoint, "model")).collect(),
             mode: self.caller.mode().unwrap_or(state.config.defaults.mode),
             tenant: self.account.tenant,
             max_attempts: state.config.defaults.max_attempts,

@@ -111,7 +111,7 @@ pub(super) async fn connect(client: &Arc<Client>, arrived: Arrived, mut asked: A
             Err(failure) => relayed.failed(attempt, failure),
         }
     };
-    Err(Rejected::Recorded(relayed.refuse(&error), error))
+    Err(Rejected::Recorded(relayed.reject(&error), error))
 }
 
 async fn first_frame(

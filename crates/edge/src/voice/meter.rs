@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_quota::RefusalKind;
+use tidegate_quota::RejectionKind;
 use tidegate_routing::{AttemptPlan, SessionSlot};
 use tidegate_wire::voice::{ClientFrame, ProviderFrame, VoiceApi};
 use tidegate_wire::{Api, ErrorType, RequestError};
@@ -288,8 +288,8 @@ impl Drop for Meter {
 
 /// How long to wait for the rate limit that has caused this error, unless that is too long.
 fn short_wait(error: &EdgeError) -> Option<Duration> {
-    let EdgeError::Quota(refused) = error else { return None };
-    refused.refusal.retry_after.filter(|wait| *wait <= LONGEST_WAIT && refused.refusal.kind != RefusalKind::Funds)
+    let EdgeError::Quota(rejected) = error else { return None };
+    rejected.rejection.retry_after.filter(|wait| *wait <= LONGEST_WAIT && rejected.rejection.kind != RejectionKind::Funds)
 }
 
 const MOST_RESPONSES: usize = 8;

@@ -156,8 +156,8 @@ fn a_damaged_segment_is_named_and_the_rest_is_read() {
 fn a_directory_is_held_by_one_process() {
     let directory = tempfile::tempdir().unwrap();
     let held = segment::Directory::lock(directory.path()).unwrap();
-    let refused = segment::Directory::lock(directory.path()).unwrap_err();
-    assert!(refused.to_string().contains("another edge uses it"), "{refused}");
+    let rejected = segment::Directory::lock(directory.path()).unwrap_err();
+    assert!(rejected.to_string().contains("another edge uses it"), "{rejected}");
     drop(held);
     segment::Directory::lock(directory.path()).unwrap();
 }

@@ -331,7 +331,7 @@ mod tests {
         }
 
         #[test]
-        fn an_escape_is_refused_exactly_when_json_does_not_know_it(before in strewn("(\\\\\\\\|[a-z]){0,9}"), letter in any::<char>()) {
+        fn an_escape_is_rejected_exactly_when_json_does_not_know_it(before in strewn("(\\\\\\\\|[a-z]){0,9}"), letter in any::<char>()) {
             let text = format!("{before}\\{letter}0000");
             let known = "\"\\/bfnrtu".contains(letter);
             prop_assert_eq!(whole(text.as_bytes()).is_ok(), known, "{}", text);

@@ -149,7 +149,7 @@ fn assert_same_parts(value: Checked<'_>) {
 }
 
 #[test]
-fn types_are_read_and_refused_as_serde_json_does() {
+fn types_are_read_and_rejected_as_serde_json_does() {
     #[derive(Debug, PartialEq, serde::Deserialize)]
     struct Typed {
         name: String,

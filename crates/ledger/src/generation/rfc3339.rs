@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_no_moment() {
+    fn rejects_what_is_no_moment() {
         for text in [
             "",
             "2026-11-23",

@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn only_public_addresses_pass() {
-        let refused = [
+        let rejected = [
             "127.0.0.1",
             "10.1.2.3",
             "172.16.0.1",
@@ -120,7 +120,7 @@ mod tests {
             "4000::1",
             "5f00::1",
         ];
-        for text in refused {
+        for text in rejected {
             let address = text.parse().expect("a literal of this table");
             assert!(!is_public(address), "{text} must be refused");
         }

@@ -105,8 +105,8 @@ impl Stream {
 /// Whether the request can be sent again: it was never written, it came after the last stream that a GOAWAY names, or its stream was refused
 /// (RFC 9113, section 8.7).
 pub(super) fn was_not_processed(error: &TrySendError<Request<SegmentBody>>) -> bool {
-    let is_refusal = |cause: &h2::Error| cause.is_remote() && (cause.is_go_away() || cause.reason() == Some(h2::Reason::REFUSED_STREAM));
-    error.message().is_some() || error.error().source().and_then(|cause| cause.downcast_ref()).is_some_and(is_refusal)
+    let is_rejection = |cause: &h2::Error| cause.is_remote() && (cause.is_go_away() || cause.reason() == Some(h2::Reason::REFUSED_STREAM));
+    error.message().is_some() || error.error().source().and_then(|cause| cause.downcast_ref()).is_some_and(is_rejection)
 }
 
 /// Connections are long-lived; a ping finds a dead one before a request does.

@@ -104,7 +104,7 @@ impl Pool {
         outgoing: &Outgoing,
         on_sent: &(dyn Fn() + Sync),
     ) -> Result<(ResponseHead, ResponseBody), SendError> {
-        let mut refusals = 0;
+        let mut rejections = 0;
         let mut needs_fresh = false;
         loop {
             let pooled = if needs_fresh { None } else { self.take(origin) };
@@ -119,9 +119,9 @@ impl Pool {
                 // Boxed: its state is larger than that of HTTP/1.1, and every request's future would carry it.
                 Taken::Http2(mut stream) => match Box::pin(stream.send(outgoing.http2(origin))).await {
                     Ok(response) => return Ok(http2_response(response, stream)),
-                    Err(error) if refusals < MAX_REFUSALS && http2::was_not_processed(&error) => {
+                    Err(error) if rejections < MAX_REJECTIONS && http2::was_not_processed(&error) => {
                         stream.retire_connection();
-                        refusals += 1;
+                        rejections += 1;
                     }
                     Err(error) => return Err(Broken::from(error.into_error()).into()),
                 },
@@ -257,7 +257,7 @@ const STALE_WITHIN: Duration = Duration::from_secs(1);
 /// A handshake every few minutes costs nothing that can be measured.
 const MAX_AGE: Duration = Duration::from_secs(300);
 /// A request is sent again this often after an HTTP/2 server has refused it unread.
-const MAX_REFUSALS: u32 = 5;
+const MAX_REJECTIONS: u32 = 5;
 
 #[cfg(test)]
 mod tests;

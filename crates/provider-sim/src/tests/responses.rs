@@ -198,7 +198,7 @@ async fn a_repeated_prompt_is_cached() {
 }
 
 #[tokio::test]
-async fn mistakes_are_refused_in_the_shape_of_the_dialect() {
+async fn mistakes_are_rejected_in_the_shape_of_the_dialect() {
     let spec = SimSpec { keys: vec!["good".to_owned()], models: vec!["m-1".to_owned()], context_length: Some(1_000), ..SimSpec::default() };
     let sim = start(spec);
     let key = ("authorization", "Bearer good");
@@ -310,17 +310,17 @@ async fn a_strict_vendor_knows_its_own_reasoning_again() {
     next["system"] = json!("Be brief. Rhyme.");
     let changed = messages(&sim, &next).await;
     assert_eq!((changed.status, &changed.json()["error"]["type"]), (400, &json!("invalid_request_error")));
-    let refusals = sim.refusals();
-    assert!(refusals.len() == 1 && refusals[0].request == 3 && refusals[0].source.contains("preserved-thinking"), "{refusals:?}");
+    let rejections = sim.rejections();
+    assert!(rejections.len() == 1 && rejections[0].request == 3 && rejections[0].source.contains("preserved-thinking"), "{rejections:?}");
 }
 
 #[tokio::test]
-async fn sambanova_refuses_in_plain_text() {
+async fn sambanova_rejects_in_plain_text() {
     let sim = start(SimSpec { vendor: crate::Vendor::named("sambanova"), ..SimSpec::default() });
     let content = json!([{"type": "text", "text": "hello"}]);
-    let refused = chat(&sim, &json!({"model": "DeepSeek-V3.1", "messages": [{"role": "user", "content": content}]})).await;
-    assert_eq!((refused.status, refused.header("content-type")), (400, "text/plain; charset=utf-8"));
-    assert!(refused.text.starts_with("Unable to tokenize message"), "{}", refused.text);
+    let rejected = chat(&sim, &json!({"model": "DeepSeek-V3.1", "messages": [{"role": "user", "content": content}]})).await;
+    assert_eq!((rejected.status, rejected.header("content-type")), (400, "text/plain; charset=utf-8"));
+    assert!(rejected.text.starts_with("Unable to tokenize message"), "{}", rejected.text);
 }
 
 #[tokio::test]

@@ -178,7 +178,7 @@ impl Gate {
                 let Refill { owner, limits, selection, least, lifetime } = *refill;
                 let slice = match self.reserve_slices(&owner, &limits, selection, &least, lifetime).await {
                     Ok(Decision::Allowed(slice)) => Some(slice),
-                    Ok(Decision::Refused(_)) => None,
+                    Ok(Decision::Rejected(_)) => None,
                     Err(error) => {
                         tracing::debug!(%error, "no slice was bought");
                         None

@@ -189,17 +189,17 @@ impl Counters {
             });
             return StoreDecision::Granted(given.collect());
         }
-        let mut refusal: Option<(usize, Micros)> = None;
+        let mut rejection: Option<(usize, Micros)> = None;
         for (index, (row, &(available, _))) in ask.rows.iter().zip(&looks).enumerate() {
             if !row.bucket.limit.shadow && signed(row.least) > available {
                 let wait = row.wait(available, now);
-                if refusal.is_none_or(|(_, longest)| wait > longest) {
-                    refusal = Some((index, wait));
+                if rejection.is_none_or(|(_, longest)| wait > longest) {
+                    rejection = Some((index, wait));
                 }
             }
         }
-        if let Some((row, wait)) = refusal {
-            return StoreDecision::Refused { row, wait, left: looks[row].0 };
+        if let Some((row, wait)) = rejection {
+            return StoreDecision::Rejected { row, wait, left: looks[row].0 };
         }
         let mut costs = SmallVec::new();
         let given = ask.rows.iter().zip(looks).map(|(row, (available, full_in))| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ulid::Ulid;
 
 use super::*;
-use crate::{Decision, Dimension, Limit, LimitSet, RefusalKind, Scope, Settlement, StoreDown, Subject, Usage, Window};
+use crate::{Decision, Dimension, Limit, LimitSet, RejectionKind, Scope, Settlement, StoreDown, Subject, Usage, Window};
 
 struct ManualClock(AtomicU64);
 
@@ -41,14 +41,14 @@ fn ask(limits: &Arc<LimitSet>, number: u128, micro_dollars: u64) -> ReserveReque
 fn allowed(decision: Decision) -> Reservation {
     match decision {
         Decision::Allowed(reservation) => reservation,
-        Decision::Refused(refusal) => panic!("refused: {refusal:?}"),
+        Decision::Rejected(rejection) => panic!("refused: {rejection:?}"),
     }
 }
 
-fn refused(decision: Decision) -> crate::Refusal {
+fn rejected(decision: Decision) -> crate::Rejection {
     match decision {
         Decision::Allowed(_) => panic!("allowed"),
-        Decision::Refused(refusal) => refusal,
+        Decision::Rejected(rejection) => rejection,
     }
 }
 
@@ -58,14 +58,14 @@ async fn a_budget_is_held_then_settled_once() {
     let limits = set(&[Limit::new(Scope::Key, Dimension::Spend(Window::Day), 100)]);
     let first = allowed(store.reserve(&ask(&limits, 1, 60)).await.unwrap());
     assert_eq!(first.entries[0].remaining, 40);
-    let refusal = refused(store.reserve(&ask(&limits, 2, 60)).await.unwrap());
-    assert_eq!((refusal.kind, refusal.remaining, refusal.too_big), (RefusalKind::Funds, 40, false));
-    assert_eq!(refusal.retry_after, Some(Duration::from_secs(12 * 3_600)), "midnight");
+    let rejection = rejected(store.reserve(&ask(&limits, 2, 60)).await.unwrap());
+    assert_eq!((rejection.kind, rejection.remaining, rejection.too_big), (RejectionKind::Funds, 40, false));
+    assert_eq!(rejection.retry_after, Some(Duration::from_secs(12 * 3_600)), "midnight");
     let settlement = Settlement::new(first, &Usage { requests: 1, micro_dollars: 10, ..Usage::default() });
     assert_eq!(store.settle(&settlement).await.unwrap(), Settled::Applied);
     assert_eq!(store.settle(&settlement).await.unwrap(), Settled::Repeated);
     assert_eq!(allowed(store.reserve(&ask(&limits, 2, 60)).await.unwrap()).entries[0].remaining, 30);
-    assert!(refused(store.reserve(&ask(&limits, 3, 101)).await.unwrap()).too_big);
+    assert!(rejected(store.reserve(&ask(&limits, 3, 101)).await.unwrap()).too_big);
 }
 
 #[tokio::test]
@@ -73,21 +73,21 @@ async fn a_rate_admits_its_burst_and_then_one_per_interval() {
     let (store, hand) = store();
     let limits = set(&[Limit::new(Scope::Key, Dimension::RequestsPerMinute, 7)]);
     allowed(store.reserve(&ask(&limits, 1, 0)).await.unwrap());
-    let refusal = refused(store.reserve(&ask(&limits, 2, 0)).await.unwrap());
-    assert_eq!(refusal.retry_after, Some(Duration::from_micros(8_571_429)));
+    let rejection = rejected(store.reserve(&ask(&limits, 2, 0)).await.unwrap());
+    assert_eq!(rejection.retry_after, Some(Duration::from_micros(8_571_429)));
     hand.0.fetch_add(8_571_429, Ordering::Relaxed);
     allowed(store.reserve(&ask(&limits, 2, 0)).await.unwrap());
 }
 
 #[tokio::test]
-async fn one_refusing_limit_leaves_the_others_untouched() {
+async fn one_rejecting_limit_leaves_the_others_untouched() {
     let (store, _) = store();
     let limits = set(&[
         Limit::new(Scope::Organisation, Dimension::RequestsPerMinute, 60),
         Limit::new(Scope::Key, Dimension::Spend(Window::Total), 5),
     ]);
     for number in 0..100 {
-        assert_eq!(refused(store.reserve(&ask(&limits, number, 6)).await.unwrap()).kind, RefusalKind::Funds);
+        assert_eq!(rejected(store.reserve(&ask(&limits, number, 6)).await.unwrap()).kind, RejectionKind::Funds);
     }
     assert_eq!(allowed(store.reserve(&ask(&limits, 200, 5)).await.unwrap()).entries[0].remaining, 9);
 }
@@ -98,14 +98,14 @@ async fn slots_come_back_by_settlement_and_by_expiry() {
     let limits = set(&[Limit::new(Scope::Key, Dimension::Concurrent, 2)]);
     let first = allowed(store.reserve(&ask(&limits, 1, 0)).await.unwrap());
     let second = allowed(store.reserve(&ask(&limits, 2, 0)).await.unwrap());
-    assert_eq!(refused(store.reserve(&ask(&limits, 3, 0)).await.unwrap()).kind, RefusalKind::Rate);
+    assert_eq!(rejected(store.reserve(&ask(&limits, 3, 0)).await.unwrap()).kind, RejectionKind::Rate);
     store.settle(&Settlement::new(first, &Usage::default())).await.unwrap();
     allowed(store.reserve(&ask(&limits, 3, 0)).await.unwrap());
     hand.0.fetch_add(50 * SECOND, Ordering::Relaxed);
     store.renew(&second).await.unwrap();
     hand.0.fetch_add(11 * SECOND, Ordering::Relaxed);
     allowed(store.reserve(&ask(&limits, 4, 0)).await.unwrap());
-    refused(store.reserve(&ask(&limits, 5, 0)).await.unwrap());
+    rejected(store.reserve(&ask(&limits, 5, 0)).await.unwrap());
 }
 
 #[tokio::test]
@@ -145,7 +145,7 @@ async fn rates_survive_in_a_file_and_nothing_else_does() {
 
     let store = MemoryStore::open(&path, clock.clone());
     assert_eq!(used(&store).await, [2, 0, 0], "the ledger knows what was spent, and nothing is under way");
-    assert_eq!(refused(store.reserve(&ask(&limits, 3, 1)).await.unwrap()).retry_after, Some(Duration::from_secs(5)));
+    assert_eq!(rejected(store.reserve(&ask(&limits, 3, 1)).await.unwrap()).retry_after, Some(Duration::from_secs(5)));
     drop(under_way);
     clock.0.fetch_add(5 * SECOND, Ordering::Relaxed);
     allowed(store.reserve(&ask(&limits, 3, 1)).await.unwrap());

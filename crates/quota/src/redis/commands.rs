@@ -32,7 +32,7 @@ impl Reply {
     pub(super) fn verdict(&self, operation: &'static str, ask: &Ask<'_>) -> Result<Option<StoreDecision>, StoreError> {
         match self.what {
             0 => match *self.numbers.as_slice() {
-                [row, wait, left] if usize::try_from(row).is_ok_and(|row| row < ask.rows.len()) => Ok(Some(StoreDecision::Refused {
+                [row, wait, left] if usize::try_from(row).is_ok_and(|row| row < ask.rows.len()) => Ok(Some(StoreDecision::Rejected {
                     row: usize::try_from(row).unwrap_or(0),
                     wait: u64::try_from(wait).unwrap_or(0),
                     left,

@@ -131,7 +131,7 @@ impl BudgetAllocator {
     }
 
     /// The larger grant will not be agreed on, because the budget does not allow it.
-    pub fn refused(&mut self, cell: &str) {
+    pub fn rejected(&mut self, cell: &str) {
         if let Some(cell) = self.cells.get_mut(cell) {
             cell.asked = cell.granted;
         }

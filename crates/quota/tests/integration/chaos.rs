@@ -12,7 +12,7 @@ use crate::servers::{Server, free_port, wait, wait_async};
 use futures_util::future::join_all;
 use tidegate_quota::{
     Clock, Decision, Dimension, Funding, Gate, GateOptions, Limit, LimitSet, Mode, Period, QuotaStore, RedisAuth, RedisOptions, RedisStore,
-    RedisTls, RedisTopology, RefusalKind, Reservation, ReserveRequest, Scope, Settled, Settlement, SpentEntry, StoreDown, StoreError,
+    RedisTls, RedisTopology, RejectionKind, Reservation, ReserveRequest, Scope, Settled, Settlement, SpentEntry, StoreDown, StoreError,
     Subject, SystemClock, Usage, Window,
 };
 use ulid::Ulid;
@@ -53,14 +53,14 @@ fn request(limits: &Arc<LimitSet>, micro_dollars: u64) -> ReserveRequest<'_> {
 fn allowed(decision: Decision) -> Reservation {
     match decision {
         Decision::Allowed(reservation) => reservation,
-        Decision::Refused(refusal) => panic!("refused: {refusal:?}"),
+        Decision::Rejected(rejection) => panic!("refused: {rejection:?}"),
     }
 }
 
-fn refused(decision: Decision) -> tidegate_quota::Refusal {
+fn rejected(decision: Decision) -> tidegate_quota::Rejection {
     match decision {
         Decision::Allowed(reservation) => panic!("allowed: {reservation:?}"),
-        Decision::Refused(refusal) => refusal,
+        Decision::Rejected(rejection) => rejection,
     }
 }
 
@@ -108,8 +108,8 @@ async fn a_thousand_parallel_requests_against_a_budget_for_ten() {
         let served = decisions.iter().filter(|decision| matches!(decision, Decision::Allowed(_))).count();
         assert_eq!(served, 10, "{name}");
         for decision in decisions {
-            if let Decision::Refused(refusal) = decision {
-                assert_eq!(refusal.kind, RefusalKind::Funds, "{name}");
+            if let Decision::Rejected(rejection) = decision {
+                assert_eq!(rejection.kind, RejectionKind::Funds, "{name}");
             }
         }
         let left = store.snapshot(&limits, limits.select_all()).await.unwrap().limits[0].remaining;
@@ -149,23 +149,23 @@ async fn a_killed_server_is_counted_without_and_told_afterwards() {
         server.kill();
 
         let mut alone = Vec::new();
-        let refusal = loop {
+        let rejection = loop {
             match gate.reserve(&request(&local, 10)).await {
                 Decision::Allowed(reservation) => alone.push(reservation),
-                Decision::Refused(refusal) => break refusal,
+                Decision::Rejected(rejection) => break rejection,
             }
         };
         assert!(alone.iter().all(|reservation| reservation.mode == Mode::Local));
         assert_eq!(alone.len(), 5, "half of a burst of ten: this is one of two edges");
-        assert_eq!((refusal.kind, refusal.mode), (RefusalKind::Rate, Mode::Local));
-        assert_eq!(refused(gate.reserve(&request(&local, 6 * DOLLAR)).await).mode, Mode::Local);
+        assert_eq!((rejection.kind, rejection.mode), (RejectionKind::Rate, Mode::Local));
+        assert_eq!(rejected(gate.reserve(&request(&local, 6 * DOLLAR)).await).mode, Mode::Local);
 
         let unbounded = allowed(gate.reserve(&request(&open, 90 * DOLLAR)).await);
         assert_eq!(unbounded.mode, Mode::Open);
         for (limits, amount) in [(&closed, 1), (&credits, 1)] {
-            let refusal = refused(gate.reserve(&request(limits, amount)).await);
-            assert_eq!((refusal.kind, refusal.kind.status()), (RefusalKind::Unavailable, 503), "never a verdict about the caller");
-            assert!(refusal.retry_after.is_some());
+            let rejection = rejected(gate.reserve(&request(limits, amount)).await);
+            assert_eq!((rejection.kind, rejection.kind.status()), (RejectionKind::Unavailable, 503), "never a verdict about the caller");
+            assert!(rejection.retry_after.is_some());
         }
 
         gate.settle(before, &cost(3 * DOLLAR));
@@ -262,13 +262,13 @@ async fn a_wiped_server_learns_recent_spend_again_and_keeps_credits_shut_until_r
         server.wipe();
         wait_used(&store, &budget, 4 * DOLLAR).await;
         wait_async("the replay to have reached the credits too", async || used(&store, &credits).await == Some(4 * DOLLAR)).await;
-        let refusal = refused(gate.reserve(&request(&credits, 1)).await);
-        assert_eq!(refusal.kind, RefusalKind::Unavailable);
+        let rejection = rejected(gate.reserve(&request(&credits, 1)).await);
+        assert_eq!(rejection.kind, RejectionKind::Unavailable);
         let bucket = credits.buckets(credits.select_all()).next().unwrap().clone();
         let period = Period::containing(SystemClock.now(), Window::Total, 0);
         store.restore("credits", &[SpentEntry { bucket, period, used: 9 * DOLLAR }]).await.unwrap();
         wait_async("credits to be spent again", async || matches!(gate.reserve(&request(&credits, 1)).await, Decision::Allowed(_))).await;
-        assert_eq!(refused(gate.reserve(&request(&credits, 2 * DOLLAR)).await).kind, RefusalKind::Funds, "what the ledger knew counts");
+        assert_eq!(rejected(gate.reserve(&request(&credits, 2 * DOLLAR)).await).kind, RejectionKind::Funds, "what the ledger knew counts");
     })
     .await;
 }
@@ -329,9 +329,9 @@ async fn a_clock_far_ahead_blocks_for_one_period_and_loses_no_budget() {
         allowed(store.reserve(&request(&limits, DOLLAR)).await.unwrap());
     }
     hand.0.fetch_sub(year, Ordering::SeqCst);
-    let refusal = refused(store.reserve(&request(&limits, DOLLAR)).await.unwrap());
-    assert_eq!(refusal.kind, RefusalKind::Rate);
-    assert!(refusal.retry_after.unwrap() <= Duration::from_secs(61), "one period and one request, not a year: {refusal:?}");
+    let rejection = rejected(store.reserve(&request(&limits, DOLLAR)).await.unwrap());
+    assert_eq!(rejection.kind, RejectionKind::Rate);
+    assert!(rejection.retry_after.unwrap() <= Duration::from_secs(61), "one period and one request, not a year: {rejection:?}");
     hand.0.fetch_add(71_000_000, Ordering::SeqCst);
     // The arrival time still lies a year ahead and is clamped at each look; the next write brings it back.
     assert_eq!(store.snapshot(&limits, limits.select_all()).await.unwrap().limits[0].used, 9 * DOLLAR, "this month's, as before");
@@ -345,7 +345,7 @@ async fn leases_expire_after_a_minute_unless_renewed() {
     let limits = set("acme", &[Limit::new(Scope::Key, Dimension::Concurrent, 2)], StoreDown::Local);
     let _crashed = allowed(store.reserve(&request(&limits, 0)).await.unwrap());
     let running = allowed(store.reserve(&request(&limits, 0)).await.unwrap());
-    assert_eq!(refused(store.reserve(&request(&limits, 0)).await.unwrap()).kind, RefusalKind::Rate);
+    assert_eq!(rejected(store.reserve(&request(&limits, 0)).await.unwrap()).kind, RejectionKind::Rate);
     hand.0.fetch_add(40_000_000, Ordering::SeqCst);
     store.renew(&running).await.unwrap();
     hand.0.fetch_add(21_000_000, Ordering::SeqCst);
@@ -506,10 +506,10 @@ async fn a_cluster_slot_that_moves_under_load_counts_everything_once() {
                 // Nodes tell each other who owns a slot now and then; until then the last round's news may not be everywhere.
                 let importing = ["CLUSTER", "SETSLOT", &slot_text, "IMPORTING", &ids[from]];
                 let migrating = ["CLUSTER", "SETSLOT", &slot_text, "MIGRATING", &ids[to]];
-                let mut refused = 0;
+                let mut rejected = 0;
                 while let Err(error) = nodes[to].ask(&importing).and_then(|_| nodes[from].ask(&migrating)) {
-                    refused += 1;
-                    assert!(refused < 500, "{error}");
+                    rejected += 1;
+                    assert!(rejected < 500, "{error}");
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
                 loop {

@@ -309,11 +309,11 @@ fn as_expected(decision: &Decision) -> crate::reference::ExpectedDecision {
         Decision::Allowed(reservation) => {
             crate::reference::ExpectedDecision::Allowed(reservation.entries.iter().map(|entry| (entry.held, entry.remaining)).collect())
         }
-        Decision::Refused(refusal) => crate::reference::ExpectedDecision::Refused {
-            dimension: refusal.bucket.as_ref().unwrap().limit.dimension.as_str(),
-            status: refusal.kind.status(),
-            retry_after: refusal.retry_after.map(|wait| wait.as_micros() as u64),
-            too_big: refusal.too_big,
+        Decision::Rejected(rejection) => crate::reference::ExpectedDecision::Rejected {
+            dimension: rejection.bucket.as_ref().unwrap().limit.dimension.as_str(),
+            status: rejection.kind.status(),
+            retry_after: rejection.retry_after.map(|wait| wait.as_micros() as u64),
+            too_big: rejection.too_big,
         },
     }
 }

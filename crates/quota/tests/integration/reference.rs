@@ -13,7 +13,7 @@ use ulid::Ulid;
 #[derive(Debug, PartialEq, Eq)]
 pub enum ExpectedDecision {
     Allowed(Vec<(u64, i64)>),
-    Refused { dimension: &'static str, status: u16, retry_after: Option<u64>, too_big: bool },
+    Rejected { dimension: &'static str, status: u16, retry_after: Option<u64>, too_big: bool },
 }
 
 pub struct Reference {
@@ -81,9 +81,9 @@ impl Reference {
             );
         }
         let costs: Vec<i128> = rows.iter().map(|&row| self.capped(row, least)).collect();
-        let refusals = rows.iter().zip(&costs).zip(&left).filter(|((row, cost), left)| !self.limits[**row].shadow && *cost > *left);
+        let rejections = rows.iter().zip(&costs).zip(&left).filter(|((row, cost), left)| !self.limits[**row].shadow && *cost > *left);
         let mut worst: Option<(usize, i128, bool)> = None;
-        for ((&row, &cost), &left) in refusals {
+        for ((&row, &cost), &left) in rejections {
             let wait = match kind(&self.limits[row]) {
                 Kind::Rate => cost - left,
                 Kind::Slots => 1_000_000,
@@ -95,7 +95,7 @@ impl Reference {
         }
         if let Some((row, wait, too_big)) = worst {
             let dimension = self.limits[row].dimension;
-            return ExpectedDecision::Refused {
+            return ExpectedDecision::Rejected {
                 dimension: dimension.as_str(),
                 status: if dimension.is_spend() { 402 } else { 429 },
                 retry_after: (wait < i128::MAX && !too_big).then_some(wait as u64),

@@ -15,7 +15,7 @@ fn kept(world: &World, intent: &Intent) -> String {
     kept.iter().map(|at| world.name(*at)).collect::<Vec<_>>().join(" ")
 }
 
-fn refusal(world: &World, intent: Intent) -> NoRoute {
+fn rejection(world: &World, intent: Intent) -> NoRoute {
     Plan::new(&world.snapshot, intent).unwrap_err()
 }
 
@@ -104,7 +104,7 @@ fn tools_and_schemas_are_never_left_out() {
 }
 
 #[test]
-fn refusals_name_the_stage_that_got_furthest() {
+fn rejections_name_the_stage_that_got_furthest() {
     let world = pair(|one| one.data = DataPolicy { trains: true, retains: true });
     for (json, code, words) in [
         (r#"{"only":["nobody"]}"#, NoRouteCode::NoEndpoints, vec!["allowed_providers"]),
@@ -117,11 +117,11 @@ fn refusals_name_the_stage_that_got_furthest() {
             vec!["allowed_providers", "data_policy:training"],
         ),
     ] {
-        let refusal = refusal(&world, intent(&world, json));
-        assert_eq!(refusal.code, code, "{json}");
-        assert_eq!(refusal.excluded_by.as_slice(), words, "{json}");
-        assert_eq!(refusal.excluded.len(), 2);
-        assert!(refusal.constraint.is_some());
+        let rejection = rejection(&world, intent(&world, json));
+        assert_eq!(rejection.code, code, "{json}");
+        assert_eq!(rejection.excluded_by.as_slice(), words, "{json}");
+        assert_eq!(rejection.excluded.len(), 2);
+        assert!(rejection.constraint.is_some());
     }
 }
 
@@ -130,15 +130,15 @@ fn a_constraint_says_what_would_fit() {
     let world = pair(|one| one.max_output = Some(4_096));
     let mut long = intent(&world, "{}");
     long.needs.prompt_tokens = 500_000;
-    let refusal_of_length = refusal(&world, long);
-    assert_eq!(refusal_of_length.excluded_by.as_slice(), ["context_length"]);
-    let constraint = refusal_of_length.constraint.unwrap();
+    let rejection_of_length = rejection(&world, long);
+    assert_eq!(rejection_of_length.excluded_by.as_slice(), ["context_length"]);
+    let constraint = rejection_of_length.constraint.unwrap();
     assert_eq!(constraint.field, "messages");
     assert!(constraint.detail.contains("131072"), "{}", constraint.detail);
 
     let mut output = intent(&world, r#"{"only":["other"]}"#);
     output.needs.max_output = Some(10_000);
-    let constraint = refusal(&world, output).constraint.unwrap();
+    let constraint = rejection(&world, output).constraint.unwrap();
     assert_eq!(constraint.field, "max_tokens");
     assert!(constraint.detail.contains("4096"), "{}", constraint.detail);
 }
@@ -150,26 +150,26 @@ fn a_policy_and_a_request_intersect_to_nothing() {
     let mut intent = intent(&world, "{}");
     let merged = Preferences::merge(&policy, Preferences::parse(r#"{"only":["other"]}"#).unwrap());
     intent.preferences = Arc::new(merged);
-    assert_eq!(refusal(&world, intent).code, NoRouteCode::NoEndpoints);
+    assert_eq!(rejection(&world, intent).code, NoRouteCode::NoEndpoints);
 }
 
 #[test]
 fn data_stays_in_its_region() {
     let world = pair(|one| one.region = Some("eu-west-1".into()));
     assert_eq!(kept(&world, &intent(&world, r#"{"data_region":"eu"}"#)), "other");
-    let refused = refusal(&world, intent(&world, r#"{"data_region":"us"}"#));
-    assert_eq!(refused.excluded_by.as_slice(), ["data_region"]);
+    let rejected = rejection(&world, intent(&world, r#"{"data_region":"us"}"#));
+    assert_eq!(rejected.excluded_by.as_slice(), ["data_region"]);
     let mut both = intent(&world, "{}");
     let parse = |json| Preferences::parse(json).unwrap();
     both.preferences = Arc::new(Preferences::merge(&parse(r#"{"data_region":"eu"}"#), parse(r#"{"data_region":"us"}"#)));
-    assert_eq!(refusal(&world, both).excluded_by.as_slice(), ["data_region"], "a key's region is not replaced");
+    assert_eq!(rejection(&world, both).excluded_by.as_slice(), ["data_region"], "a key's region is not replaced");
 }
 
 #[test]
 fn distillation_needs_the_authors_permission() {
     let world = pair(|_| ());
     let asked = intent(&world, r#"{"enforce_distillable_text":true}"#);
-    assert_eq!(refusal(&world, asked).code, NoRouteCode::PrivacyRestricted);
+    assert_eq!(rejection(&world, asked).code, NoRouteCode::PrivacyRestricted);
 }
 
 #[test]
@@ -178,17 +178,17 @@ fn a_request_for_no_model_finds_no_model() {
     let mut nothing = intent(&world, "{}");
     nothing.models.clear();
     nothing.variant_sort = Some(SortBy::Price);
-    let refusal = refusal(&world, nothing);
-    assert_eq!((refusal.code.as_str(), refusal.code.status()), ("model_not_found", 400));
+    let rejection = rejection(&world, nothing);
+    assert_eq!((rejection.code.as_str(), rejection.code.status()), ("model_not_found", 400));
 }
 
 #[test]
-fn an_endpoint_that_refuses_a_field_gets_no_such_request() {
+fn an_endpoint_that_rejects_a_field_gets_no_such_request() {
     let world = pair(|_| ());
     let mut one = intent(&world, "{}");
-    one.refusing = smallvec::smallvec![(EndpointIndex::new(1), "tools")];
+    one.rejecting = smallvec::smallvec![(EndpointIndex::new(1), "tools")];
     assert_eq!(kept(&world, &one), "plain");
-    one.refusing.push((EndpointIndex::new(0), "tools"));
-    let refusal = refusal(&world, one);
-    assert_eq!((refusal.code, refusal.constraint.map(|constraint| constraint.field)), (NoRouteCode::ConstraintFiltered, Some("tools")));
+    one.rejecting.push((EndpointIndex::new(0), "tools"));
+    let rejection = rejection(&world, one);
+    assert_eq!((rejection.code, rejection.constraint.map(|constraint| constraint.field)), (NoRouteCode::ConstraintFiltered, Some("tools")));
 }

@@ -81,13 +81,13 @@ pub(crate) struct Allowance {
     pub(crate) credential: u64,
     blocked_until: Timestamp,
     /// 429s in a row.
-    refusals: u32,
+    rejections: u32,
     hint: Option<(f32, Timestamp)>,
 }
 
 impl Allowance {
     pub(crate) fn new(credential: u64) -> Allowance {
-        Allowance { credential, blocked_until: Timestamp(0), refusals: 0, hint: None }
+        Allowance { credential, blocked_until: Timestamp(0), rejections: 0, hint: None }
     }
 
     /// When the rate limit lets it through again, if that is later than now.
@@ -101,21 +101,21 @@ impl Allowance {
     }
 
     /// Learns of a 429. `jitter` is a draw from −1 to 1; it never changes a wait that the provider named.
-    pub(crate) fn refused(&mut self, retry_after: Option<Duration>, jitter: f64, settings: &Settings, now: Timestamp) {
+    pub(crate) fn rejected(&mut self, retry_after: Option<Duration>, jitter: f64, settings: &Settings, now: Timestamp) {
         let wait = match retry_after {
             Some(named) => named.min(settings.retry_after_cap),
             None => {
-                let doubled = settings.rate_limit_block.saturating_mul(1 << self.refusals.min(MOST_DOUBLINGS));
+                let doubled = settings.rate_limit_block.saturating_mul(1 << self.rejections.min(MOST_DOUBLINGS));
                 doubled.min(settings.rate_limit_block_cap).mul_f64(1.0 + settings.jitter * jitter)
             }
         };
-        self.refusals = self.refusals.saturating_add(1);
+        self.rejections = self.rejections.saturating_add(1);
         self.blocked_until = self.blocked_until.max(now + wait);
     }
 
     /// Learns that a request succeeded.
     pub(crate) fn accepted(&mut self) {
-        self.refusals = 0;
+        self.rejections = 0;
     }
 
     /// Learns what the provider said about the limits.
@@ -132,7 +132,7 @@ impl Allowance {
 
     /// Whether it holds nothing that is still worth keeping.
     pub(crate) fn is_stale(&self, now: Timestamp) -> bool {
-        self.blocked_until <= now && self.refusals == 0 && self.hint.is_none_or(|(_, until)| until <= now)
+        self.blocked_until <= now && self.rejections == 0 && self.hint.is_none_or(|(_, until)| until <= now)
     }
 }
 
@@ -168,8 +168,8 @@ mod tests {
         assert_eq!(block.blocked(second(600)), None);
         let settings = Settings::default();
         let mut allowance = Allowance::new(1);
-        allowance.refused(Some(Duration::from_secs(40)), 0.0, &settings, second(0));
-        allowance.refused(Some(Duration::from_secs(2)), 0.0, &settings, second(1));
+        allowance.rejected(Some(Duration::from_secs(40)), 0.0, &settings, second(0));
+        allowance.rejected(Some(Duration::from_secs(2)), 0.0, &settings, second(1));
         assert_eq!(allowance.blocked_until(second(1)), Some(second(40)));
     }
 
@@ -209,25 +209,25 @@ mod tests {
     }
 
     #[test]
-    fn refusals_without_a_named_wait_double_to_a_minute() {
+    fn rejections_without_a_named_wait_double_to_a_minute() {
         let settings = Settings::default();
         let mut allowance = Allowance::new(1);
         let mut now = second(0);
         for expected in [1, 2, 4, 8, 16, 32, 60, 60] {
-            allowance.refused(None, 0.0, &settings, now);
+            allowance.rejected(None, 0.0, &settings, now);
             let until = allowance.blocked_until(now).unwrap();
             assert_eq!(until - now, Duration::from_secs(expected));
             now = until;
         }
         allowance.accepted();
-        allowance.refused(None, 0.0, &settings, now);
+        allowance.rejected(None, 0.0, &settings, now);
         assert_eq!(allowance.blocked_until(now).unwrap() - now, Duration::from_secs(1));
     }
 
     #[test]
     fn an_absurd_wait_is_not_believed() {
         let mut allowance = Allowance::new(1);
-        allowance.refused(Some(Duration::from_secs(86_400)), 0.0, &Settings::default(), second(0));
+        allowance.rejected(Some(Duration::from_secs(86_400)), 0.0, &Settings::default(), second(0));
         assert_eq!(allowance.blocked_until(second(0)), Some(second(300)));
     }
 

@@ -345,7 +345,7 @@ impl State {
             }
         }
         if outcome.end.sheds_load() {
-            self.limiter.refused(context.in_flight, settings, now);
+            self.limiter.rejected(context.in_flight, settings, now);
         }
         self.learn_allowance(outcome, context, settings, now);
         transition
@@ -398,9 +398,9 @@ impl State {
     }
 
     fn learn_allowance(&mut self, outcome: &AttemptOutcome, context: &Context, settings: &Settings, now: Timestamp) {
-        let refused = outcome.end == AttemptEnd::RateLimited;
+        let rejected = outcome.end == AttemptEnd::RateLimited;
         let succeeded = outcome.end == AttemptEnd::Success;
-        let says_something = refused || succeeded || outcome.rate.is_some();
+        let says_something = rejected || succeeded || outcome.rate.is_some();
         if self.measured.is_none() && !says_something {
             return;
         }
@@ -419,13 +419,13 @@ impl State {
         if let Some(hint) = outcome.rate {
             allowance.hinted(hint, now);
         }
-        if refused {
-            allowance.refused(outcome.retry_after, context.jitter, settings, now);
+        if rejected {
+            allowance.rejected(outcome.retry_after, context.jitter, settings, now);
         } else if succeeded {
             allowance.accepted();
         }
         self.limited |= allowance.is_limited();
-        if refused {
+        if rejected {
             self.measured.get_or_insert_default().throttled = Some(now);
         }
     }

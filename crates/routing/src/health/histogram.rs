@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_bytes_are_refused() {
+    fn foreign_bytes_are_rejected() {
         assert_eq!(Histogram::decode(&[2, 1, 1]), Err(HistogramError::Version(2)));
         for bytes in [&[1, 1][..], &[1, 1, 0], &[1, 1, 1, 0, 1], &[1, 0xff, 0xff, 0xff, 0xff, 0x7f, 1], &[1, 0x90, 0x03, 1]] {
             assert_eq!(Histogram::decode(bytes), Err(HistogramError::Malformed), "{bytes:?}");
@@ -295,7 +295,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+        fn any_bytes_are_read_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
             if let Ok(histogram) = Histogram::decode(&bytes) {
                 prop_assert!(histogram.counts.windows(2).all(|pair| pair[0].0 < pair[1].0));
             }

@@ -3,10 +3,10 @@
 //! This is a gradient limiter: the limit is multiplied by the ratio of tolerated to current slowness and grows by its square root, so it
 //! stays just above the endpoint's capacity. Total time depends on the length of the response, so only the time to first token counts. The
 //! limit moves only when concurrency can be the cause: it grows only if at least half of it was used, and slowness shrinks it only if more
-//! requests than the lowest limit were in flight. Refusals (429, 503, 529) shrink it if they rise with load; see [`Refusals`].
+//! requests than the lowest limit were in flight. Refusals (429, 503, 529) shrink it if they rise with load; see [`Rejections`].
 
 use super::ewma::Ewma;
-use super::refusals::{Reaction, Refusals};
+use super::rejections::{Reaction, Rejections};
 use crate::{Settings, Timestamp};
 
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ struct Course {
     /// Most requests in flight since the last step.
     busiest: u32,
     stepped: Timestamp,
-    refusals: Refusals,
+    rejections: Rejections,
 }
 
 impl Limiter {
@@ -66,9 +66,9 @@ impl Limiter {
     }
 
     /// Learns that the provider refused a request as if because of load, with `in_flight` requests at once.
-    pub(crate) fn refused(&mut self, in_flight: u32, settings: &Settings, now: Timestamp) {
+    pub(crate) fn rejected(&mut self, in_flight: u32, settings: &Settings, now: Timestamp) {
         let limit = f64::from(self.limit);
-        let limit = match self.course.get_or_insert_default().refusals.add(self.attempts, in_flight, limit, settings, now) {
+        let limit = match self.course.get_or_insert_default().rejections.add(self.attempts, in_flight, limit, settings, now) {
             Reaction::None => return,
             Reaction::BackOff => limit * settings.limit_backoff,
             Reaction::Restore(before) => before,
@@ -78,7 +78,7 @@ impl Limiter {
 
     /// Whether refusals have lowered the limit lately.
     pub(crate) fn is_backing_off(&self, now: Timestamp) -> bool {
-        self.course.as_ref().is_some_and(|course| course.refusals.is_backing_off(now))
+        self.course.as_ref().is_some_and(|course| course.rejections.is_backing_off(now))
     }
 }
 
@@ -138,13 +138,13 @@ mod tests {
 
     /// Offers 10 requests a second for 5 minutes; each takes 10 s. Returns the shares that were turned away by the limit and refused by the
     /// provider in the last 2 minutes.
-    fn offer(seed: u64, refuses: impl Fn(usize, &mut fastrand::Rng) -> bool) -> (f64, f64) {
+    fn offer(seed: u64, rejects: impl Fn(usize, &mut fastrand::Rng) -> bool) -> (f64, f64) {
         let settings = Settings::default();
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut limiter = Limiter::new(&settings);
         let mut ends = std::collections::VecDeque::new();
         let mut skipped = 0;
-        let mut refused = 0;
+        let mut rejected = 0;
         for tick in 0..3_000_u64 {
             let now = Timestamp(tick * 100_000);
             let counts = u32::from(tick >= 1_800);
@@ -155,19 +155,19 @@ mod tests {
                 continue;
             }
             limiter.count_attempt();
-            if refuses(ends.len(), &mut rng) {
-                refused += counts;
-                limiter.refused(in_flight, &settings, now);
+            if rejects(ends.len(), &mut rng) {
+                rejected += counts;
+                limiter.rejected(in_flight, &settings, now);
             } else {
                 limiter.observe(0.5, in_flight, &settings, now);
                 ends.push_back(tick + 50 + rng.u64(..100));
             }
         }
-        (f64::from(skipped) / 1_200.0, f64::from(refused) / 1_200.0)
+        (f64::from(skipped) / 1_200.0, f64::from(rejected) / 1_200.0)
     }
 
     #[test]
-    fn refusals_that_do_not_depend_on_load_leave_the_traffic_where_it_is() {
+    fn rejections_that_do_not_depend_on_load_leave_the_traffic_where_it_is() {
         for (seed, share) in (0..20).zip([0.03, 0.08, 0.2, 0.3].into_iter().cycle()) {
             let (skipped, _) = offer(seed, |_, rng| rng.f64() < share);
             assert!(skipped < if share < 0.1 { 0.02 } else { 0.15 }, "seed {seed}, {share} refused: {skipped} skipped");
@@ -175,10 +175,10 @@ mod tests {
     }
 
     #[test]
-    fn refusals_above_a_capacity_bring_the_limit_near_it() {
+    fn rejections_above_a_capacity_bring_the_limit_near_it() {
         for seed in 0..5 {
-            let (skipped, refused) = offer(seed, |in_flight, _| in_flight >= 40);
-            assert!(refused < 0.15 && (0.45..0.75).contains(&skipped), "seed {seed}: {refused} refused, {skipped} skipped");
+            let (skipped, rejected) = offer(seed, |in_flight, _| in_flight >= 40);
+            assert!(rejected < 0.15 && (0.45..0.75).contains(&skipped), "seed {seed}: {rejected} refused, {skipped} skipped");
         }
     }
 }

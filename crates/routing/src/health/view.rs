@@ -67,13 +67,13 @@ impl Health {
             let counts = state.window.counts(now);
             let least = settings.uptime_min_requests;
             let succeeded = |window| state.measured.as_ref().and_then(|all| all.history.success(window, least, now));
-            let refused = self.accounts_of(endpoint).iter().map(|(credential, id)| {
+            let rejected = self.accounts_of(endpoint).iter().map(|(credential, id)| {
                 let account = self.account(*credential).and_then(|account| account.blocked(now));
                 let here = state.allowance(*id).and_then(|own| own.blocked_until(now));
                 account.map(|(until, _)| until).max(here)
             });
             // An endpoint is blocked only when every account is.
-            let refused = refused.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min());
+            let rejected = rejected.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min());
             let backing_off = (state.backing_off_until > now).then_some(state.backing_off_until);
             let ramp_from = state.ramp_from;
             let remote = Some(state.remote).filter(|remote| remote.confidence_at(settings, now) > 0.0 && remote.holds(settings, now));
@@ -86,7 +86,7 @@ impl Health {
                 tokens_per_second: state.speed.get(),
                 in_flight,
                 limit: state.limiter.limit(),
-                blocked_until: refused.max(backing_off),
+                blocked_until: rejected.max(backing_off),
                 succeeded: UptimeWindow::ALL.map(succeeded),
                 latency_30m: state.measured.as_ref().and_then(|all| all.history.long_first_token(now)),
                 throughput_30m: state.measured.as_ref().and_then(|all| all.history.long_speed(now)),

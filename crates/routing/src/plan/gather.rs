@@ -87,7 +87,7 @@ impl Plan {
             return entry;
         };
         let reading = cell.with(|state| self.read(state, &mut entry, snapshot, health, now));
-        if self.refused_model == Some(candidate.model) && entry.gate.is_ejected() {
+        if self.rejected_model == Some(candidate.model) && entry.gate.is_ejected() {
             // A second refusal would add nothing, so an ejected endpoint is not tried for it, even if no other endpoint is left.
             entry.gate = Gate::ModelClosed;
         }

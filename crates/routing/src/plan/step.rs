@@ -48,7 +48,7 @@ impl Plan {
             NextStep::SecondOpinion => {
                 self.leave_provider(snapshot, attempt.endpoint, model);
                 self.used_providers.push(snapshot.endpoint(attempt.endpoint).provider());
-                if self.refused_model.replace(model) == Some(model) {
+                if self.rejected_model.replace(model) == Some(model) {
                     self.close_model(model);
                 } else {
                     self.max_attempts = self.max_attempts.saturating_add(1);

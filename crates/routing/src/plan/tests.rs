@@ -228,7 +228,7 @@ fn a_strict_sort_tries_the_unmeasured_once() {
 }
 
 #[test]
-fn a_refusal_is_believed_when_a_second_provider_refuses_too() {
+fn a_rejection_is_believed_when_a_second_provider_rejects_too() {
     let endpoints = || vec![endpoint("a/one", 1_000), endpoint("a/two", 1_000), endpoint("b", 1_000), endpoint("c", 1_000)];
     let provider = |name: &str| name.split('/').next().unwrap_or_default().to_owned();
     for seed in 0..20 {
@@ -612,7 +612,7 @@ fn configured_concurrency_is_never_exceeded() {
 }
 
 #[test]
-fn a_learned_limit_spills_over_but_refuses_nobody() {
+fn a_learned_limit_spills_over_but_rejects_nobody() {
     let settings = Settings { limit_initial: 4.0, ..Settings::default() };
     let world = World::with_settings(vec![endpoint("a", 1_000), endpoint("b", 1_000_000_000)], settings);
     let mut plans: Vec<Plan> = (0..12).map(|seed| world.plan(world.intent(seed))).collect();

@@ -18,7 +18,7 @@ pub(super) const ALPN_MESH: &[u8] = b"tidegate-mesh/1";
 /// Longest text, bytes.
 const LONGEST: usize = 1_024;
 const COME_IN: u8 = 1;
-const REFUSED: u8 = 2;
+const REJECTED: u8 = 2;
 
 /// Sends a verdict; `Err` holds the reason.
 pub(super) async fn send<W: AsyncWrite + Unpin>(io: &mut W, verdict: Result<(), &str>) -> io::Result<()> {
@@ -26,7 +26,7 @@ pub(super) async fn send<W: AsyncWrite + Unpin>(io: &mut W, verdict: Result<(), 
         Ok(()) => io.write_all(&[COME_IN]).await?,
         Err(text) => {
             let text = &text.as_bytes()[..text.floor_char_boundary(LONGEST)];
-            let mut frame = vec![REFUSED];
+            let mut frame = vec![REJECTED];
             // `LONGEST` fits two bytes.
             frame.extend_from_slice(&(text.len() as u16).to_be_bytes());
             frame.extend_from_slice(text);
@@ -40,7 +40,7 @@ pub(super) async fn send<W: AsyncWrite + Unpin>(io: &mut W, verdict: Result<(), 
 pub(super) async fn read<R: AsyncRead + Unpin>(io: &mut R) -> io::Result<Result<(), String>> {
     match io.read_u8().await? {
         COME_IN => Ok(Ok(())),
-        REFUSED => {
+        REJECTED => {
             let length = usize::from(io.read_u16().await?);
             if length > LONGEST {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "the reason of a refusal is too long"));

@@ -13,7 +13,7 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use crate::tls::material;
 
 use super::identity::State;
-use super::refusal::{Reason, Refusal};
+use super::rejection::{Reason, Rejection};
 use super::{Expect, MeshName, Role};
 
 /// Whom a listener lets in.
@@ -37,12 +37,12 @@ impl Admit {
     }
 
     /// Judges a caller of our own trust domain `trust`.
-    pub(super) fn judge(&self, trust: &str, caller: &MeshName) -> Result<(), Refusal> {
+    pub(super) fn judge(&self, trust: &str, caller: &MeshName) -> Result<(), Rejection> {
         same_trust(trust, caller)?;
         if !self.roles.contains(&caller.role()) {
             let roles: Vec<&str> = self.roles.iter().map(|role| role.as_str()).collect();
             let text = format!("{caller} has role {}; this listener admits {}", caller.role(), roles.join(", "));
-            return Err(Refusal::new(Reason::Role, text));
+            return Err(Rejection::new(Reason::Role, text));
         }
         same_region(self.region.as_deref(), caller, "this listener admits")
     }
@@ -50,37 +50,37 @@ impl Admit {
 
 impl Expect {
     /// Judges a server of our own trust domain `trust`.
-    pub(super) fn judge(&self, trust: &str, server: &MeshName) -> Result<(), Refusal> {
+    pub(super) fn judge(&self, trust: &str, server: &MeshName) -> Result<(), Rejection> {
         same_trust(trust, server)?;
         if self.role != server.role() {
-            return Err(Refusal::new(Reason::Role, format!("{server} has role {}; the caller wants {}", server.role(), self.role)));
+            return Err(Rejection::new(Reason::Role, format!("{server} has role {}; the caller wants {}", server.role(), self.role)));
         }
         same_region(self.region.as_deref(), server, "the caller wants")
     }
 }
 
-fn same_trust(ours: &str, peer: &MeshName) -> Result<(), Refusal> {
+fn same_trust(ours: &str, peer: &MeshName) -> Result<(), Rejection> {
     if peer.trust() == ours {
         return Ok(());
     }
     let text = format!("{peer} is of trust domain {}, another mesh; ours is {ours}", peer.trust());
-    Err(Refusal::new(Reason::TrustDomain, text))
+    Err(Rejection::new(Reason::TrustDomain, text))
 }
 
-fn same_region(wanted: Option<&str>, peer: &MeshName, who: &str) -> Result<(), Refusal> {
+fn same_region(wanted: Option<&str>, peer: &MeshName, who: &str) -> Result<(), Rejection> {
     match wanted {
         Some(region) if region != peer.region() => {
-            Err(Refusal::new(Reason::Region, format!("{peer} is in region {}; {who} {region} only", peer.region())))
+            Err(Rejection::new(Reason::Region, format!("{peer} is in region {}; {who} {region} only", peer.region())))
         }
         _ => Ok(()),
     }
 }
 
 /// The name in a certificate that was verified, or why it has none.
-pub(super) fn name_of(leaf: &CertificateDer<'_>) -> Result<MeshName, Refusal> {
+pub(super) fn name_of(leaf: &CertificateDer<'_>) -> Result<MeshName, Rejection> {
     let facts =
-        material::leaf_facts("certificate of the peer".as_ref(), leaf).map_err(|error| Refusal::new(Reason::Name, error.to_string()))?;
-    only_name(&facts.uris).map_err(|text| Refusal::new(Reason::Name, text))
+        material::leaf_facts("certificate of the peer".as_ref(), leaf).map_err(|error| Rejection::new(Reason::Name, error.to_string()))?;
+    only_name(&facts.uris).map_err(|text| Rejection::new(Reason::Name, text))
 }
 
 /// Exactly one URI name: with two, each side could read another one.

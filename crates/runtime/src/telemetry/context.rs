@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_headers_are_refused() {
+    fn invalid_headers_are_rejected() {
         let wrong = [
             "",
             "00",
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_of_a_valid_header_is_refused() {
+    fn every_cut_of_a_valid_header_is_rejected() {
         for end in 0..VALID.len() {
             assert_eq!(parse_traceparent(&VALID[..end]), None);
         }

@@ -149,7 +149,7 @@ async fn an_unreachable_collector_is_logged_once() {
 }
 
 #[tokio::test]
-async fn bad_settings_are_refused() {
+async fn bad_settings_are_rejected() {
     let tasks = Tasks::new();
     let start = |config: &TelemetryConfig| Telemetry::start(config, &Registry::new(), &tasks).map(|_| ());
     let mut config = TelemetryConfig::new("http://[broken");

@@ -72,14 +72,14 @@ pub(crate) struct ReloadMetrics {
 #[derive(Debug, Default)]
 struct Counts {
     replaced: AtomicU64,
-    refused: AtomicU64,
+    rejected: AtomicU64,
 }
 
 impl ReloadMetrics {
     pub(crate) fn observe(&self, report: &ReloadReport) {
         let add = |count: &AtomicU64, by: usize| count.fetch_add(by as u64, Ordering::Relaxed);
         add(&self.counts.replaced, report.replaced.len());
-        add(&self.counts.refused, report.errors.len());
+        add(&self.counts.rejected, report.errors.len());
     }
 }
 
@@ -100,7 +100,7 @@ impl Collector for CertificateCollector {
     fn collect(&self) -> Vec<MetricFamily> {
         let now = self.clock.unix_seconds() as f64;
         let mut replaced = 0;
-        let mut refused = 0;
+        let mut rejected = 0;
         for watched in &self.watched {
             for certificate in watched.certificates() {
                 let path = certificate.path.to_string_lossy();
@@ -108,9 +108,9 @@ impl Collector for CertificateCollector {
             }
             let counts = watched.counts();
             replaced += counts.replaced.load(Ordering::Relaxed);
-            refused += counts.refused.load(Ordering::Relaxed);
+            rejected += counts.rejected.load(Ordering::Relaxed);
         }
-        for (result, total) in [("replaced", replaced), ("refused", refused)] {
+        for (result, total) in [("replaced", replaced), ("refused", rejected)] {
             let counter = self.reloads.with_label_values(&[result]);
             counter.inc_by(total.saturating_sub(counter.get()));
         }

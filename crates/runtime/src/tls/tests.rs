@@ -155,7 +155,7 @@ async fn sessions_are_resumed_in_both_versions() {
 }
 
 #[tokio::test]
-async fn a_client_without_a_certificate_is_refused_where_one_is_asked_for() {
+async fn a_client_without_a_certificate_is_rejected_where_one_is_asked_for() {
     let setup = Setup::new();
     let store = CertificateStore::load(vec![setup.pair("one", &["localhost"])], NOW).unwrap();
     let options = ServerTlsOptions { client_ca: Some(setup.ca.pem.clone()), min_version: TlsVersion::Tls13, ..ServerTlsOptions::default() };

@@ -34,13 +34,13 @@ pub enum CellOutcome {
     /// Served by the nearest possible request: these fields were changed, and the caller was told.
     Nearest(String),
     /// Refused by the edge, which named the field.
-    Refused,
+    Rejected,
     /// Served, but nobody has looked up what this vendor refuses.
     Unknown,
     /// The model lacks an option of its vendor's own API, and the client got the vendor's 400.
     PassedOn,
     /// The vendor refused what the edge sent.
-    VendorRefused(String),
+    VendorRejected(String),
     /// Served without what was asked for, and the caller was not told.
     Silent(String),
     /// Dropped or rejected by the edge, although the vendor offers it.
@@ -55,7 +55,7 @@ impl CellOutcome {
     /// Whether this outcome is allowed.
     #[must_use]
     pub fn is_good(&self) -> bool {
-        matches!(self, Self::Served | Self::Nearest(_) | Self::Refused | Self::Unknown | Self::PassedOn)
+        matches!(self, Self::Served | Self::Nearest(_) | Self::Rejected | Self::Unknown | Self::PassedOn)
     }
 }
 
@@ -82,10 +82,10 @@ impl Cell {
         }
         let invoices = sim.invoices_after(before);
         let difference = Charge::difference(edge, &served.provider, &charges, &invoices).await;
-        let refusal = sim.refusals().into_iter().rfind(|refusal| refusal.request > before);
-        let outcome = match refusal {
-            Some(refusal) if ask.passed_on && refusal.message.contains(ask.field) && reply.status == 400 => CellOutcome::PassedOn,
-            Some(refusal) => CellOutcome::VendorRefused(format!("{} {} [{}]", refusal.status, refusal.message, refusal.source)),
+        let rejection = sim.rejections().into_iter().rfind(|rejection| rejection.request > before);
+        let outcome = match rejection {
+            Some(rejection) if ask.passed_on && rejection.message.contains(ask.field) && reply.status == 400 => CellOutcome::PassedOn,
+            Some(rejection) => CellOutcome::VendorRejected(format!("{} {} [{}]", rejection.status, rejection.message, rejection.source)),
             None => {
                 let sent = sim.last_request().filter(|request| request.number > before).map(|request| request.json()).unwrap_or_default();
                 judge(ask, served, &Seen { reply: &reply, sent: &sent, invoices: &invoices })
@@ -118,7 +118,7 @@ fn judge(ask: &Feature, served: &CatalogEndpoint, seen: &Seen<'_>) -> CellOutcom
         let text = error.to_string();
         return match reply.status {
             // A model without tools rejects `tools`, whatever else the request has.
-            400..500 if text.contains(ask.field) || text.contains("supports tools") => CellOutcome::Refused,
+            400..500 if text.contains(ask.field) || text.contains("supports tools") => CellOutcome::Rejected,
             400..500 => CellOutcome::Unnamed(text),
             _ => CellOutcome::Broken(text),
         };

@@ -99,7 +99,7 @@ impl Agent {
         for turn in 1..=TURNS {
             let (path, body) = self.api.request(self.with_breakpoint(), model, false);
             let response = server.post(&path, &body).await;
-            assert_eq!(response.status, 200, "{:?} at {model}, turn {turn}: {} {:?}", self.api, response.text(), sim.refusals().last());
+            assert_eq!(response.status, 200, "{:?} at {model}, turn {turn}: {} {:?}", self.api, response.text(), sim.rejections().last());
             self.append(&response.json(), turn);
             responses.push(response);
         }

@@ -89,12 +89,12 @@ impl Table {
         let mut grouped: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
         for cell in self.faults() {
             let (kind, text) = match &cell.outcome {
-                CellOutcome::VendorRefused(text) => ("the vendor refuses", text),
+                CellOutcome::VendorRejected(text) => ("the vendor refuses", text),
                 CellOutcome::Silent(text) => ("in silence", text),
                 CellOutcome::Withheld(text) => ("withheld", text),
                 CellOutcome::Unnamed(text) => ("no field named", text),
                 CellOutcome::Broken(text) => ("broken", text),
-                CellOutcome::Served | CellOutcome::Nearest(_) | CellOutcome::Refused | CellOutcome::Unknown | CellOutcome::PassedOn => {
+                CellOutcome::Served | CellOutcome::Nearest(_) | CellOutcome::Rejected | CellOutcome::Unknown | CellOutcome::PassedOn => {
                     continue;
                 }
             };
@@ -111,10 +111,10 @@ fn column(outcome: &CellOutcome) -> usize {
     match outcome {
         CellOutcome::Served => 0,
         CellOutcome::Nearest(_) => 1,
-        CellOutcome::Refused => 2,
+        CellOutcome::Rejected => 2,
         CellOutcome::Unknown => 3,
         CellOutcome::PassedOn => 4,
-        CellOutcome::VendorRefused(_) => 5,
+        CellOutcome::VendorRejected(_) => 5,
         CellOutcome::Silent(_) => 6,
         CellOutcome::Withheld(_) => 7,
         CellOutcome::Unnamed(_) => 8,

@@ -28,7 +28,7 @@ const PROOFS: [(&str, &[&str]); 19] = [
         "use an edge's files or cloud identity",
         &[
             "an_operator_cannot_use_the_files_or_the_cloud_identity_of_an_edge",
-            "a_metadata_service_is_refused_even_where_private_addresses_are_allowed",
+            "a_metadata_service_is_rejected_even_where_private_addresses_are_allowed",
         ],
     ),
     (

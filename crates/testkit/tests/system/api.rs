@@ -182,7 +182,7 @@ async fn what_only_the_gateway_understands_stays_here() {
 }
 
 #[tokio::test]
-async fn values_out_of_range_are_refused_before_anyone_is_asked() {
+async fn values_out_of_range_are_rejected_before_anyone_is_asked() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let pairs = |count: usize| -> Value { (0..count).map(|at| (format!("k{at}"), json!("v"))).collect::<serde_json::Map<_, _>>().into() };
     let wrong = [

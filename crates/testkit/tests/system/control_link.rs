@@ -51,7 +51,7 @@ async fn an_edge_follows_a_change() {
 }
 
 #[tokio::test]
-async fn a_wrong_revision_is_refused_by_name_and_the_one_before_goes_on() {
+async fn a_wrong_revision_is_rejected_by_name_and_the_one_before_goes_on() {
     let following = two();
     let edge = following.ready_edge("e").await;
     let good = edge.revision();
@@ -59,7 +59,7 @@ async fn a_wrong_revision_is_refused_by_name_and_the_one_before_goes_on() {
         [(Body { wrong: Some("blank".to_owned()), ..Body::default() }, "compile"), (Body { panic: true, ..Body::default() }, "panic")]
     {
         let index = following.node.put(&[(Kind::Endpoint, "a/m", body)]);
-        let nack = following.node.until_refused("e", index).await.refused.expect("just seen");
+        let nack = following.node.until_rejected("e", index).await.rejected.expect("just seen");
         assert_eq!((nack.stage.as_str(), edge.revision()), (stage, good), "{nack:?}");
         if stage == "compile" {
             assert_eq!((nack.resource.expect("it is one resource's fault").name.as_str(), nack.reason.as_str()), ("a/m", "blank"));
@@ -70,35 +70,35 @@ async fn a_wrong_revision_is_refused_by_name_and_the_one_before_goes_on() {
     }
     let index = following.node.put(&[(Kind::Endpoint, "a/m", drained())]);
     let status = following.node.until_applied("e", index).await;
-    assert!(status.refused.is_none(), "{status:?}");
+    assert!(status.rejected.is_none(), "{status:?}");
     assert_eq!(edge.metric("tidegate_config_refused_timestamp_seconds", &[]), 0.0, "it refuses none");
     edge.edge.shutdown().await;
 }
 
 #[tokio::test]
-async fn what_leaves_nothing_or_gives_everything_away_is_refused() {
+async fn what_leaves_nothing_or_gives_everything_away_is_rejected() {
     let following = two();
     let edge = following.ready_edge("e").await;
     let free = || Body { price: Some("0".to_owned()), ..Body::default() };
     let index = following.node.put(&[(Kind::Endpoint, "a/m", free()), (Kind::Endpoint, "b/m", free())]);
-    let nack = following.node.until_refused("e", index).await.refused.expect("just seen");
+    let nack = following.node.until_rejected("e", index).await.rejected.expect("just seen");
     assert!(nack.reason.contains("2 of 2 endpoints"), "{nack:?}");
     following.node.put(&[(Kind::Endpoint, "b/m", Body::default()), (Kind::Endpoint, "a/m", Body::default())]);
     following.node.remove(Kind::Endpoint, "a/m");
     let index = following.node.remove(Kind::Endpoint, "b/m");
-    let nack = following.node.until_refused("e", index).await.refused.expect("just seen");
+    let nack = following.node.until_rejected("e", index).await.rejected.expect("just seen");
     assert!(nack.reason.contains("no endpoint at all"), "{nack:?}");
     assert_eq!(ask(&edge).await, 200);
     edge.edge.shutdown().await;
 }
 
 #[tokio::test]
-async fn keys_change_also_while_a_revision_is_refused() {
+async fn keys_change_also_while_a_revision_is_rejected() {
     let following = two();
     let edge = following.ready_edge("e").await;
     following.node.create_key("k", "a-key-of-this-test");
     let bad = following.node.put(&[(Kind::Model, "m", Body { wrong: Some("no".to_owned()), ..Body::default() })]);
-    following.node.until_refused("e", bad).await;
+    following.node.until_rejected("e", bad).await;
     assert_eq!(ask_with(&edge, "a-key-of-this-test").await, 200);
     let index = following.node.revoke("k", false);
     assert!(following.node.followers().revoked(index, Duration::from_secs(30)).await.is_empty());
@@ -108,11 +108,11 @@ async fn keys_change_also_while_a_revision_is_refused() {
 }
 
 #[tokio::test]
-async fn owners_change_also_while_a_revision_is_refused() {
+async fn owners_change_also_while_a_revision_is_rejected() {
     let following = two();
     let edge = following.ready_edge("e").await;
     let bad = following.node.put(&[(Kind::Model, "m", Body { wrong: Some("no".to_owned()), ..Body::default() })]);
-    following.node.until_refused("e", bad).await;
+    following.node.until_rejected("e", bad).await;
     // A burst of one, and one more every ten seconds.
     following.node.put(&[(Kind::Organisation, "acme", Body { requests_per_minute: Some(6), ..Body::default() })]);
     following.node.create_member("k", "a-member", "acme");
@@ -123,7 +123,7 @@ async fn owners_change_also_while_a_revision_is_refused() {
     };
     tokio::time::timeout(Duration::from_secs(30), served).await.expect("the key of the new organisation is served");
     assert_eq!(ask_with(&edge, "a-member").await, 429, "under the limit of its organisation");
-    assert!(following.node.edge("e").is_some_and(|status| status.refused.is_some()), "the revision is still refused");
+    assert!(following.node.edge("e").is_some_and(|status| status.rejected.is_some()), "the revision is still refused");
     edge.edge.shutdown().await;
 }
 
@@ -152,9 +152,9 @@ async fn an_organisations_limit_and_fee_hold_for_its_keys_and_change_while_they_
     assert_eq!(first.status, 200, "{}", first.text());
     let (cost, price) = charged(&first);
     assert_eq!(cost, price + price.share_ppm(50_000), "the fee of the organisation");
-    let refused = asking("second-member").await;
-    assert_eq!(refused.status, 429, "both keys share one limit");
-    assert_eq!(refused.json()["error"]["metadata"]["limit_source"], "organisation_rate_limit");
+    let rejected = asking("second-member").await;
+    assert_eq!(rejected.status, 429, "both keys share one limit");
+    assert_eq!(rejected.json()["error"]["metadata"]["limit_source"], "organisation_rate_limit");
     assert_eq!(asking("stranger").await.status, 200, "and nobody else does");
     assert_eq!(ask(&edge).await, 200, "nor does a key of nobody");
 
@@ -170,7 +170,7 @@ async fn an_organisations_limit_and_fee_hold_for_its_keys_and_change_while_they_
 }
 
 #[tokio::test]
-async fn a_key_that_was_revoked_is_refused_once_that_is_confirmed() {
+async fn a_key_that_was_revoked_is_rejected_once_that_is_confirmed() {
     let following = two();
     let edge = following.ready_edge("e").await;
     for number in 0..20 {
@@ -365,17 +365,17 @@ async fn a_configuration_that_ends_the_process_does_so_once() {
     assert!(!child.ended().await, "it dies of the configuration");
 
     let mut child = start();
-    let nack = following.node.until_refused("child", poison).await.refused.expect("just seen");
+    let nack = following.node.until_rejected("child", poison).await.rejected.expect("just seen");
     assert_eq!(nack.stage, "boot_guard");
     assert!(nack.reason.contains("endpoint `a/m`"), "{nack:?}");
     assert_eq!(child.ask().await, 200, "what was good serves");
     // Another change does not make it better.
     let index = following.node.put(&[(Kind::Endpoint, "b/m", drained())]);
-    following.node.until_refused("child", index).await;
+    following.node.until_rejected("child", index).await;
     assert!(child.process.try_wait().expect("a child of ours").is_none(), "it lives");
     let index = following.node.put(&[(Kind::Endpoint, "a/m", Body::default())]);
     let status = following.node.until_applied("child", index).await;
-    assert!(status.refused.is_none());
+    assert!(status.rejected.is_none());
     assert_eq!(child.ask().await, 200);
 }
 

@@ -89,7 +89,7 @@ async fn a_key_may_be_limited_to_models() {
 }
 
 #[tokio::test]
-async fn bodies_that_are_no_requests_are_refused() {
+async fn bodies_that_are_no_requests_are_rejected() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     for body in [
         "",
@@ -406,10 +406,10 @@ async fn router_metadata_is_a_sibling_of_the_error_when_asked_for() {
 
     let mut request = chat("m", "hello");
     request["provider"] = json!({ "only": ["nobody"] });
-    let refused = curious.post(CHAT, &request).await.json();
-    assert_eq!((&refused["error"]["code"], &refused["openrouter_metadata"]["attempt"]), (&json!(404), &json!(0)));
-    assert_eq!(refused["openrouter_metadata"]["requested"], "m");
-    assert_eq!(refused["openrouter_metadata"]["attempts"], json!([]));
+    let rejected = curious.post(CHAT, &request).await.json();
+    assert_eq!((&rejected["error"]["code"], &rejected["openrouter_metadata"]["attempt"]), (&json!(404), &json!(0)));
+    assert_eq!(rejected["openrouter_metadata"]["requested"], "m");
+    assert_eq!(rejected["openrouter_metadata"]["attempts"], json!([]));
 
     let plain = mesh.post(CHAT, &request).await.json();
     assert!(plain.get("openrouter_metadata").is_none() && plain.get("tidegate_metadata").is_none(), "{plain}");

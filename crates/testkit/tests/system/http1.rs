@@ -16,7 +16,7 @@ async fn requests_that_are_sent_ahead_are_served_in_their_order() {
 }
 
 #[tokio::test]
-async fn a_body_that_waits_for_a_word_is_asked_for_unless_it_is_refused() {
+async fn a_body_that_waits_for_a_word_is_asked_for_unless_it_is_rejected() {
     let mesh = mesh_with(|_| {}).await;
     let text = chat("m", "hello").to_string();
     let mut socket = connect(&mesh).await;
@@ -32,7 +32,7 @@ async fn a_body_that_waits_for_a_word_is_asked_for_unless_it_is_refused() {
 }
 
 #[tokio::test]
-async fn a_caller_who_sends_all_of_a_refused_body_reads_why() {
+async fn a_caller_who_sends_all_of_a_rejected_body_reads_why() {
     let mesh = mesh_with(|limits| limits.body_bytes = 10_000).await;
     // More than the sockets hold, so that it is still being sent when the response is there.
     let sent = head("content-length: 30000000\r\n") + &" ".repeat(30_000_000);

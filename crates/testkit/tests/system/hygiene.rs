@@ -62,7 +62,7 @@ pub(crate) fn head(headers: &str) -> String {
 }
 
 #[tokio::test]
-async fn bodies_that_are_too_large_are_refused_however_they_are_announced() {
+async fn bodies_that_are_too_large_are_rejected_however_they_are_announced() {
     let mesh = mesh_with(|limits| limits.body_bytes = 10_000).await;
     let announced = talk(&mesh, head("content-length: 999999999\r\n")).await;
     let mut chunks = head("transfer-encoding: chunked\r\n").into_bytes();
@@ -93,7 +93,7 @@ async fn a_chunked_body_within_the_limit_is_fine() {
 }
 
 #[tokio::test]
-async fn a_body_that_drips_is_refused() {
+async fn a_body_that_drips_is_rejected() {
     let mesh = mesh_with(|limits| {
         limits.body_grace = Duration::from_millis(1);
         limits.body_rate = 1_000;
@@ -127,7 +127,7 @@ async fn a_head_that_drips_is_cut_and_an_idle_connection_is_not() {
 }
 
 #[tokio::test]
-async fn heads_that_are_too_large_are_refused() {
+async fn heads_that_are_too_large_are_rejected() {
     let mesh = mesh_with(|_| {}).await;
     let text = chat("m", "hello").to_string();
     let many: String = (0..101).map(|number| format!("x-{number}: 1\r\n")).collect();
@@ -142,7 +142,7 @@ async fn heads_that_are_too_large_are_refused() {
 }
 
 #[tokio::test]
-async fn requests_that_two_readers_could_read_differently_are_refused() {
+async fn requests_that_two_readers_could_read_differently_are_rejected() {
     let mesh = mesh_with(|_| {}).await;
     let text = chat("m", "hello").to_string();
     let length = text.len();
@@ -203,7 +203,7 @@ async fn a_length_beside_chunks_smuggles_nothing() {
 }
 
 #[tokio::test]
-async fn bodies_that_are_not_json_objects_are_refused_with_the_reason() {
+async fn bodies_that_are_not_json_objects_are_rejected_with_the_reason() {
     let mesh = mesh_with(|_| {}).await;
     let deep = |levels: usize| format!(r#"{{"model":"m","messages":[],"x":{}1{}}}"#, "[".repeat(levels), "]".repeat(levels));
     let good = chat("m", "hello").to_string();
@@ -401,7 +401,7 @@ async fn redirects_of_a_provider_are_not_followed() {
 }
 
 #[tokio::test]
-async fn providers_on_private_addresses_are_refused_in_every_spelling() {
+async fn providers_on_private_addresses_are_rejected_in_every_spelling() {
     let mesh = mesh_with(|_| {}).await;
     let port = mesh.sim("a").addr().port();
     let before = mesh.sim("a").stats().connections;

@@ -270,8 +270,8 @@ async fn a_key_sees_its_own_use_only() {
     let id = response["id"].as_str().expect("an id");
     assert_eq!(other.get(&format!("/v1/generation?id={id}")).await.status, 404);
     for path in ["/v1/activity?date=tomorrow", "/v1/activity?date=1999-01-01", "/v1/activity?api_key_hash=abc"] {
-        let refused = mesh.get(path).await;
-        assert_eq!((refused.status, refused.error_type().as_str()), (400, "invalid_request"), "{path}");
+        let rejected = mesh.get(path).await;
+        assert_eq!((rejected.status, rejected.error_type().as_str()), (400, "invalid_request"), "{path}");
     }
     for path in ["/v1/key", "/v1/credits", "/v1/activity", "/v1/generation?id=gen-1"] {
         assert_eq!(mesh.caller().without_key().get(path).await.status, 401, "{path}");

@@ -142,7 +142,7 @@ async fn a_request_that_is_sent_again_makes_one_key() {
 }
 
 #[tokio::test]
-async fn the_wrong_kind_of_key_and_wrong_requests_are_refused() {
+async fn the_wrong_kind_of_key_and_wrong_requests_are_rejected() {
     let following = one();
     let edge = following.ready_edge("e").await;
     let manager = manager(&following, &edge, "manager", MANAGER, "").await;

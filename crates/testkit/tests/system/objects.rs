@@ -26,7 +26,7 @@ enum PutBehavior {
     /// Stores it, and closes the connection without a response.
     TakesInSilence,
     /// 503, as stores say when they are asked too much.
-    Refuses,
+    Rejects,
     /// 403, as for a key that was taken away.
     Forbids,
     /// Never responds.
@@ -137,7 +137,7 @@ async fn serve(mut socket: TcpStream, state: Arc<Mutex<State>>) {
     let response = match behavior {
         PutBehavior::Takes => "HTTP/1.1 200 OK\r\netag: \"1\"\r\ncontent-length: 0\r\n\r\n",
         PutBehavior::TakesInSilence => return,
-        PutBehavior::Refuses => "HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\n\r\n",
+        PutBehavior::Rejects => "HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\n\r\n",
         PutBehavior::Forbids => "HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\n\r\n",
         PutBehavior::Hangs => {
             let _ = socket.read(&mut [0; 1]).await;
@@ -196,7 +196,7 @@ async fn every_record_is_in_one_object_whatever_the_store_does() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut ids = Vec::new();
     let first = mesh(config(directory.path(), &store, SMALL, MUCH)).await;
-    for behavior in [PutBehavior::Takes, PutBehavior::Refuses, PutBehavior::Takes, PutBehavior::TakesInSilence, PutBehavior::Forbids] {
+    for behavior in [PutBehavior::Takes, PutBehavior::Rejects, PutBehavior::Takes, PutBehavior::TakesInSilence, PutBehavior::Forbids] {
         store.set(behavior);
         let before = store.puts();
         ask(&first, 8, &mut ids).await;

@@ -37,20 +37,20 @@ fn number(response: &TestResponse, header: &str) -> u64 {
 }
 
 #[tokio::test]
-async fn a_rate_refuses_with_429_its_source_and_when_to_come_back() {
+async fn a_rate_rejects_with_429_its_source_and_when_to_come_back() {
     // A burst of ten seconds' worth: two at once.
     let mesh = limited(vec![limit(Dimension::RequestsPerMinute, 12)]).await;
     for _ in 0..2 {
         let response = mesh.post(CHAT, &chat("m", "hello")).await;
         assert_eq!((response.status, response.header("x-ratelimit-limit")), (200, ""), "nobody asked for headers");
     }
-    let refused = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!((refused.status, refused.error_type().as_str()), (429, "rate_limit_exceeded"));
-    assert_eq!(metadata(&refused)["limit_source"], "key_rate_limit");
-    assert!((1..=5).contains(&number(&refused, "retry-after")), "one comes back every five seconds");
-    assert_eq!((number(&refused, "x-ratelimit-limit"), number(&refused, "x-ratelimit-remaining")), (12, 0));
-    assert!(number(&refused, "x-ratelimit-reset") > 1_700_000_000_000, "milliseconds of Unix time");
-    assert_eq!(refused.header("x-ratelimit-limit-requests"), "12");
+    let rejected = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((rejected.status, rejected.error_type().as_str()), (429, "rate_limit_exceeded"));
+    assert_eq!(metadata(&rejected)["limit_source"], "key_rate_limit");
+    assert!((1..=5).contains(&number(&rejected, "retry-after")), "one comes back every five seconds");
+    assert_eq!((number(&rejected, "x-ratelimit-limit"), number(&rejected, "x-ratelimit-remaining")), (12, 0));
+    assert!(number(&rejected, "x-ratelimit-reset") > 1_700_000_000_000, "milliseconds of Unix time");
+    assert_eq!(rejected.header("x-ratelimit-limit-requests"), "12");
     assert_eq!(mesh.hits("a"), 2, "a refused request costs the provider nothing");
     let other = mesh.caller().without_key().get("/v1/models").await;
     assert_eq!(other.status, 200, "what is not limited goes on");
@@ -81,8 +81,8 @@ async fn a_slot_is_free_again_the_moment_its_response_ends() {
     mesh.sim("a").push_script("stall=3".parse().expect("a script"));
     let mut held = mesh.stream(CHAT, &stream("m", "hello")).await;
     held.next().await.expect("a first token");
-    let refused = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!((refused.status, number(&refused, "retry-after")), (429, 1));
+    let rejected = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((rejected.status, number(&rejected, "retry-after")), (429, 1));
     drop(held);
     mesh.until_metric("tidegate_edge_streams_active", &[], |streams| streams == 0.0).await;
     assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.status, 200, "a caller who left holds nothing");
@@ -111,11 +111,11 @@ async fn a_thousand_at_once_cannot_outrun_a_budget_that_covers_ten() {
     }
     let responses = calls.join_all().await;
     let served: Vec<&TestResponse> = responses.iter().filter(|response| response.status == 200).collect();
-    let refused: Vec<&TestResponse> = responses.iter().filter(|response| response.status == 402).collect();
-    assert_eq!(served.len() + refused.len(), 1_000, "every answer is one of the two");
+    let rejected: Vec<&TestResponse> = responses.iter().filter(|response| response.status == 402).collect();
+    assert_eq!(served.len() + rejected.len(), 1_000, "every answer is one of the two");
     // What is held is an estimate from above: fewer may be served while others still run, never more.
     assert!((1..=10).contains(&served.len()), "{} were served", served.len());
-    for response in &refused {
+    for response in &rejected {
         assert_eq!(response.error_type(), "payment_required");
         assert_eq!(metadata(response)["limit_source"], "openrouter_key_limit");
     }
@@ -146,9 +146,9 @@ async fn who_asks_for_more_than_is_left_is_told_to_ask_for_less() {
     };
     mesh.sim("a").push_script(words(550));
     assert_eq!(mesh.post(CHAT, &of_at_most(550)).await.status, 200);
-    let refused = mesh.post(CHAT, &of_at_most(500)).await;
-    assert_eq!((refused.status, metadata(&refused)["reason"].clone()), (402, "in_flight_budget_exhausted".into()));
-    let remedy = metadata(&refused)["remedy_hint"].to_string();
+    let rejected = mesh.post(CHAT, &of_at_most(500)).await;
+    assert_eq!((rejected.status, metadata(&rejected)["reason"].clone()), (402, "in_flight_budget_exhausted".into()));
+    let remedy = metadata(&rejected)["remedy_hint"].to_string();
     assert!(remedy.contains("smaller `max_tokens`"), "{remedy}");
     mesh.sim("a").push_script(words(10));
     assert_eq!(mesh.post(CHAT, &of_at_most(10)).await.status, 200, "that helps");
@@ -191,7 +191,7 @@ async fn a_budget_says_whose_it_is_and_prepaid_credits_say_so_too() {
 }
 
 #[tokio::test]
-async fn a_shadow_limit_and_a_warning_are_seen_and_refuse_nothing() {
+async fn a_shadow_limit_and_a_warning_are_seen_and_reject_nothing() {
     let mesh = limited(vec![
         Limit { shadow: true, ..limit(Dimension::RequestsPerMinute, 6) },
         Limit { warn_at: Some(1), ..limit(Dimension::TokensPerMinute(TokenKind::Both), 1_000_000) },
@@ -234,9 +234,9 @@ async fn free_models_have_a_daily_number_of_requests() {
     for _ in 0..2 {
         assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.status, 200);
     }
-    let refused = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!(refused.status, 429);
-    assert!(number(&refused, "retry-after") <= 86_400);
+    let rejected = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!(rejected.status, 429);
+    assert!(number(&rejected, "retry-after") <= 86_400);
     let data = mesh.get("/v1/key").await.json()["data"]["free_model_daily_requests"].clone();
     assert_eq!(data, serde_json::json!({ "limit": 2, "remaining": 0, "used": 2 }));
     mesh.edge.shutdown().await;
@@ -269,9 +269,9 @@ async fn a_restart_is_no_new_burst_and_counts_nothing_twice() {
     assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.status, 429);
     mesh.edge.shutdown().await;
     let mesh = start().await;
-    let refused = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!((refused.status, metadata(&refused)["limit_source"].clone()), (429, "key_rate_limit".into()));
-    assert!(refused.text().contains("requests per minute"), "{}", refused.text());
+    let rejected = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((rejected.status, metadata(&rejected)["limit_source"].clone()), (429, "key_rate_limit".into()));
+    assert!(rejected.text().contains("requests per minute"), "{}", rejected.text());
     assert_eq!((money(&used(&mesh, "spend_day").await), used(&mesh, "concurrent").await), (spent, 0.into()));
     mesh.edge.shutdown().await;
 }
@@ -287,12 +287,12 @@ async fn limits_change_without_a_restart_and_know_what_was_spent_before() {
     changed.revision += 1;
     changed.keys[0].limits = vec![limit(Dimension::Spend(Window::Month), spent.micro_dollars_rounded_up().unsigned_abs())];
     mesh.edge.reload(changed).expect("a good configuration");
-    let refused = async {
+    let rejected = async {
         while mesh.post(CHAT, &chat("m", "hello")).await.status != 402 {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), refused).await.expect("the new budget is used up by what was spent before");
+    tokio::time::timeout(Duration::from_secs(10), rejected).await.expect("the new budget is used up by what was spent before");
     mesh.edge.shutdown().await;
 }
 

@@ -43,12 +43,12 @@ async fn a_provider_without_room_is_passed_over_and_named_when_nobody_is_left() 
         assert_eq!(mesh.post(CHAT, &ordered(chat("m", "hello"))).await.status, 200);
     }
     assert_eq!((mesh.hits("a"), mesh.hits("b")), (1, 3), "one fits, the others go elsewhere");
-    let refused = mesh.post(CHAT, &only_a(chat("m", "hello"))).await;
-    assert_eq!((refused.status, refused.error_type().as_str()), (429, "rate_limit_exceeded"), "{}", refused.text());
-    let error = refused.json()["error"].clone();
+    let rejected = mesh.post(CHAT, &only_a(chat("m", "hello"))).await;
+    assert_eq!((rejected.status, rejected.error_type().as_str()), (429, "rate_limit_exceeded"), "{}", rejected.text());
+    let error = rejected.json()["error"].clone();
     assert_eq!(error["metadata"]["limit_source"], "key_rate_limit");
     assert!(error["message"].as_str().is_some_and(|text| text.contains("provider `a`")), "{error}");
-    assert!(refused.header("retry-after").parse::<u64>().is_ok_and(|wait| (1..=10).contains(&wait)));
+    assert!(rejected.header("retry-after").parse::<u64>().is_ok_and(|wait| (1..=10).contains(&wait)));
     assert_eq!(mesh.hits("a"), 1, "nothing was sent");
     let streamed = mesh.post(CHAT, &only_a(stream("m", "hello"))).await;
     assert_eq!(streamed.status, 429, "before a stream begins, too");
@@ -184,9 +184,9 @@ async fn a_free_model_beside_one_with_a_price_counts_when_it_serves_and_gives_wa
     assert_eq!(record["model"], "paid", "the free one was not asked: {record}");
     let mut elsewhere = asking(["m", "paid"]);
     elsewhere["provider"] = json!({ "max_price": { "prompt": 0 } });
-    let refused = mesh.post(CHAT, &elsewhere).await;
-    assert_eq!((refused.status, refused.error_type().as_str()), (429, "rate_limit_exceeded"), "{}", refused.text());
-    assert!(refused.text().contains("requests to free models per day"), "{}", refused.text());
+    let rejected = mesh.post(CHAT, &elsewhere).await;
+    assert_eq!((rejected.status, rejected.error_type().as_str()), (429, "rate_limit_exceeded"), "{}", rejected.text());
+    assert!(rejected.text().contains("requests to free models per day"), "{}", rejected.text());
     mesh.edge.shutdown().await;
 }
 

@@ -482,9 +482,9 @@ async fn a_redis_that_comes_back_empty_is_told_what_was_spent() {
     until("what was spent to be settled", || async { counted(&mesh).await == Some(sum) }).await;
     redis.process.kill().expect("a running server");
     redis.process.wait().expect("an end");
-    let refused = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!(refused.status, 503, "nothing is lent while it cannot be counted");
-    assert_eq!(refused.json()["error"]["metadata"]["limit_source"], "quota_store", "{}", refused.text());
+    let rejected = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!(rejected.status, 503, "nothing is lent while it cannot be counted");
+    assert_eq!(rejected.json()["error"]["metadata"]["limit_source"], "quota_store", "{}", rejected.text());
     redis.again().await;
     until("prepaid keys to be open again", || async { mesh.post(CHAT, &chat("m", "hello")).await.status == 200 }).await;
     until("the counter to hold what was spent before", || async { counted(&mesh).await.is_some_and(|used| used > sum) }).await;

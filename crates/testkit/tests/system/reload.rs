@@ -66,7 +66,7 @@ async fn a_removed_endpoint_ends_its_requests_and_gets_no_more() {
 }
 
 #[tokio::test]
-async fn a_bad_configuration_is_refused_as_a_whole() {
+async fn a_bad_configuration_is_rejected_as_a_whole() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let config = next(&mesh, |config| {
         config.keys = vec![key("other", "another-key")];

@@ -16,17 +16,17 @@ fn with(name: &str, value: Value) -> Value {
     request
 }
 
-async fn refusal(mesh: &Mesh, request: &Value) -> (u16, String) {
+async fn rejection(mesh: &Mesh, request: &Value) -> (u16, String) {
     let response = mesh.post(CHAT, request).await;
     (response.status, response.json()["error"]["message"].as_str().unwrap_or_default().to_owned())
 }
 
 #[tokio::test]
-async fn near_misses_are_refused_and_unknown_fields_are_named() {
+async fn near_misses_are_rejected_and_unknown_fields_are_named() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let (status, message) = refusal(&mesh, &with("provider", json!({ "zdrr": true }))).await;
+    let (status, message) = rejection(&mesh, &with("provider", json!({ "zdrr": true }))).await;
     assert!(status == 400 && message.contains("Did you mean `provider.zdr`?"), "{message}");
-    let (status, message) = refusal(&mesh, &with("data_region", json!("eu"))).await;
+    let (status, message) = rejection(&mesh, &with("data_region", json!("eu"))).await;
     assert!(status == 400 && message.contains("Did you mean `provider.data_region`?"), "{message}");
     assert_eq!(mesh.hits("a"), 0);
 
@@ -42,19 +42,19 @@ async fn near_misses_are_refused_and_unknown_fields_are_named() {
     assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.header("x-tidegate-unknown"), "");
 
     let strict = Topology::new().provider("a", |_| {}).with(|topology| topology.defaults.refuse_unknown = true).start().await;
-    let (status, message) = refusal(&strict, &with("provider", json!({ "of_tomorrow": 1 }))).await;
+    let (status, message) = rejection(&strict, &with("provider", json!({ "of_tomorrow": 1 }))).await;
     assert!(status == 400 && message.contains("`provider.of_tomorrow`"), "{message}");
 }
 
 #[tokio::test]
-async fn what_only_a_router_runs_goes_to_a_router_or_is_refused() {
+async fn what_only_a_router_runs_goes_to_a_router_or_is_rejected() {
     let asked = [
         ("moderation", with("plugins", json!([{ "id": "moderation" }]))),
         ("openrouter:web_search", with("tools", json!([{ "type": "openrouter:web_search" }]))),
     ];
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     for (name, request) in &asked {
-        let (status, message) = refusal(&mesh, request).await;
+        let (status, message) = rejection(&mesh, request).await;
         assert!(status == 400 && message.contains(name), "{message}");
     }
     assert_eq!(mesh.hits("a"), 0);
@@ -94,7 +94,7 @@ async fn a_path_without_a_response_is_named_as_it_was_sent() {
 }
 
 #[tokio::test]
-async fn compressed_bodies_are_read_or_refused() {
+async fn compressed_bodies_are_read_or_rejected() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let body = chat("m", &"tide ".repeat(20_000)).to_string().into_bytes();
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());

@@ -60,9 +60,9 @@ async fn a_conversation_with_tools_keeps_its_reasoning() {
 
 #[tokio::test]
 async fn reasoning_that_another_account_signed_is_left_out() {
-    let refusal =
+    let rejection =
         json!({ "error": { "message": "The encrypted content gAAA...DQ== could not be verified.", "code": "invalid_encrypted_content" } });
-    let canned = Canned::start("400 Bad Request", &refusal.to_string()).await;
+    let canned = Canned::start("400 Bad Request", &rejection.to_string()).await;
     let well = json!({ "id": "resp_1", "status": "completed", "output": [
         { "type": "message", "role": "assistant", "content": [{ "type": "output_text", "text": "Clear." }] },
     ] });

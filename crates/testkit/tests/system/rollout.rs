@@ -25,12 +25,12 @@ async fn until_stage(following: &Following, revision: u64, stage: RolloutStage) 
     .await
 }
 
-fn refusals(edge: &FollowingEdge) -> f64 {
+fn rejections(edge: &FollowingEdge) -> f64 {
     edge.metric("tidegate_edge_refused_revisions_total", &[("stage", "compile")])
 }
 
 #[tokio::test]
-async fn a_revision_that_one_edge_refuses_is_taken_back_before_others_see_it() {
+async fn a_revision_that_one_edge_rejects_is_taken_back_before_others_see_it() {
     let following = two();
     let edges = [("e1", following.ready_edge("e1").await), ("e2", following.ready_edge("e2").await)];
     let wrong = Body { wrong: Some("blank".to_owned()), ..Body::default() };
@@ -41,9 +41,9 @@ async fn a_revision_that_one_edge_refuses_is_taken_back_before_others_see_it() {
     for (name, edge) in &edges {
         // With what is agreed now, everything is as it was; the refusal is forgotten.
         let status = following.node.until_applied(name, following.node.index()).await;
-        until(|| following.node.edge(name).filter(|status| status.refused.is_none())).await;
+        until(|| following.node.edge(name).filter(|status| status.rejected.is_none())).await;
         assert!(status.applied >= revision, "{status:?}");
-        assert!((refusals(edge) - f64::from(u8::from(name == canary))).abs() < 0.1, "{name} with canary {canary}");
+        assert!((rejections(edge) - f64::from(u8::from(name == canary))).abs() < 0.1, "{name} with canary {canary}");
         assert_eq!(ask(edge).await, 200);
     }
     assert!(following.node.published().load().rollouts().running().is_none());
@@ -65,13 +65,13 @@ async fn a_revision_that_callers_suffer_from_is_taken_back() {
     let canary = until_stage(&following, revision, RolloutStage::Canary).await.cohort[0].clone();
     following.node.until_applied(&canary, revision).await;
     let attempts = following.sim("a").stats().requests;
-    let mut refused = 0;
+    let mut rejected = 0;
     let reverted = loop {
         for (name, edge) in &edges {
             for _ in 0..40 {
                 let status = ask(edge).await;
                 assert!(status == 200 || *name == canary, "{name}: {status}");
-                refused += u64::from(status != 200);
+                rejected += u64::from(status != 200);
             }
         }
         let state = following.node.published().load();
@@ -79,7 +79,7 @@ async fn a_revision_that_callers_suffer_from_is_taken_back() {
         if let Some(found) = found {
             break found.as_ref().clone();
         }
-        assert!(refused < 20_000, "nobody takes it back: {:?}", state.rollouts().running());
+        assert!(rejected < 20_000, "nobody takes it back: {:?}", state.rollouts().running());
     };
     assert!(reverted.note.contains("client requests"), "{reverted:?}");
     let responded = following.sim("a").stats();

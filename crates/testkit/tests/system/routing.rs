@@ -7,8 +7,8 @@ mod decision;
 mod models;
 mod needs;
 mod preferences;
-mod refusals;
 mod regions;
+mod rejections;
 mod tiers;
 mod tools;
 

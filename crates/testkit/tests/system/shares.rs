@@ -185,7 +185,7 @@ impl World {
 #[derive(Default)]
 struct Admitted {
     by_region: [AtomicU64; 2],
-    refused: AtomicU64,
+    rejected: AtomicU64,
 }
 
 impl Admitted {
@@ -220,7 +220,7 @@ async fn two_regions_under_overload_never_let_in_more_than_the_limit_also_while_
                 while !stop.load(Ordering::SeqCst) {
                     match caller.post(CHAT, &chat("m", "hello")).await.status {
                         200 => admitted.by_region[region].fetch_add(1, Ordering::SeqCst),
-                        429 => admitted.refused.fetch_add(1, Ordering::SeqCst),
+                        429 => admitted.rejected.fetch_add(1, Ordering::SeqCst),
                         other => panic!("status {other}"),
                     };
                     tokio::time::sleep(Duration::from_millis(20)).await;
@@ -262,7 +262,7 @@ async fn two_regions_under_overload_never_let_in_more_than_the_limit_also_while_
     ] {
         println!("{name}: {:.0} + {:.0} of {PER_MINUTE} per minute", rate(from, to, 0), rate(from, to, 1));
     }
-    println!("refused {}; shown of the region that is cut off: {}", admitted.refused.load(Ordering::SeqCst), shown["limits"]);
+    println!("refused {}; shown of the region that is cut off: {}", admitted.rejected.load(Ordering::SeqCst), shown["limits"]);
     // Every window of the run: the rate, ten seconds' worth at once, and what completed a sample later than it was let in.
     let burst = PER_MINUTE / 6 + 8;
     let mut tightest = f64::MAX;
@@ -338,10 +338,10 @@ async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_pol
     world.following.node.kill().await;
     let granted = world.shown("eu").await["limits"][0]["share"].as_u64().expect("a grant") as f64 / 1e6;
     let mut served = 0;
-    let mut refused = 0;
+    let mut rejected = 0;
     // Unavailable at first, as home may be back any moment; then by the policy until its part is used up as well.
     let deadline = Instant::now() + Duration::from_secs(60);
-    while refused < 40 && Instant::now() < deadline {
+    while rejected < 40 && Instant::now() < deadline {
         let response = caller.post(CHAT, &request).await;
         let away = world.shown("eu").await["limits"][0]["home_away"] == true;
         match response.status {
@@ -349,23 +349,23 @@ async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_pol
                 served += 1;
                 spent += response.json()["usage"]["cost"].as_f64().expect("a cost");
             }
-            503 if away => refused += 1,
+            503 if away => rejected += 1,
             503 => tokio::time::sleep(Duration::from_millis(200)).await,
             other => panic!("status {other}: {}", response.text()),
         }
     }
     println!("granted ${granted:.2}; without home {served} more were served, ${spent:.2} spent in all");
     assert!(spent > granted - 0.5 && spent <= granted + BUDGET / 40.0 + 1e-9, "${spent:.2} of ${granted:.2}");
-    assert_eq!(refused, 40, "then nothing is spent");
+    assert_eq!(rejected, 40, "then nothing is spent");
     // Its Redis knew of that. Without it as well the region has its part once more.
     world.redis[0].kill();
     let mut again = 0.0;
-    let mut refused = 0;
-    while refused < 40 {
+    let mut rejected = 0;
+    while rejected < 40 {
         let response = caller.post(CHAT, &request).await;
         match response.status {
             200 => again += response.json()["usage"]["cost"].as_f64().expect("a cost"),
-            402 | 503 => refused += 1,
+            402 | 503 => rejected += 1,
             other => panic!("status {other}: {}", response.text()),
         }
         assert!(again <= BUDGET / 40.0 + 1e-9, "${again:.2}");
@@ -394,7 +394,7 @@ async fn without_their_redis_all_edges_together_spend_a_twentieth_of_a_shared_bu
     let mut spent = 0.0;
     let mut dearest = 0.0_f64;
     for (_, caller) in world.callers() {
-        let refused = loop {
+        let rejected = loop {
             let response = caller.post(CHAT, &request).await;
             if response.status != 200 {
                 break response;
@@ -404,9 +404,9 @@ async fn without_their_redis_all_edges_together_spend_a_twentieth_of_a_shared_bu
             dearest = dearest.max(cost);
             assert!(spent < BUDGET, "nothing ends it");
         };
-        assert_eq!(refused.status, 402, "{}", refused.text());
-        assert_eq!(refused.json()["error"]["metadata"]["reason"], "local_part_exhausted", "{}", refused.text());
-        assert_eq!(refused.header("retry-after"), "2", "the store may know of enough");
+        assert_eq!(rejected.status, 402, "{}", rejected.text());
+        assert_eq!(rejected.json()["error"]["metadata"]["reason"], "local_part_exhausted", "{}", rejected.text());
+        assert_eq!(rejected.header("retry-after"), "2", "the store may know of enough");
     }
     println!("without Redis ${spent:.2} of a budget of ${BUDGET} were spent by four edges");
     // Each edge may have had a little less left than a request holds.

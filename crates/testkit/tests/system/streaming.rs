@@ -249,8 +249,8 @@ async fn the_id_comes_with_the_head_whatever_happens() {
     assert!(events.iter().filter_map(Event::data).all(|chunk| chunk["id"] == shown.as_str()));
     // Refused by the provider, by us for the body, and for the key.
     mesh.sim("a").push_script(Script::status(400));
-    let refused = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
-    assert_eq!((refused.status, id(&refused.headers).starts_with("gen-")), (400, true));
+    let rejected = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
+    assert_eq!((rejected.status, id(&rejected.headers).starts_with("gen-")), (400, true));
     let unknown = mesh.post("/v1/chat/completions", &chat("no-such-model", "hello")).await;
     assert_eq!((unknown.status, id(&unknown.headers).starts_with("gen-")), (400, true));
     let stranger = mesh.caller().without_key().post("/v1/chat/completions", &chat("m", "hello")).await;

@@ -140,7 +140,7 @@ async fn a_renewal_is_found_without_being_told() {
 }
 
 #[tokio::test]
-async fn callers_without_a_certificate_are_refused_where_one_is_asked_for() {
+async fn callers_without_a_certificate_are_rejected_where_one_is_asked_for() {
     let ca = TestCa::new();
     let callers = TestCa::new();
     let files = ca.issue("edge", &["localhost"]);
@@ -150,11 +150,11 @@ async fn callers_without_a_certificate_are_refused_where_one_is_asked_for() {
     for identity in [None, Some(&stranger)] {
         let config = ca.client(&[], &["http/1.1"], identity);
         // With TLS 1.3 the client learns of the refusal with its first read.
-        let refused = match handshake(&mesh, &config, "localhost").await {
+        let rejected = match handshake(&mesh, &config, "localhost").await {
             Err(_) => true,
             Ok(mut stream) => stream.read(&mut [0; 16]).await.is_err(),
         };
-        assert!(refused);
+        assert!(rejected);
     }
     let caller = mesh.caller().with_tls(mesh.https(), ca.client(&[], &["http/1.1"], Some(&known)));
     assert_eq!(caller.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200);

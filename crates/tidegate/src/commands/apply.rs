@@ -486,14 +486,14 @@ pub(super) fn edges(args: &EdgesArgs, output: &mut Output) -> anyhow::Result<Exi
     let rows = response["edges"].as_array().into_iter().flatten().map(|edge| {
         let text = |key: &str| edge[key].as_str().unwrap_or("-").to_owned();
         let behind = applied.saturating_sub(edge["applied"].as_u64().unwrap_or_default());
-        let refused = match &edge["refused"] {
+        let rejected = match &edge["refused"] {
             Value::Null => "-".to_owned(),
-            refused => {
-                let since = refused["since_ms"].as_u64().map(|since| format!(" since {}", moment(since / 1_000))).unwrap_or_default();
-                format!("{}{since}: {}", refused["index"], refused["reason"].as_str().unwrap_or_default())
+            rejected => {
+                let since = rejected["since_ms"].as_u64().map(|since| format!(" since {}", moment(since / 1_000))).unwrap_or_default();
+                format!("{}{since}: {}", rejected["index"], rejected["reason"].as_str().unwrap_or_default())
             }
         };
-        vec![text("name"), text("region"), text("build"), edge["applied"].to_string(), behind.to_string(), refused]
+        vec![text("name"), text("region"), text("build"), edge["applied"].to_string(), behind.to_string(), rejected]
     });
     output.text(table(&["EDGE", "REGION", "BUILD", "APPLIED", "BEHIND", "REFUSES"], rows));
     for edge in response["lost"].as_array().into_iter().flatten() {

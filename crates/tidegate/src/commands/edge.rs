@@ -184,7 +184,7 @@ impl Reloader {
         self.watch.follow(&report.files);
         log_problems(&report);
         let Some(mut config) = config else {
-            return self.refuse(edge, report.first_error().unwrap_or_default());
+            return self.reject(edge, report.first_error().unwrap_or_default());
         };
         // Frees the text of the file: what is built next needs the memory.
         drop(report);
@@ -204,7 +204,7 @@ impl Reloader {
             return self.done(edge, "unchanged", restart);
         }
         if let Some(objection) = loss::objection(&self.running.mesh, &new.mesh, &new.process.may_remove) {
-            return self.refuse(edge, objection);
+            return self.reject(edge, objection);
         }
         let revision = edge.revision() + 1;
         config.mesh.revision = revision;
@@ -212,7 +212,7 @@ impl Reloader {
             for problem in &problems {
                 tracing::error!(%problem, "configuration");
             }
-            return self.refuse(edge, problems.first().map(ToString::to_string).unwrap_or_default());
+            return self.reject(edge, problems.first().map(ToString::to_string).unwrap_or_default());
         }
         changes.log(revision);
         self.set_level(new.process.log.filter);
@@ -221,13 +221,13 @@ impl Reloader {
         self.done(edge, "applied", restart);
     }
 
-    fn refuse(&self, edge: &Edge, reason: String) {
+    fn reject(&self, edge: &Edge, reason: String) {
         tracing::error!(%reason, "the new configuration is rejected; the previous one stays in use");
-        self.reloads.record("refused", FileDifference { refused: Some(reason), restart: Vec::new() }, edge);
+        self.reloads.record("refused", FileDifference { rejected: Some(reason), restart: Vec::new() }, edge);
     }
 
     fn done(&self, edge: &Edge, result: &str, restart: Vec<&'static str>) {
-        self.reloads.record(result, FileDifference { refused: None, restart }, edge);
+        self.reloads.record(result, FileDifference { rejected: None, restart }, edge);
     }
 
     fn set_level(&mut self, filter: String) {
@@ -284,7 +284,7 @@ impl Reloads {
     /// Counts a reload, and shows in metrics and in the edge's status how the file differs from what runs.
     pub(super) fn record(&self, result: &str, difference: FileDifference, edge: &Edge) {
         self.results.with_label_values(&[result]).inc();
-        self.differs.with_label_values(&["refused"]).set(difference.refused.is_some().into());
+        self.differs.with_label_values(&["refused"]).set(difference.rejected.is_some().into());
         self.differs.with_label_values(&["restart"]).set((!difference.restart.is_empty()).into());
         edge.differs_from_file(difference);
     }

@@ -181,17 +181,17 @@ fn render(table: &Value) -> String {
     let to_edges = |one: &Value| if is_one_server { String::new() } else { format!(" to {} edges", one["edges"]) };
     for out in table["credentials_out"].as_array().into_iter().flatten() {
         let text = |field: &str| out[field].as_str().unwrap_or("-");
-        let reason = super::status::refusal(text("reason"));
+        let reason = super::status::rejection(text("reason"));
         head.push_str(&format!("\n{} rejects the credential `{}`{}: {reason}", text("provider"), text("credential"), to_edges(out)));
     }
-    for refusal in table["refusals"].as_array().into_iter().flatten() {
-        let text = |field: &str| refusal[field].as_str().unwrap_or("-");
-        let what = super::status::avoided(refusal["left_out"] == true);
+    for rejection in table["refusals"].as_array().into_iter().flatten() {
+        let text = |field: &str| rejection[field].as_str().unwrap_or("-");
+        let what = super::status::avoided(rejection["left_out"] == true);
         head.push_str(&format!(
             "\n{} rejects `{}`{}: {what} (docs/reference/models.md)",
             text("endpoint"),
             text("field"),
-            to_edges(refusal)
+            to_edges(rejection)
         ));
     }
     for finding in open_findings(table) {
@@ -290,16 +290,16 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_credential_stands_above_the_table() {
+    fn a_rejected_credential_stands_above_the_table() {
         let out = json!([{ "provider": "acme", "credential": "main", "reason": "credit_exhausted", "edges": 2 }]);
         let text = render(&json!({ "region": "eu", "active_edges": 2, "suspect_edges": 0, "rows": [], "credentials_out": out }));
         assert!(text.contains("\nacme rejects the credential `main` to 2 edges: no credit is left"), "{text}");
     }
 
     #[test]
-    fn a_refused_field_stands_above_the_table() {
-        let refusal = json!([{ "provider": "acme", "endpoint": "a/m@acme", "field": "store", "left_out": true, "edges": 2 }]);
-        let text = render(&json!({ "region": "eu", "active_edges": 2, "suspect_edges": 0, "rows": [], "refusals": refusal }));
+    fn a_rejected_field_stands_above_the_table() {
+        let rejection = json!([{ "provider": "acme", "endpoint": "a/m@acme", "field": "store", "left_out": true, "edges": 2 }]);
+        let text = render(&json!({ "region": "eu", "active_edges": 2, "suspect_edges": 0, "rows": [], "refusals": rejection }));
         assert!(text.contains("\na/m@acme rejects `store` to 2 edges: it is left out (docs/reference/models.md)"), "{text}");
     }
 

@@ -151,11 +151,11 @@ fn refreshed(store: &Store, gateway: &str, seen: &Session, output: &mut Output) 
             store.write(&sessions)?;
             accepted.err()
         }
-        Ok(Some(Reply::Refused(refusal))) if refusal.error == "invalid_grant" => {
+        Ok(Some(Reply::Rejected(rejection))) if rejection.error == "invalid_grant" => {
             store.write(&sessions)?;
-            bail!("your session at {} has ended ({refusal}): run `tidegate login {gateway}`", session.login.issuer);
+            bail!("your session at {} has ended ({rejection}): run `tidegate login {gateway}`", session.login.issuer);
         }
-        Ok(Some(Reply::Refused(refusal))) => Some(anyhow::Error::msg(refusal)),
+        Ok(Some(Reply::Rejected(rejection))) => Some(anyhow::Error::msg(rejection)),
         Ok(None) => Some(anyhow::anyhow!("there is no refresh token")),
         Err(error) => Some(error),
     };

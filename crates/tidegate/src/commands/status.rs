@@ -36,7 +36,8 @@ struct Edge {
     credentials_out: Vec<CredentialOut>,
     control_plane: Option<ControlPlane>,
     #[serde(default)]
-    refusals: Vec<Refusal>,
+    #[serde(rename = "refusals")]
+    rejections: Vec<Rejection>,
     /// What operators force, in the form of the admin API.
     #[serde(default)]
     overrides: Vec<Value>,
@@ -51,7 +52,7 @@ struct Failing {
 
 /// A field that an endpoint was seen to refuse.
 #[derive(Debug, Deserialize)]
-struct Refusal {
+struct Rejection {
     endpoint: String,
     field: String,
     left_out: bool,
@@ -61,8 +62,10 @@ struct Refusal {
 /// How the edge's configuration file differs from what runs.
 #[derive(Debug, Default, Deserialize)]
 struct File {
-    refused: Option<String>,
-    refused_since: Option<u64>,
+    #[serde(rename = "refused")]
+    rejected: Option<String>,
+    #[serde(rename = "refused_since")]
+    rejected_since: Option<u64>,
     restart: Vec<String>,
 }
 
@@ -98,7 +101,8 @@ struct ControlPlane {
     /// Unix time, in seconds, since when the edge follows no control node.
     lost_since: Option<u64>,
     /// Unix time, in seconds, since when the edge refuses what control nodes send.
-    refused_since: Option<u64>,
+    #[serde(rename = "refused_since")]
+    rejected_since: Option<u64>,
     /// Older edges do not send this.
     #[serde(default)]
     feature_level: Value,
@@ -207,8 +211,8 @@ impl Edge {
                 "  {edges} edges of this region count in memory: each allows the full limits, unless they share a `quota.redis`"
             ));
         }
-        lines.extend(self.refusals.iter().map(|refusal| {
-            let Refusal { endpoint, field, left_out, seconds_left } = refusal;
+        lines.extend(self.rejections.iter().map(|rejection| {
+            let Rejection { endpoint, field, left_out, seconds_left } = rejection;
             let what = avoided(*left_out);
             format!("  {endpoint} rejects `{field}`: {what} for another {} h (docs/reference/models.md)", seconds_left.div_ceil(3600))
         }));
@@ -227,8 +231,8 @@ impl Edge {
         let mut problems: Vec<String> = self.unready.iter().map(|reason| format!("takes no traffic: {reason}")).collect();
         problems.extend(self.failing.iter().filter(|one| !one.unavailable_models.is_empty()).map(|one| one.message.clone()));
         problems.extend(self.problems.iter().cloned());
-        if let Some(reason) = &self.file.refused {
-            let since = since(self.file.refused_since);
+        if let Some(reason) = &self.file.rejected {
+            let since = since(self.file.rejected_since);
             problems.push(format!("its configuration file is rejected{since}, and the previous one stays in use: {reason}"));
         }
         if !self.file.restart.is_empty() {
@@ -260,7 +264,7 @@ impl Edge {
                 .map(|_| "the store of files does not respond, takes no writes or is full: uploads fail, and batches wait".to_owned()),
         );
         problems.extend(self.credentials_out.iter().map(|out| {
-            let what = refusal(&out.reason);
+            let what = rejection(&out.reason);
             let again = match out.again_in_seconds {
                 0 => "the next request tries it again".to_owned(),
                 seconds => format!("tried again in {seconds} s, or with the next change of the configuration"),
@@ -276,8 +280,8 @@ impl Edge {
                 }
                 Some(_) => {}
             }
-            if plane.refused_since.is_some() {
-                let since = since(plane.refused_since);
+            if plane.rejected_since.is_some() {
+                let since = since(plane.rejected_since);
                 problems.push(format!(
                     "it rejects the control plane's configuration{since}, and keeps the previous one: `tidegate edges` says why"
                 ));
@@ -304,7 +308,7 @@ fn since(unix_seconds: Option<u64>) -> String {
 }
 
 /// Why a provider refuses a credential, in words.
-pub(super) fn refusal(reason: &str) -> &str {
+pub(super) fn rejection(reason: &str) -> &str {
     match reason {
         "credit_exhausted" => "no credit is left, or its spending limit is reached",
         "unauthorized" => "it is wrong, expired or revoked",
@@ -340,16 +344,16 @@ mod tests {
         let well = "  healthy: region eu, version 0.1.0, revision 7, 1 request in flight, limits counted in Redis";
         assert_eq!(edge(true, &[], Value::Null), [well]);
         assert_eq!(edge(true, &[], json!({ "confirmed_seconds_ago": 3 })), [well]);
-        let mut refused = json!({
+        let mut rejected = json!({
             "version": "0.1.0", "region": "eu", "revision": 7, "unready": [], "requests": 0,
             "counters": { "store": "memory", "answers": true, "settlements_waiting": 0 }, "ledger": { "journal": true, "failing": [] },
         });
-        assert!(Edge::deserialize(&refused).unwrap().problems().is_empty(), "an edge of an older version");
-        refused["credentials_out"] = json!([{ "provider": "acme", "credential": "old", "reason": "key_leaked", "again_in_seconds": 90 }]);
-        let lines = Edge::deserialize(&refused).unwrap().lines();
+        assert!(Edge::deserialize(&rejected).unwrap().problems().is_empty(), "an edge of an older version");
+        rejected["credentials_out"] = json!([{ "provider": "acme", "credential": "old", "reason": "key_leaked", "again_in_seconds": 90 }]);
+        let lines = Edge::deserialize(&rejected).unwrap().lines();
         assert!(lines[1].contains("acme rejects the credential `old`: it was leaked") && lines[1].contains("90 s"), "{lines:?}");
-        refused["files_failing_since"] = 1.into();
-        assert!(Edge::deserialize(&refused).unwrap().problems()[0].contains("store of files"));
+        rejected["files_failing_since"] = 1.into();
+        assert!(Edge::deserialize(&rejected).unwrap().problems()[0].contains("store of files"));
         let mut differs = json!({
             "version": "0.1.0", "region": "eu", "revision": 7, "unready": [], "requests": 1,
             "file": { "refused": "tidegate.yaml:3:1: unknown key `regoin`", "restart": ["listeners", "quota"] },

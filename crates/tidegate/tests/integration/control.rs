@@ -214,8 +214,8 @@ fn what_a_file_declares_becomes_so_and_can_be_taken_back() {
     assert_eq!(node.run(&["apply", "-f", bad.to_str().unwrap(), "--yes"]).status.code(), Some(2));
     // Removing what others refer to is refused by the rules, not by the edges.
     let dangling = write(directory.path(), "dangling.yaml", "models: { acme/one: {}, acme/two: {} }\n");
-    let refused = node.run(&["apply", "-f", dangling.to_str().unwrap(), "--prune", "--yes", "--immediate"]);
-    assert!(refused.status.success(), "a mesh without endpoints is a mesh: {}", String::from_utf8_lossy(&refused.stderr));
+    let rejected = node.run(&["apply", "-f", dangling.to_str().unwrap(), "--prune", "--yes", "--immediate"]);
+    assert!(rejected.status.success(), "a mesh without endpoints is a mesh: {}", String::from_utf8_lossy(&rejected.stderr));
 
     assert!(node.good(&["apply", "-f", mesh, "--yes", "--immediate"]).contains("revision"));
     assert!(node.good(&["edges"]).starts_with("EDGE"));
@@ -334,9 +334,9 @@ fn the_audit_log_is_shown_and_checked() {
             }
             write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{response}", response.len()).unwrap();
         });
-        let refused = node.run(&["control", "audit", "--control", &format!("http://{address}")]);
+        let rejected = node.run(&["control", "audit", "--control", &format!("http://{address}")]);
         server.join().unwrap();
-        assert_eq!(refused.status.code(), Some(1), "{field}: {}", String::from_utf8_lossy(&refused.stderr));
+        assert_eq!(rejected.status.code(), Some(1), "{field}: {}", String::from_utf8_lossy(&rejected.stderr));
     }
 }
 

@@ -120,7 +120,7 @@ fn config(models: &[&str]) -> String {
 }
 
 #[test]
-fn a_good_change_is_taken_over_and_a_bad_one_is_refused() {
+fn a_good_change_is_taken_over_and_a_bad_one_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("tidegate.yaml");
     std::fs::write(&path, config(&["one"])).unwrap();

@@ -308,9 +308,9 @@ fn a_rate_that_was_used_up_is_used_up_after_a_kill() {
     wait_for(|| directory.path().join("ledger/rates").exists().then_some(()));
     edge.process.kill();
     let edge = Edge::start(&path);
-    let mut refused = String::new();
-    ask(&edge, false).read_to_string(&mut refused).unwrap();
-    assert!(refused.starts_with("HTTP/1.1 429") && refused.contains("requests per minute"), "{refused}");
+    let mut rejected = String::new();
+    ask(&edge, false).read_to_string(&mut rejected).unwrap();
+    assert!(rejected.starts_with("HTTP/1.1 429") && rejected.contains("requests per minute"), "{rejected}");
     // The stream that the kill ended counts once, and holds no slot.
     edge.until_free();
     agrees(&edge, &sim, 1, Rate::per_million_usd("1").unwrap());

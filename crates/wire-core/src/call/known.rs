@@ -85,12 +85,12 @@ pub(super) fn look_into(value: Value<'_>, unknown: &mut Vec<String>) -> Result<(
 pub(super) fn top_level(name: &str, unknown: &mut Vec<String>) -> Result<(), RequestError> {
     if MISPLACED.contains(&name) || asks_for_a_place(name) {
         let meant = if MISPLACED.contains(&name) { name } else { "data_region" };
-        return Err(refused(name, &format!("provider.{meant}")));
+        return Err(rejected(name, &format!("provider.{meant}")));
     }
     // In a short name, one letter makes another word: `mode` does not mean `model`, and `top_n` does not mean `top_p`.
     let is_slip = |known: &str| known.len() > LONGEST_SHORT_NAME && is_one_letter_off(name, known);
     match Field::names().find(|known| is_respelled(name, known) || is_slip(known)) {
-        Some(meant) => Err(refused(name, meant)),
+        Some(meant) => Err(rejected(name, meant)),
         None => {
             unknown.push(name.to_owned());
             Ok(())
@@ -134,7 +134,7 @@ impl Known {
             let slip = self.names.iter().find(|known| is_respelled(&name, known) || is_one_letter_off(&name, known));
             let place = Some(&"data_region").filter(|region| self.names.contains(region) && asks_for_a_place(&name));
             match slip.or(place) {
-                Some(meant) => result = Err(refused(&full, &format!("{path}.{meant}"))),
+                Some(meant) => result = Err(rejected(&full, &format!("{path}.{meant}"))),
                 // The response header has room for the first few names only.
                 None if unknown.len() >= MAX_FIELDS => {}
                 None => unknown.push(full),
@@ -144,7 +144,7 @@ impl Known {
     }
 }
 
-fn refused(name: &str, meant: &str) -> RequestError {
+fn rejected(name: &str, meant: &str) -> RequestError {
     let name: String = name.chars().take(LONGEST_NAME).collect();
     let message = format!("`{name}` is not known here and would have no effect. Did you mean `{meant}`?");
     RequestError::invalid(name, message)
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_near_miss_is_refused_with_what_was_meant() {
+    fn a_near_miss_is_rejected_with_what_was_meant() {
         for (fields, name, meant) in [
             (r#""provider":{"zdrr":true}"#, "provider.zdrr", "provider.zdr"),
             (r#""provider":{"allowFallbacks":false}"#, "provider.allowFallbacks", "provider.allow_fallbacks"),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_json::scan::{Checked, Cursor, Kind};
 
-use super::{Body, JsonField, ReadLimits, not_json, refuse_duplicates};
+use super::{Body, JsonField, ReadLimits, not_json, reject_duplicates};
 use crate::{
     change::Change,
     error::{ErrorType, RequestError},
@@ -98,7 +98,7 @@ impl Source {
         }
         limits.check_count(cursor.count())?;
         let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };
-        refuse_duplicates(&fields, &body)?;
+        reject_duplicates(&fields, &body)?;
         Ok(Self { body, fields })
     }
 

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use tidegate_json::scan::{Count, Cursor, Kind, MAX_DEPTH, Span};
 
-use super::{Body, JsonField, ReadLimits, Source, USUAL_FIELDS, check_field, refuse_duplicates};
+use super::{Body, JsonField, ReadLimits, Source, USUAL_FIELDS, check_field, reject_duplicates};
 use crate::field::Field;
 
 /// Reads JSON values in order, and checks their types. It stops beyond the given count, because its callers allocate for each value.
@@ -70,7 +70,7 @@ impl<'a> Scanner<'a> {
         }
         limits.check_count(scanner.0.count()).ok()?;
         let body = Body { outline: scanner.0.finish_outline().ok()?, bytes: body.clone() };
-        refuse_duplicates(&fields, &body).ok()?;
+        reject_duplicates(&fields, &body).ok()?;
         Some(Source { body, fields })
     }
 

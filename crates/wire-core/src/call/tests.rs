@@ -11,7 +11,7 @@ fn with(fields: &str) -> String {
     format!(r#"{{"messages":[{{"role":"user","content":"hi"}}],{fields}}}"#)
 }
 
-fn refused(json: &str) -> (String, u16) {
+fn rejected(json: &str) -> (String, u16) {
     let error = read(json).expect_err(json);
     (error.param.unwrap_or_default(), error.status)
 }
@@ -81,7 +81,7 @@ fn ranges_are_those_of_the_api() {
         (r#""mod\u0065l":"a","model":"b""#, "model"),
         (r#""x":1,"\u0078":2"#, "x"),
     ] {
-        assert_eq!(refused(&with(field)), (param.to_owned(), 400), "{field}");
+        assert_eq!(rejected(&with(field)), (param.to_owned(), 400), "{field}");
     }
     for field in [
         r#""temperature":2"#,
@@ -111,7 +111,7 @@ fn bounds_count_characters() {
     };
     assert!(read(&metadata(16, 64, 512)).is_ok());
     for bad in [metadata(17, 1, 1), metadata(1, 65, 1), metadata(1, 1, 513)] {
-        assert_eq!(refused(&bad).0, "metadata");
+        assert_eq!(rejected(&bad).0, "metadata");
     }
 }
 
@@ -133,7 +133,7 @@ fn messages_must_be_messages() {
         ("", ""),
         (r#"{"messages":[{"role":"user"}]} x"#, ""),
     ] {
-        assert_eq!(refused(json), (param.to_owned(), 400), "{json}");
+        assert_eq!(rejected(json), (param.to_owned(), 400), "{json}");
     }
     let limits = ReadLimits { max_body: 10, ..ReadLimits::default() };
     assert_eq!(ChatCall::read(Bytes::from(with("\"a\":1")), &limits).unwrap_err().status, 413);

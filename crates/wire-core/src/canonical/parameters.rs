@@ -54,7 +54,7 @@ impl<'t> Parameters<'t> {
 
     /// Whether the endpoint supports the parameter.
     pub fn supports(&self, name: &str) -> bool {
-        (self.supports)(name) && !self.quirks.refuses(name, || self.thinking)
+        (self.supports)(name) && !self.quirks.rejects(name, || self.thinking)
     }
 
     /// Notes that the endpoint is asked for `field` in another way than the caller used.

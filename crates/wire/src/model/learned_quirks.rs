@@ -2,7 +2,7 @@
 //!
 //! One refusal proves nothing, because the caller may have made a mistake that is not detected here. So several keys must get a refusal of the
 //! same field within an hour. Then the endpoint does not get the field for a day; after that, it is tried again. This is pure: an edge keeps one
-//! [`RefusedFields`] for each endpoint that has refused anything, and passes the time in.
+//! [`RejectedFields`] for each endpoint that has refused anything, and passes the time in.
 
 use crate::model::{
     call::RequestFacts,
@@ -43,9 +43,9 @@ const HARMLESS: [Field; 18] = [
 
 /// What one endpoint was seen to refuse.
 #[derive(Debug, Default)]
-pub struct RefusedFields {
+pub struct RejectedFields {
     suspicions: Vec<Suspicion>,
-    learnt: Vec<RefusedField>,
+    learnt: Vec<RejectedField>,
 }
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ struct Suspicion {
 
 /// A field that an endpoint refuses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RefusedField {
+pub struct RejectedField {
     /// The name of the field.
     pub field: &'static str,
     /// Whether the field is left out; if not, the endpoint gets no request that has it.
@@ -66,9 +66,9 @@ pub struct RefusedField {
     pub until: u64,
 }
 
-impl RefusedFields {
+impl RejectedFields {
     /// Notes that `key` got a refusal that names `field`. Returns the lesson if this refusal was the last one needed for it.
-    pub fn hear(&mut self, field: &'static str, key: u64, now: u64) -> Option<RefusedField> {
+    pub fn hear(&mut self, field: &'static str, key: u64, now: u64) -> Option<RejectedField> {
         if self.holding(now).any(|refusal| refusal.field == field) {
             return None;
         }
@@ -92,20 +92,20 @@ impl RefusedFields {
             return None;
         }
         self.suspicions.remove(at);
-        let refusal = RefusedField { field, left_out: is_harmless(field), until: now + DAY };
+        let refusal = RejectedField { field, left_out: is_harmless(field), until: now + DAY };
         self.learnt.retain(|old| old.until > now);
         self.learnt.push(refusal);
         Some(refusal)
     }
 
     /// The lessons that hold now.
-    pub fn holding(&self, now: u64) -> impl Iterator<Item = &RefusedField> {
+    pub fn holding(&self, now: u64) -> impl Iterator<Item = &RejectedField> {
         self.learnt.iter().filter(move |refusal| refusal.until > now)
     }
 }
 
 /// The field of `call` that a refusal names, if it names exactly one. The field's value was already checked when the call was read.
-pub fn refused_field(call: &RequestFacts, failure: &Failure) -> Option<&'static str> {
+pub fn rejected_field(call: &RequestFacts, failure: &Failure) -> Option<&'static str> {
     let is_refusal = matches!(failure.kind, FailureKind::InvalidRequest | FailureKind::Unprocessable);
     if !is_refusal || !matches!(failure.status, Some(400 | 422)) {
         return None;
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn it_takes_several_keys_within_an_hour_and_holds_for_a_day() {
-        let mut refusals = RefusedFields::default();
+        let mut refusals = RejectedFields::default();
         for time in 0..50 {
             assert_eq!(refusals.hear("store", 1, time), None, "one caller changes nothing, however often");
         }
@@ -201,7 +201,7 @@ mod tests {
         assert_eq!(refusals.hear("store", 3, 60 + MEMORY), None, "the first two are forgotten");
         assert_eq!(refusals.hear("store", 4, 70 + MEMORY), None);
         let until = 80 + MEMORY + DAY;
-        assert_eq!(refusals.hear("store", 5, 80 + MEMORY), Some(RefusedField { field: "store", left_out: true, until }));
+        assert_eq!(refusals.hear("store", 5, 80 + MEMORY), Some(RejectedField { field: "store", left_out: true, until }));
         assert_eq!(refusals.hear("store", 6, 90 + MEMORY), None, "known");
         assert_eq!((refusals.holding(until - 1).count(), refusals.holding(until).count()), (1, 0));
     }
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn only_what_is_harmless_is_left_out() {
         for (field, left_out) in [("prompt_cache_key", true), ("tools", false), ("response_format", false), ("stop", false)] {
-            let mut refusals = RefusedFields::default();
+            let mut refusals = RejectedFields::default();
             let learnt = (0..KEYS as u64).filter_map(|key| refusals.hear(field, key, 0)).last();
             assert_eq!(learnt.map(|refusal| refusal.left_out), Some(left_out), "{field}");
         }
@@ -231,7 +231,7 @@ mod tests {
             ("Invalid schema for 'response_format': unsupported type", None),
         ] {
             let failure = classify(400, &http::HeaderMap::new(), format!(r#"{{"error":{{"message":"{message}"}}}}"#).as_bytes(), 0);
-            assert_eq!(refused_field(&call, &failure), expected, "{message}");
+            assert_eq!(rejected_field(&call, &failure), expected, "{message}");
         }
     }
 
@@ -267,7 +267,7 @@ mod tests {
             (500, r#"{"error":{"message":"property 'store' is unsupported"}}"#, None),
         ] {
             let failure = classify(status, &http::HeaderMap::new(), said.as_bytes(), 0);
-            assert_eq!(refused_field(&call, &failure), expected, "{said}");
+            assert_eq!(rejected_field(&call, &failure), expected, "{said}");
         }
     }
 }

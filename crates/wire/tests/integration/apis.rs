@@ -145,7 +145,7 @@ fn requests_are_read_as_expected() {
 
 /// The contents are read a second time only when the first reader saw a reason; each reason must be enough by itself.
 #[test]
-fn google_gets_a_history_without_what_its_model_refuses() {
+fn google_gets_a_history_without_what_its_model_rejects() {
     let call = json!({ "name": "tide", "args": {} });
     let signed = json!({ "functionCall": call, "thoughtSignature": "c2ln" });
     let unsigned = json!({ "functionCall": call });

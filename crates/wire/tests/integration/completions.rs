@@ -68,7 +68,7 @@ fn prompts_become_conversations() {
 }
 
 #[test]
-fn what_has_no_counterpart_is_refused_by_name() {
+fn what_has_no_counterpart_is_rejected_by_name() {
     for (fields, param) in [
         (json!({ "suffix": "end" }), "suffix"),
         (json!({ "best_of": 3 }), "best_of"),

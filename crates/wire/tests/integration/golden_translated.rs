@@ -392,7 +392,7 @@ proptest! {
 
     /// `encode_for` parses what was written and would panic on anything that is not JSON.
     #[test]
-    fn any_request_is_refused_or_becomes_json(request in any_request(), model in "(claude-(sonnet|opus)-[3-5]-[0-9]|gemini-[1-3](\\.5)?-(pro|flash)|other)") {
+    fn any_request_is_rejected_or_becomes_json(request in any_request(), model in "(claude-(sonnet|opus)-[3-5]-[0-9]|gemini-[1-3](\\.5)?-(pro|flash)|other)") {
         for dialect in TRANSLATED {
             let target = json!({"model": model, "stream": true});
             let written = encode_for(dialect, Bytes::from(request.to_string()), &target);

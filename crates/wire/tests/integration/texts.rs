@@ -74,9 +74,9 @@ fn every_provider_is_asked_in_its_own_shape() {
     for (api, models) in [(Api::Embeddings, &EMBEDDING_MODELS[..]), (Api::Rerank, &RERANK_MODELS[..])] {
         for case in cases(api) {
             let request = Bytes::from(fs::read(&case).unwrap());
-            let refused = |error: RequestError| json!({ "refused": { "param": error.param, "message": error.message } });
+            let rejected = |error: RequestError| json!({ "refused": { "param": error.param, "message": error.message } });
             let actual = match api.read(request, &ReadLimits::default()) {
-                Err(error) => refused(error),
+                Err(error) => rejected(error),
                 Ok(call) => {
                     let one = |of: &(&str, &str)| {
                         let sent = match sent(&call, *of) {
@@ -84,7 +84,7 @@ fn every_provider_is_asked_in_its_own_shape() {
                                 let body: Value = tidegate_json::from_slice(&sent.contiguous_body()).unwrap();
                                 json!({ "path": sent.path, "dropped": sent.dropped.as_slice(), "body": body })
                             }
-                            Err(error) => refused(error),
+                            Err(error) => rejected(error),
                         };
                         (format!("{} {}", of.0, of.1), sent)
                     };

@@ -21,12 +21,12 @@ pub(in crate::pages) fn newest(mut all: Vec<IncidentRow>) -> Vec<IncidentRow> {
 
 /// The newest of these incidents and of those that only the detours show, each with what it did to requests.
 pub(super) fn with_impact(mut all: Vec<IncidentRow>, detours: &[Detour], now_ms: u64) -> Vec<IncidentRow> {
-    all.extend(impact::refusals(detours).into_iter().map(|(provider, region, time)| IncidentRow {
+    all.extend(impact::rejections(detours).into_iter().map(|(provider, region, time)| IncidentRow {
         provider: provider.to_owned(),
         region: region.to_owned(),
         incident: Incident { outage: Outage { start_ms: time.start, end_ms: time.end, ..Outage::default() }, endpoints: Vec::new() },
-        ongoing: time.end + REFUSAL_LAG_MS > now_ms,
-        refused: true,
+        ongoing: time.end + REJECTION_LAG_MS > now_ms,
+        rejected: true,
         impact: None,
     }));
     let mut all = newest(all);
@@ -38,9 +38,9 @@ pub(super) fn with_impact(mut all: Vec<IncidentRow>, detours: &[Detour], now_ms:
 }
 
 /// How long it lasted, and what it was.
-pub(in crate::pages) fn cells(IncidentRow { incident: Incident { outage, .. }, ongoing, refused, impact, .. }: &IncidentRow) -> Markup {
+pub(in crate::pages) fn cells(IncidentRow { incident: Incident { outage, .. }, ongoing, rejected, impact, .. }: &IncidentRow) -> Markup {
     let response = impact.as_ref().and_then(|impact| impact.responses.first());
-    let (seconds, what) = match (outage.down_seconds, refused) {
+    let (seconds, what) = match (outage.down_seconds, rejected) {
         (0, true) if response.is_some_and(|response| response.starts_with("429")) => (None, "Throttled".to_owned()),
         (0, true) => (None, "Blocked".to_owned()),
         (0, false) => (None, "Slow".to_owned()),
@@ -96,4 +96,4 @@ pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow
 
 const MOST: usize = 25;
 /// The next minute has no count until a request comes.
-const REFUSAL_LAG_MS: u64 = 30_000;
+const REJECTION_LAG_MS: u64 = 30_000;

@@ -46,7 +46,7 @@ pub(super) fn named(name: &str) -> Result<(), AdminError> {
     }
 }
 
-pub(super) fn refuse_own_keys(asked: Option<bool>) -> Result<(), AdminError> {
+pub(super) fn reject_own_keys(asked: Option<bool>) -> Result<(), AdminError> {
     match asked {
         Some(true) => Err(AdminError::bad_request(
             "`include_byok_in_limit` cannot be true: what providers bill to credentials of your own does not count against limits here.",

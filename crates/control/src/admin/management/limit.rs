@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn amounts_and_times_that_make_no_sense_are_refused() {
+    fn amounts_and_times_that_make_no_sense_are_rejected() {
         for (amount, reset) in [("-1", None), ("1", Some("hourly".to_owned()))] {
             assert!(limit(&mut Map::new(), Some(Some(number(amount))), Some(reset)).is_err());
         }

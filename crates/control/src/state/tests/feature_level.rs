@@ -57,7 +57,7 @@ fn the_level_never_falls_and_each_rise_is_audited_once() {
 }
 
 #[test]
-fn a_snapshot_of_an_unsupported_level_is_refused() {
+fn a_snapshot_of_an_unsupported_level_is_rejected() {
     let mut sections = State::default().to_sections();
     sections.push((
         "feature_level".into(),

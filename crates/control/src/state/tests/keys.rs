@@ -16,8 +16,8 @@ fn an_edit_of_a_key_that_has_changed_since_changes_nothing() {
     // What happens to other things does not matter.
     cluster.done(&change(&[(Kind::Model, "a/b", "1")], &[], true));
     let renamed = cluster.done(&rename("first", Some(created))).revision;
-    let refused = cluster.refused(&rename("second", Some(created)));
-    assert_eq!((refused.code(), refused.revision), (RefusalCode::Conflict, renamed), "{}", refused.message);
+    let rejected = cluster.rejected(&rename("second", Some(created)));
+    assert_eq!((rejected.code(), rejected.revision), (RejectionCode::Conflict, renamed), "{}", rejected.message);
     cluster.done(&rename("third", Some(renamed)));
     cluster.done(&rename("fourth", None));
     let body = cluster.state.get(Kind::Key, "k1").unwrap().body.clone();
@@ -27,7 +27,7 @@ fn an_edit_of_a_key_that_has_changed_since_changes_nothing() {
 #[test]
 fn keys_cannot_be_declared() {
     let mut cluster = Cluster::default();
-    assert_eq!(cluster.refused(&change(&[(Kind::Key, "k", "{}")], &[], true)).code(), RefusalCode::Malformed);
+    assert_eq!(cluster.rejected(&change(&[(Kind::Key, "k", "{}")], &[], true)).code(), RejectionCode::Malformed);
 }
 
 #[test]
@@ -82,14 +82,14 @@ fn data_keys_are_rewrapped_all_or_none_and_only_as_they_were_read() {
         let sealed = SealedCredential::decode(body).unwrap();
         (sealed.kek_id, sealed.version, sealed.ciphertext.len())
     };
-    assert_eq!(cluster.refused(&rewrap(vec![key("one", 1), key("two", 2)])).code(), RefusalCode::Conflict);
-    assert_eq!(cluster.refused(&rewrap(vec![key("three", 1)])).code(), RefusalCode::NotFound);
+    assert_eq!(cluster.rejected(&rewrap(vec![key("one", 1), key("two", 2)])).code(), RejectionCode::Conflict);
+    assert_eq!(cluster.rejected(&rewrap(vec![key("three", 1)])).code(), RejectionCode::NotFound);
     assert_eq!(kek(&cluster, "groq/one"), ("old".into(), 1, 3));
     cluster.done(&rewrap(vec![key("one", 1), key("two", 1)]));
     assert_eq!(kek(&cluster, "groq/one"), ("new".into(), 1, 3));
     assert_eq!(kek(&cluster, "groq/two"), ("new".into(), 1, 3));
-    assert_eq!(cluster.refused(&rewrap(vec![key("one", 1)])).code(), RefusalCode::Conflict, "it is under another key now");
-    assert_eq!(cluster.refused(&rewrap(vec![key("one", 1); 501])).code(), RefusalCode::Limit);
+    assert_eq!(cluster.rejected(&rewrap(vec![key("one", 1)])).code(), RejectionCode::Conflict, "it is under another key now");
+    assert_eq!(cluster.rejected(&rewrap(vec![key("one", 1); 501])).code(), RejectionCode::Limit);
 }
 
 #[test]
@@ -99,10 +99,10 @@ fn a_credential_counts_up_and_leaves_with_its_provider() {
         let sealed = SealedCredential { provider: "groq".into(), credential: "main".into(), version, ..SealedCredential::default() };
         command(command::Body::PutCredential(PutCredential { credential: Some(sealed) }))
     };
-    assert_eq!(cluster.refused(&put(1)).code(), RefusalCode::NotFound);
+    assert_eq!(cluster.rejected(&put(1)).code(), RejectionCode::NotFound);
     cluster.done(&change(&[(Kind::Provider, "groq", "{}")], &[], true));
     cluster.done(&put(1));
-    assert_eq!(cluster.refused(&put(1)).code(), RefusalCode::Conflict);
+    assert_eq!(cluster.rejected(&put(1)).code(), RejectionCode::Conflict);
     cluster.done(&put(2));
     cluster.done(&change(&[], &[(Kind::Provider, "groq")], false));
     assert_eq!(cluster.state.newest().of_kind(Kind::Credential).count(), 1, "edges outside of the rollout still need it");

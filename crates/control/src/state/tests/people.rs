@@ -33,7 +33,7 @@ fn disabled_keys(cluster: &Cluster) -> Vec<String> {
 #[test]
 fn enabling_a_person_enables_only_the_keys_that_were_disabled_with_them() {
     let mut cluster = Cluster::default();
-    assert_eq!(cluster.refused(&create("a", ANN)).code(), RefusalCode::NotFound, "she has not signed in");
+    assert_eq!(cluster.rejected(&create("a", ANN)).code(), RejectionCode::NotFound, "she has not signed in");
     for step in [create("earlier", ""), create("team", ""), create("foreign", ""), sign_in(&["earlier", "gone"])] {
         cluster.done(&step);
     }
@@ -41,8 +41,8 @@ fn enabling_a_person_enables_only_the_keys_that_were_disabled_with_them() {
         cluster.done(&step);
     }
     assert_eq!(disabled_keys(&cluster), ["before", "during", "earlier", "team"]);
-    for refused in [create("new", ANN), switch("earlier", false), sign_in(&[])] {
-        assert_eq!(cluster.refused(&refused).code(), RefusalCode::Conflict);
+    for rejected in [create("new", ANN), switch("earlier", false), sign_in(&[])] {
+        assert_eq!(cluster.rejected(&rejected).code(), RejectionCode::Conflict);
     }
     cluster.done(&command(command::Body::Rollback(Rollback::default())));
     assert!(cluster.state.person(ANN).unwrap().disabled, "a rollback enables nobody");
@@ -57,7 +57,7 @@ fn a_person_keeps_revoked_keys_until_the_list_is_full() {
     for number in 0..200 {
         cluster.done(&create(&format!("k{number}"), ANN));
     }
-    assert_eq!(cluster.refused(&create("new", ANN)).code(), RefusalCode::Limit);
+    assert_eq!(cluster.rejected(&create("new", ANN)).code(), RejectionCode::Limit);
     cluster.done(&command(command::Body::RevokeKeys(RevokeKeys { public_ids: vec!["k1".into(), "k2".into()], kill_streams: false })));
     cluster.done(&create("new", ANN));
     let keys = cluster.state.person(ANN).unwrap().keys;

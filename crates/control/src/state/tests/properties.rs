@@ -110,7 +110,7 @@ proptest! {
             let before = one.to_sections();
             let reply = one.apply(index, 1, &command);
             prop_assert_eq!(&reply, &other.apply(index, 1, &command));
-            if let Some(reply::Outcome::Refused(_)) = reply.outcome {
+            if let Some(reply::Outcome::Rejected(_)) = reply.outcome {
                 let differs: Vec<_> = before.iter().zip(one.to_sections()).filter(|(before, after)| *before != after).map(|(before, _)| before.0.clone()).collect();
                 prop_assert_eq!(differs, ["meta"], "only the applied index may have moved");
             }

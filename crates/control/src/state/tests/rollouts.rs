@@ -36,8 +36,8 @@ fn a_reverted_rollout_leaves_everyone_with_what_was() {
     let last = cluster.state.rollouts().iter().next_back().unwrap();
     assert_eq!((last.stage(), last.note.as_str()), (RolloutStage::Reverted, "x refused it"));
     assert_eq!(cluster.state.settled().digest(), cluster.state.newest().digest());
-    let again = cluster.refused(&command(command::Body::RevertRollout(RevertRollout { revision: 2, cause: String::new() })));
-    assert_eq!(again.code(), RefusalCode::NotFound);
+    let again = cluster.rejected(&command(command::Body::RevertRollout(RevertRollout { revision: 2, cause: String::new() })));
+    assert_eq!(again.code(), RejectionCode::NotFound);
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_second_risky_change_carries_what_the_first_had_not_finished() {
     // A task that still thinks of the first one is refused.
     let late =
         AdvanceRollout { revision: 1, from: RolloutStage::Canary.into(), to: RolloutStage::Done.into(), ..AdvanceRollout::default() };
-    assert_eq!(cluster.refused(&command(command::Body::AdvanceRollout(late))).code(), RefusalCode::NotFound);
+    assert_eq!(cluster.rejected(&command(command::Body::AdvanceRollout(late))).code(), RejectionCode::NotFound);
 }
 
 #[test]
@@ -68,8 +68,8 @@ fn an_immediate_change_leaves_the_rest_of_a_rollout_running() {
 }
 
 #[test]
-fn a_command_of_a_replaced_leader_is_refused() {
+fn a_command_of_a_replaced_leader_is_rejected() {
     let mut cluster = Cluster::default();
     let late = Command { term: 9, ..command(command::Body::Expire(Expire::default())) };
-    assert_eq!(cluster.refused(&late).code(), RefusalCode::StaleTerm);
+    assert_eq!(cluster.rejected(&late).code(), RejectionCode::StaleTerm);
 }

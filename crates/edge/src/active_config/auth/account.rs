@@ -79,7 +79,7 @@ pub(crate) struct Account {
     /// For a personal key, and for the token of somebody who has had one.
     pub(crate) person: Option<Box<PersonalAccount>>,
     /// `None` when its owners are there, and its limits can be counted.
-    pub(super) refusal: Option<Box<Refusal>>,
+    pub(super) rejection: Option<Box<Rejection>>,
     /// When the first of its person's grants expires, in Unix seconds.
     grant_ends: Option<u64>,
     /// What it was put together from.
@@ -100,7 +100,7 @@ pub(crate) struct PersonalAccount {
 
 /// Why nobody can be charged for a key.
 #[derive(Debug)]
-pub(super) struct Refusal {
+pub(super) struct Rejection {
     pub(super) failure: AuthFailure,
     pub(super) reason: String,
     /// Logged at the first request that is refused, and no earlier: a key may arrive a moment before its owner.
@@ -254,12 +254,12 @@ impl Account {
             own.person.filter(|_| own.is_personal_key).map(|person| person.grant(&owners.issuers, own.membership.workspace.as_deref()));
         let grant = match grant.transpose() {
             Ok(grant) => grant,
-            Err(failure) => return Ok(Self::none(owners).refused(failure, String::new())),
+            Err(failure) => return Ok(Self::none(owners).rejected(failure, String::new())),
         };
         let mapping = grant.as_ref().and_then(|grant| grant.mapping);
         let mapped_to = mapping.and_then(|mapping| mapping.workspace.as_deref());
         if mapped_to.is_some_and(|mapped_to| owners.escapes(mapped_to, own.membership.workspace.as_deref(), named)) {
-            return Ok(Self::none(owners).refused(AuthFailure::Forbidden(OTHER_WORKSPACE), String::new()));
+            return Ok(Self::none(owners).rejected(AuthFailure::Forbidden(OTHER_WORKSPACE), String::new()));
         }
         let mapped = mapping.map(|mapping| &mapping.policy);
         let person = own.person.filter(|person| own.is_personal_key || !person.record.keys.is_empty());
@@ -310,7 +310,7 @@ impl Account {
                 Some(&own.policy.own.rules),
             ])?,
             limits,
-            refusal: None,
+            rejection: None,
             grant_ends,
             owners: Arc::clone(owners),
         })
@@ -328,15 +328,15 @@ impl Account {
             restrictions: Arc::clone(&owners.restrictions),
             rules: None,
             person: None,
-            refusal: None,
+            rejection: None,
             grant_ends: None,
             owners: Arc::clone(owners),
         }
     }
 
     /// The same account, which can be looked at but not charged.
-    pub(super) fn refused(self, failure: AuthFailure, reason: String) -> Self {
-        Self { refusal: Some(Box::new(Refusal { failure, reason, logged: Once::new() })), ..self }
+    pub(super) fn rejected(self, failure: AuthFailure, reason: String) -> Self {
+        Self { rejection: Some(Box::new(Rejection { failure, reason, logged: Once::new() })), ..self }
     }
 
     /// Whether it was put together from these owners, and no grant in it has expired. That needs no control plane.

@@ -21,7 +21,7 @@ use crate::net::reply::{CHANGED, Content, Reply};
 use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::receive::{Received, Sender, receive};
-use crate::pipeline::refusal::{refusal, served};
+use crate::pipeline::rejection::{rejection, served};
 use crate::pipeline::{self, count_tokens};
 use crate::worker::Worker;
 
@@ -38,7 +38,7 @@ pub(super) async fn respond(
     let created_ms = arrived.created_ms;
     let api = adapter.api();
     let reply = Box::pin(serve(adapter, model, worker, connection, Arrived { api, ..arrived }, &mut id, request)).await;
-    let mut reply = in_format_of(adapter, reply.unwrap_or_else(|error| refusal(&worker.shared, Some(api), &error, &id, created_ms)));
+    let mut reply = in_format_of(adapter, reply.unwrap_or_else(|error| rejection(&worker.shared, Some(api), &error, &id, created_ms)));
     if adapter.is_of_bedrock() {
         reply.headers.extend(HeaderValue::from_str(&id).ok().map(|id| (HeaderName::from_static("x-amzn-requestid"), id)));
     }

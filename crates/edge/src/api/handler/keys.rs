@@ -61,7 +61,7 @@ pub(super) async fn respond(
     let status = u16::try_from(reply.status).ok().and_then(|status| StatusCode::from_u16(status).ok());
     let status = status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
     if !status.is_success() {
-        return Err(EdgeError::ManagementRefused {
+        return Err(EdgeError::ManagementRejected {
             status: status.as_u16(),
             message: String::from_utf8_lossy(&reply.body).into_owned(),
             retry_after: (reply.retry_after > 0).then(|| Duration::from_secs(reply.retry_after.into())),
@@ -133,7 +133,7 @@ async fn complete(key: &mut Map<String, Value>, shared: &Shared) -> Result<(), E
 
 /// The body with `expires_at` as Unix seconds.
 fn with_seconds(body: &[u8]) -> Result<String, EdgeError> {
-    let broken = |reason: String| EdgeError::ManagementRefused {
+    let broken = |reason: String| EdgeError::ManagementRejected {
         status: 400,
         message: format!("The body cannot be used: {reason}."),
         retry_after: None,

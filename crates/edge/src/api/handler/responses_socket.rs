@@ -25,7 +25,7 @@ use crate::net::request::{ConnectionInfo, Request};
 use crate::net::websocket::{COPIES, Handshake, LARGE_MESSAGE};
 use crate::pipeline;
 use crate::pipeline::receive::Sender;
-use crate::pipeline::refusal::refusal;
+use crate::pipeline::rejection::rejection;
 use crate::pipeline::session::{Closing, Credential, EXPIRED, Incoming, Session};
 use crate::worker::Worker;
 
@@ -152,7 +152,7 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
     let (body, conversation) = offload_if_large(size, move || create.request(earlier)).await;
     let source = if generates {
         let call = pipeline::call(worker, Sender::Client(connection), arrived, &mut id, Request::on_behalf_of(head, [], body));
-        let mut reply = Box::pin(call).await.unwrap_or_else(|error| refusal(shared, Some(Api::Responses), &error, &id, created_ms));
+        let mut reply = Box::pin(call).await.unwrap_or_else(|error| rejection(shared, Some(Api::Responses), &error, &id, created_ms));
         if reply.status != StatusCode::OK {
             let body = reply.body.next_chunk().await.unwrap_or_default();
             let retry_after = reply.headers.get("retry-after").and_then(|seconds| seconds.to_str().ok());

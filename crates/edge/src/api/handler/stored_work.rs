@@ -101,8 +101,8 @@ impl<'a> Asked<'a> {
 
     /// Rejects a key whose data may not be kept here, or whose workspace has no room.
     async fn may_store(&self) -> Result<(), EdgeError> {
-        if let Some(refusal) = crate::batches::refusal(self.shared, &self.account) {
-            return Err(refusal.into());
+        if let Some(rejection) = crate::batches::rejection(self.shared, &self.account) {
+            return Err(rejection.into());
         }
         if self.files.space() < Space::Plenty {
             return Err(StoreError::Full.into());

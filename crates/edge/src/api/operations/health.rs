@@ -1,6 +1,6 @@
 //! The health of endpoints as this edge sees it, in the shape in which a control node reports a region.
 
-use tidegate_admin::read::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, QualityTable, RefusalRow};
+use tidegate_admin::read::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, QualityTable, RejectionRow};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::Override;
 use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, RegionVerdict, Timestamp};
@@ -20,11 +20,11 @@ pub(super) fn health(shared: &Shared) -> Health {
         reason: out.reason.as_str().to_owned(),
         edges: 1,
     });
-    let refusals = shared.learned_quirks.current(shared.clock.unix_seconds()).into_iter().map(|(endpoint, refusal)| RefusalRow {
+    let rejections = shared.learned_quirks.current(shared.clock.unix_seconds()).into_iter().map(|(endpoint, rejection)| RejectionRow {
         provider: rows.iter().find(|row| *row.endpoint == *endpoint).and_then(|row| row.provider.clone()),
         endpoint: endpoint.to_string(),
-        field: refusal.field.to_owned(),
-        left_out: refusal.left_out,
+        field: rejection.field.to_owned(),
+        left_out: rejection.left_out,
         edges: 1,
     });
     let table = HealthTable {
@@ -34,7 +34,7 @@ pub(super) fn health(shared: &Shared) -> Health {
         concludes: true,
         leader_time_ms: 0,
         credentials_out: credentials_out.collect(),
-        refusals: refusals.collect(),
+        rejections: rejections.collect(),
         quality: quality_table(shared, &state),
         rows,
     };

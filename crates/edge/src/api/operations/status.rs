@@ -39,7 +39,8 @@ pub(super) struct EdgeStatus {
     /// Credentials that providers reject.
     credentials_out: Vec<BlockedCredential>,
     /// Request fields that endpoints reject.
-    refusals: Vec<RejectedField>,
+    #[serde(rename = "refusals")]
+    rejections: Vec<RejectedField>,
     /// Null on an edge that is configured by a file.
     control_plane: Option<ControlPlaneStatus>,
     overrides: Vec<OverrideView>,
@@ -56,9 +57,11 @@ struct Failing {
 #[derive(Debug, Serialize, JsonSchema)]
 struct FileStatus {
     /// Why the configuration file is rejected.
-    refused: Option<String>,
+    #[serde(rename = "refused")]
+    rejected: Option<String>,
     /// Unix seconds.
-    refused_since: Option<u64>,
+    #[serde(rename = "refused_since")]
+    rejected_since: Option<u64>,
     /// Changed sections that need a restart.
     restart: Vec<&'static str>,
 }
@@ -111,7 +114,8 @@ struct ControlPlaneStatus {
     /// Since when no control node is connected, in Unix seconds.
     lost_since: Option<u64>,
     /// Since when the edge rejects the configuration that it is sent, in Unix seconds.
-    refused_since: Option<u64>,
+    #[serde(rename = "refused_since")]
+    rejected_since: Option<u64>,
     feature_level: FeatureLevelView,
 }
 
@@ -128,11 +132,11 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         again_in_seconds: out.again_in.as_secs(),
     });
     let now = shared.clock.unix_seconds();
-    let refusals = shared.learned_quirks.current(now).into_iter().map(|(endpoint, refusal)| RejectedField {
+    let rejections = shared.learned_quirks.current(now).into_iter().map(|(endpoint, rejection)| RejectedField {
         endpoint: endpoint.to_string(),
-        field: refusal.field,
-        left_out: refusal.left_out,
-        seconds_left: refusal.until - now,
+        field: rejection.field,
+        left_out: rejection.left_out,
+        seconds_left: rejection.until - now,
     });
     let failing = shared.failing(&shared.recent_failures(&FailureQuery::default())).into_iter();
     let failing =
@@ -144,7 +148,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         region: shared.region.to_string(),
         revision: state.snapshot.revision(),
         unready: readiness.missing(),
-        file: FileStatus { refused: file.refused.clone(), refused_since: problems.file.get(), restart: file.restart.clone() },
+        file: FileStatus { rejected: file.rejected.clone(), rejected_since: problems.file.get(), restart: file.restart.clone() },
         requests: shared.in_flight.load(Ordering::Relaxed),
         counters: QuotaStoreStatus {
             store: if shared.config.quota.is_shared() { "redis" } else { "memory" },
@@ -159,11 +163,11 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         },
         files_failing_since: problems.files.get(),
         credentials_out: credentials_out.collect(),
-        refusals: refusals.collect(),
+        rejections: rejections.collect(),
         control_plane: shared.config.control.is_some().then(|| ControlPlaneStatus {
             confirmed_seconds_ago: shared.routed.age(shared.clock.micros()).map(|age| age.as_secs()),
             lost_since: problems.control_lost.get(),
-            refused_since: problems.revision.get(),
+            rejected_since: problems.revision.get(),
             feature_level: FeatureLevelView::new(shared.cluster_level.get()),
         }),
         overrides: state.config.overrides.iter().map(OverrideView::from).collect(),

@@ -242,7 +242,7 @@ impl Run<'_> {
         let lifetime = Duration::from_secs((self.batch.expires_at + LATE_RESULTS).saturating_sub(shared.clock.unix_seconds()));
         match shared.quotas.reserve_spend(&caller, &caller.resolve(&state.owners), place, id, lifetime, job.highest_cost).await {
             Ok(held) => (job.reservation, job.held) = (held.to_remember(), Some(held)),
-            Err(refused) if let Some(Setback::OverBudget(bucket, wanted)) = Setback::of_budget(&refused) => {
+            Err(rejected) if let Some(Setback::OverBudget(bucket, wanted)) = Setback::of_budget(&rejected) => {
                 return Ok(Err((bucket, wanted)));
             }
             Err(_) => return Err(StoreError::Failed("its cost cannot be reserved at the moment".to_owned())),

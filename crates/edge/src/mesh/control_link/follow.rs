@@ -26,14 +26,14 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use tonic::Status;
 
 use self::keep::Kept;
-use self::prove::{Baking, Compiling, Refused, Routed};
+use self::prove::{Baking, Compiling, Rejected, Routed};
 use super::ControlServices;
 use super::guard::BootGuard;
 use super::last_good::{Store, StoreError};
 use super::nodes::Nodes;
 use super::replica::{Divergence, Replica};
 use super::stream::{self, OpenError, Stream};
-use super::trial::{Refusal, Stage};
+use super::trial::{Rejection, Stage};
 use crate::active_config::state::RoutingState;
 use crate::config::ControlLinkConfig;
 use crate::mesh::region::HealthLink;
@@ -69,7 +69,7 @@ pub(crate) struct Link {
     replica: Replica,
     guard: BootGuard,
     routed: Routed,
-    refused: Option<Refused>,
+    rejected: Option<Rejected>,
     compiling: Option<Compiling>,
     baking: Option<Baking>,
     keeping: Option<JoinHandle<Result<(), StoreError>>>,
@@ -147,7 +147,7 @@ impl Link {
             replica: Replica::new(pepper.as_ref(), Arc::clone(&services.read_policy)),
             guard: BootGuard::default(),
             routed: Routed { mesh: ResourceMap::default(), index: 0, good: ResourceMap::default(), ever: false },
-            refused: None,
+            rejected: None,
             compiling: None,
             baking: None,
             keeping: None,
@@ -288,7 +288,7 @@ impl Link {
                         self.shared().metrics.control_stream("unreachable");
                         tracing::debug!(%error, wait_ms = wait.as_millis() as u64, "trying another control node");
                     }
-                    OpenError::Refused { .. } => {
+                    OpenError::Rejected { .. } => {
                         self.shared().metrics.control_stream("refused");
                         tracing::warn!(%error, "trying another control node");
                     }
@@ -431,7 +431,7 @@ async fn or_never<F: Future + Unpin>(future: &mut Option<F>) -> F::Output {
     }
 }
 
-async fn or_never_job(compiling: &mut Option<Compiling>) -> Result<Result<RoutingState, Refusal>, tokio::task::JoinError> {
+async fn or_never_job(compiling: &mut Option<Compiling>) -> Result<Result<RoutingState, Rejection>, tokio::task::JoinError> {
     match compiling {
         Some(compiling) => (&mut compiling.job).await,
         None => pending().await,

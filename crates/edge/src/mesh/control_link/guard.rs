@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_survive_is_refused_until_a_suspect_changes() {
+    fn what_did_not_survive_is_rejected_until_a_suspect_changes() {
         let good = mesh(&[("a", 1), ("c", 1), ("d", 2)]);
         let poison = mesh(&[("a", 1), ("b", 7), ("d", 2)]);
         let guard = BootGuard::new(Some(trial(7, &good, &poison)));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn with_too_many_suspects_the_set_as_a_whole_is_refused() {
+    fn with_too_many_suspects_the_set_as_a_whole_is_rejected() {
         let many: Vec<String> = (0..=MOST_SUSPECTS).map(|number| number.to_string()).collect();
         let poison = mesh(&many.iter().map(|name| (name.as_str(), 5)).collect::<Vec<_>>());
         let guard = BootGuard::new(Some(trial(5, &ResourceMap::default(), &poison)));

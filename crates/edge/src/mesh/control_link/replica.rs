@@ -355,15 +355,15 @@ impl Replica {
                 self.revoked.insert(id.clone(), revoke.index);
             }
             let stands = self.keys.table.by_id(id).filter(|caller| caller.revision < revoke.index && !caller.disabled);
-            if let Some(refused) = stands.map(|caller| Arc::new(caller.refused())) {
-                self.keys.table.put(&refused);
+            if let Some(rejected) = stands.map(|caller| Arc::new(caller.rejected())) {
+                self.keys.table.put(&rejected);
                 taken.keys = true;
             }
             if let Partial::Snapshot { index, keys, .. } = &mut self.partial
                 && *index < revoke.index
                 && let Some(caller) = keys.table.by_id(id).cloned()
             {
-                keys.table.put(&Arc::new(caller.refused()));
+                keys.table.put(&Arc::new(caller.rejected()));
             }
         }
         for name in revoke.people.iter().filter(|_| ahead) {

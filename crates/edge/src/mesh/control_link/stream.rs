@@ -31,7 +31,7 @@ pub(super) enum OpenError {
     Unreachable { address: String, reason: String },
     /// The node can be reached and refuses this edge.
     #[error("control node {address} rejects this edge: {reason}")]
-    Refused { address: String, reason: String },
+    Rejected { address: String, reason: String },
 }
 
 /// Connects and introduces the edge.
@@ -92,7 +92,7 @@ fn of_status(address: String, status: &Status) -> OpenError {
     let reason = status.message().to_owned();
     match status.code() {
         Code::FailedPrecondition | Code::PermissionDenied | Code::InvalidArgument | Code::Unauthenticated => {
-            OpenError::Refused { address, reason }
+            OpenError::Rejected { address, reason }
         }
         code => OpenError::Unreachable { address, reason: format!("{code:?}: {reason}") },
     }

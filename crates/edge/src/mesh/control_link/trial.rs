@@ -24,7 +24,7 @@ use crate::pipeline::model_name::ModelName;
 
 /// Why a set is not used.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct Rejection {
     /// Which stage refused.
     pub(super) stage: Stage,
     /// The resource at fault, where it is a single one.
@@ -61,7 +61,7 @@ impl Stage {
     }
 }
 
-impl Refusal {
+impl Rejection {
     pub(super) fn new(stage: Stage, reason: impl Into<String>) -> Self {
         Self { stage, resource: None, reason: reason.into(), more: 0 }
     }
@@ -91,20 +91,20 @@ pub(super) fn try_out(
     previous: &RoutingState,
     compile: &Compile,
     metrics: &Metrics,
-) -> Result<RoutingState, Refusal> {
+) -> Result<RoutingState, Rejection> {
     let Candidate { cluster_id, index, mesh } = *candidate;
     let tried = catch_unwind(AssertUnwindSafe(|| {
         let serving = || previous.targets().iter().map(|target| (target.name.to_string(), is_free(&target.prices))).collect();
         let mut config = admit(mesh.iter(), || compile(cluster_id, mesh), serving)?;
         config.revision = index;
-        let state = RoutingState::build(config, Some(previous), metrics).map_err(|problems| Refusal {
+        let state = RoutingState::build(config, Some(previous), metrics).map_err(|problems| Rejection {
             more: problems.len().saturating_sub(1),
-            ..Refusal::new(Stage::Compile, problems.first().map(ToString::to_string).unwrap_or_default())
+            ..Rejection::new(Stage::Compile, problems.first().map(ToString::to_string).unwrap_or_default())
         })?;
         dry_run(&state.snapshot, state.models().len(), &state.config.defaults)?;
         Ok(state)
     }));
-    tried.unwrap_or_else(|panic| Err(Refusal::new(Stage::Panic, format!("compiling it panicked: {}", said(panic.as_ref())))))
+    tried.unwrap_or_else(|panic| Err(Rejection::new(Stage::Panic, format!("compiling it panicked: {}", said(panic.as_ref())))))
 }
 
 /// Compiles the resources of a revision. API keys are not part of the result.
@@ -130,10 +130,10 @@ pub fn check_resources(proposal: &Proposal) -> Result<(), Vec<Problem>> {
 fn check_revision(resources: &[Resource], config: MeshConfig, serving: &dyn Fn() -> Option<MeshConfig>) -> Result<(), Problem> {
     let serving = || serving().into_iter().flat_map(|config| config.endpoints).map(|one| (one.name, is_free(&one.prices))).collect();
     let checked = admit(resources.iter(), || Ok(config), serving).and_then(|config| {
-        let snapshot = routing_snapshot(&config).ok_or_else(|| Refusal::new(Stage::Compile, "its endpoints cannot be routed to"))?;
+        let snapshot = routing_snapshot(&config).ok_or_else(|| Rejection::new(Stage::Compile, "its endpoints cannot be routed to"))?;
         dry_run(&snapshot, config.models.len(), &config.defaults)
     });
-    checked.map_err(|Refusal { resource, reason, .. }| Problem {
+    checked.map_err(|Rejection { resource, reason, .. }| Problem {
         resource,
         path: String::new(),
         message: format!("edges would reject this configuration: {reason}"),
@@ -146,16 +146,16 @@ fn admit<'a>(
     resources: impl Iterator<Item = &'a Resource>,
     compile: impl FnOnce() -> Result<MeshConfig, Vec<Problem>>,
     serving: impl FnOnce() -> Vec<(String, bool)>,
-) -> Result<MeshConfig, Refusal> {
+) -> Result<MeshConfig, Rejection> {
     within_limits(resources)?;
     let config = compile().map_err(|problems| {
         let more = problems.len().saturating_sub(1);
         match problems.into_iter().next() {
             Some(mut first) => {
                 let resource = first.resource.take();
-                Refusal { stage: Stage::Compile, resource, reason: first.to_string(), more }
+                Rejection { stage: Stage::Compile, resource, reason: first.to_string(), more }
             }
-            None => Refusal::new(Stage::Compile, "it does not compile, and the compiler does not say why"),
+            None => Rejection::new(Stage::Compile, "it does not compile, and the compiler does not say why"),
         }
     })?;
     usable(&config)?;
@@ -169,7 +169,7 @@ fn said(panic: &(dyn std::any::Any + Send)) -> String {
     text.unwrap_or("no message").chars().take(PANIC_SHOWN).collect()
 }
 
-fn within_limits<'a>(resources: impl Iterator<Item = &'a Resource>) -> Result<(), Refusal> {
+fn within_limits<'a>(resources: impl Iterator<Item = &'a Resource>) -> Result<(), Rejection> {
     let mut total = 0;
     let mut counts = [0; MOST.len()];
     for resource in resources {
@@ -178,32 +178,32 @@ fn within_limits<'a>(resources: impl Iterator<Item = &'a Resource>) -> Result<()
         }
         total += resource.body.len();
         if resource.body.len() > LARGEST_BODY {
-            return Err(Refusal {
+            return Err(Rejection {
                 resource: resource.id.clone(),
-                ..Refusal::new(Stage::Limits, format!("its body has {} bytes; at most {LARGEST_BODY} are taken", resource.body.len()))
+                ..Rejection::new(Stage::Limits, format!("its body has {} bytes; at most {LARGEST_BODY} are taken", resource.body.len()))
             });
         }
     }
     if total > LARGEST_SET {
-        return Err(Refusal::new(Stage::Limits, format!("all resources together have {total} bytes; at most {LARGEST_SET} are taken")));
+        return Err(Rejection::new(Stage::Limits, format!("all resources together have {total} bytes; at most {LARGEST_SET} are taken")));
     }
     for ((kind, most), count) in MOST.into_iter().zip(counts) {
         if count > most {
-            return Err(Refusal::new(Stage::Limits, format!("{count} resources of kind `{kind}`; at most {most} are taken")));
+            return Err(Rejection::new(Stage::Limits, format!("{count} resources of kind `{kind}`; at most {most} are taken")));
         }
     }
     Ok(())
 }
 
 /// Refuses what compiles, but would fail every request that uses it.
-fn usable(config: &MeshConfig) -> Result<(), Refusal> {
-    let refuse = |kind: Kind, name: &str, reason: String| {
+fn usable(config: &MeshConfig) -> Result<(), Rejection> {
+    let reject = |kind: Kind, name: &str, reason: String| {
         let resource = Some(ResourceId { kind: kind.as_str().to_owned(), name: name.to_owned() });
-        Err(Refusal { resource, ..Refusal::new(Stage::Compile, reason) })
+        Err(Rejection { resource, ..Rejection::new(Stage::Compile, reason) })
     };
     for preset in &config.presets {
         if let Err(error) = tidegate_json::from_str::<serde_json::Map<String, serde_json::Value>>(&preset.fields) {
-            return refuse(Kind::Preset, &preset.slug, format!("its fields are not a JSON object: {error}"));
+            return reject(Kind::Preset, &preset.slug, format!("its fields are not a JSON object: {error}"));
         }
     }
     let defaults = &config.defaults;
@@ -211,10 +211,10 @@ fn usable(config: &MeshConfig) -> Result<(), Refusal> {
         && !config.providers.iter().any(|provider| provider.may_discover(model))
         && !config.models.iter().any(|known| known.slug == model || known.aliases.iter().any(|alias| alias == model))
     {
-        return refuse(Kind::Defaults, "mesh", format!("the default model `{model}` does not exist"));
+        return reject(Kind::Defaults, "mesh", format!("the default model `{model}` does not exist"));
     }
     if defaults.max_attempts == 0 || defaults.deadline.is_zero() {
-        return refuse(Kind::Defaults, "mesh", "requests get no attempt, or no time".to_owned());
+        return reject(Kind::Defaults, "mesh", "requests get no attempt, or no time".to_owned());
     }
     Ok(())
 }
@@ -222,7 +222,7 @@ fn usable(config: &MeshConfig) -> Result<(), Refusal> {
 /// Refuses what looks like a mistake: blank fields and emptied lists compile well, but no operator removes all endpoints, or makes most of them
 /// free, in one step while edges serve. Organisations and workspaces are not checked: the control plane keeps those that keys belong to, and only
 /// it knows which of them somebody wants to remove.
-fn still_a_mesh(serving: impl FnOnce() -> Vec<(String, bool)>, after: &MeshConfig) -> Result<(), Refusal> {
+fn still_a_mesh(serving: impl FnOnce() -> Vec<(String, bool)>, after: &MeshConfig) -> Result<(), Rejection> {
     let is_empty = after.endpoints.is_empty() && after.providers.iter().all(|provider| provider.server.is_none());
     let free: HashSet<&str> = after.endpoints.iter().filter(|one| is_free(&one.prices)).map(|one| one.name.as_str()).collect();
     if !is_empty && free.len() < FREE_AT_ONCE {
@@ -231,14 +231,14 @@ fn still_a_mesh(serving: impl FnOnce() -> Vec<(String, bool)>, after: &MeshConfi
     let before = serving();
     if is_empty && !before.is_empty() {
         let reason = "it leaves no endpoint at all, while edges serve with some: add another provider first, or drain this one";
-        return Err(Refusal::new(Stage::Limits, reason));
+        return Err(Rejection::new(Stage::Limits, reason));
     }
     let priced = || before.iter().filter(|(_, is_free)| !is_free);
     let now_free = priced().filter(|(name, _)| free.contains(name.as_str())).count();
     let priced = priced().count();
     if now_free >= FREE_AT_ONCE && now_free * 2 > priced {
         let reason = format!("{now_free} of {priced} endpoints that had a price would cost nothing");
-        return Err(Refusal::new(Stage::Limits, reason));
+        return Err(Rejection::new(Stage::Limits, reason));
     }
     Ok(())
 }
@@ -248,7 +248,7 @@ fn is_free(prices: &PriceTable) -> bool {
 }
 
 /// Routes made-up requests, one model after the other, with health as it is at a start.
-fn dry_run(snapshot: &Snapshot, models: usize, defaults: &Defaults) -> Result<(), Refusal> {
+fn dry_run(snapshot: &Snapshot, models: usize, defaults: &Defaults) -> Result<(), Rejection> {
     let models = u32::try_from(models).unwrap_or(u32::MAX);
     if models == 0 {
         return Ok(());
@@ -256,7 +256,7 @@ fn dry_run(snapshot: &Snapshot, models: usize, defaults: &Defaults) -> Result<()
     let health = Health::new(snapshot, None);
     let mut routed = 0_u32;
     let mut routable = 0_u32;
-    let mut refused = None;
+    let mut rejected = None;
     for number in 0..SYNTHETIC {
         let model = ModelIndex::new(number % models);
         if snapshot.endpoints_of(model).iter().all(|endpoint| snapshot.endpoint(*endpoint).drained) {
@@ -268,14 +268,14 @@ fn dry_run(snapshot: &Snapshot, models: usize, defaults: &Defaults) -> Result<()
         match Plan::new(snapshot, intent) {
             Ok(mut plan) => match plan.next(snapshot, &health, Timestamp(0)) {
                 Next::Attempt(_) => routed += 1,
-                Next::Exhausted(why) => refused = refused.or_else(|| Some(format!("{:?}", why.reason))),
+                Next::Exhausted(why) => rejected = rejected.or_else(|| Some(format!("{:?}", why.reason))),
             },
-            Err(why) => refused = refused.or_else(|| Some(format!("{:?}", why.code))),
+            Err(why) => rejected = rejected.or_else(|| Some(format!("{:?}", why.code))),
         }
     }
     if routable > 0 && routed == 0 {
-        let reason = refused.unwrap_or_default();
-        return Err(Refusal::new(Stage::DryRun, format!("none of {routable} made-up requests found an endpoint: {reason}")));
+        let reason = rejected.unwrap_or_default();
+        return Err(Rejection::new(Stage::DryRun, format!("none of {routable} made-up requests found an endpoint: {reason}")));
     }
     Ok(())
 }

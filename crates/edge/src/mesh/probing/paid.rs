@@ -239,7 +239,7 @@ async fn request(
         }
         Err((mut generation, error)) => {
             // Nobody reads the response; what counts is that the request is settled.
-            let _ = pipeline::refuse(&mut generation, &error);
+            let _ = pipeline::reject(&mut generation, &error);
             generation
         }
     };

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use tidegate_proto::v1::{CredentialOut, FieldRefusal, HealthReport, MissedMinute, ReportCell, ScopeEvidence};
+use tidegate_proto::v1::{CredentialOut, FieldRejection, HealthReport, MissedMinute, ReportCell, ScopeEvidence};
 use tidegate_routing::{EndpointId, EndpointIndex, News, Timestamp};
 
 use crate::active_config::state::RoutingState;
@@ -24,7 +24,7 @@ pub(super) struct Reports {
     /// Endpoints whose breaker was last reported to be open, and when. At most one per endpoint.
     reported_open: HashMap<EndpointId, Timestamp>,
     /// What this edge learnt of refused fields, for the next reports.
-    pub(super) refusals: Vec<FieldRefusal>,
+    pub(super) rejections: Vec<FieldRejection>,
     /// Whether every control node pools evidence. Otherwise the nodes of a region would disagree.
     pub(super) sends_evidence: bool,
     /// The report of quality that the next report takes along.
@@ -43,7 +43,7 @@ impl Reports {
             sent: None,
             hurried: None,
             reported_open: HashMap::new(),
-            refusals: Vec::new(),
+            rejections: Vec::new(),
             sends_evidence: false,
             quality: bytes::Bytes::new(),
             missed: Vec::new(),
@@ -80,7 +80,7 @@ impl Reports {
                     reason: out.reason.as_str().into(),
                 })
                 .collect(),
-            refusals: self.refusals.clone(),
+            rejections: self.rejections.clone(),
             quality: std::mem::take(&mut self.quality),
             missed: std::mem::take(&mut self.missed),
             evidence: evidence.iter().map(|report| ScopeEvidence::of(report, now)).collect(),

@@ -13,7 +13,7 @@ use crate::active_config::state::RoutingState;
 use crate::health::failure::AttemptDetails;
 use crate::pipeline::trace;
 use crate::records::finished::AttemptNote;
-use crate::spend::quota::{Refused, ReservationGuard};
+use crate::spend::quota::{Rejected, ReservationGuard};
 
 /// The attempt in progress.
 pub(super) struct Current {
@@ -86,7 +86,7 @@ impl Generation {
     ///
     /// # Errors
     /// The refusal; nothing may be sent then.
-    pub(crate) async fn reserve_attempt(&mut self) -> Result<(), Box<Refused>> {
+    pub(crate) async fn reserve_attempt(&mut self) -> Result<(), Box<Rejected>> {
         let (Some(current), Some(limits)) = (&mut self.current, self.admission.held.by_attempt()) else { return Ok(()) };
         let target = self.context.state.target(current.plan.endpoint);
         let model = self.context.state.model(self.context.state.endpoint(current.plan.endpoint).model());
@@ -96,9 +96,9 @@ impl Generation {
         let reserved = quotas.reserve_attempt(limits, &self.context.caller, place, number, &mut self.held_by_last).await;
         current.held = match reserved {
             Ok(held) => held,
-            Err(refused) => {
+            Err(rejected) => {
                 self.leave_experiment();
-                return Err(refused);
+                return Err(rejected);
             }
         };
         if let Some(reservation) = current.held.as_ref().and_then(|held| held.to_remember()) {

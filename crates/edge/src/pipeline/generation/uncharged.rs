@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use tidegate_admin::read::FailureCause;
 use tidegate_ledger::{Ending, Money, Usage};
-use tidegate_quota::{Bucket, Mode, RefusalKind};
+use tidegate_quota::{Bucket, Mode, RejectionKind};
 use tidegate_routing::Exclusion;
 use tidegate_wire::Facts;
 use tokio::sync::mpsc;
@@ -13,7 +13,7 @@ use super::Generation;
 use super::settle::Unrecorded;
 use crate::error::EdgeError;
 use crate::records::finished::End;
-use crate::spend::quota::Refused;
+use crate::spend::quota::Rejected;
 
 /// What ties the request of a line to its batch.
 pub(crate) struct Deferral {
@@ -44,8 +44,8 @@ impl Setback {
     pub(crate) fn of(error: &EdgeError) -> Self {
         let fault = error.plain_fault(false);
         match error {
-            EdgeError::Quota(refused) if let Some(over) = Self::of_budget(refused) => over,
-            EdgeError::Quota(refused) if !refused.refusal.too_big => Self::Busy,
+            EdgeError::Quota(rejected) if let Some(over) = Self::of_budget(rejected) => over,
+            EdgeError::Quota(rejected) if !rejected.rejection.too_big => Self::Busy,
             EdgeError::NoRoute { why, .. } if why.excluded.iter().any(|one| one.reason == Exclusion::Drained) => Self::Busy,
             EdgeError::Saturated { .. } | EdgeError::Policy { reason: "draining", .. } => Self::Busy,
             _ if fault.status == 429 && fault.has_retry_after() => Self::Busy,
@@ -56,9 +56,10 @@ impl Setback {
     }
 
     /// `None` if the limit is no budget, or if only this edge's part of it is used up.
-    pub(crate) fn of_budget(refused: &Refused) -> Option<Self> {
-        let is_of_money = refused.refusal.kind == RefusalKind::Funds && (refused.refusal.too_big || refused.refusal.mode != Mode::Local);
-        Some(Self::OverBudget(refused.refusal.bucket.clone().filter(|_| is_of_money)?, refused.wanted))
+    pub(crate) fn of_budget(rejected: &Rejected) -> Option<Self> {
+        let is_of_money =
+            rejected.rejection.kind == RejectionKind::Funds && (rejected.rejection.too_big || rejected.rejection.mode != Mode::Local);
+        Some(Self::OverBudget(rejected.rejection.bucket.clone().filter(|_| is_of_money)?, rejected.wanted))
     }
 }
 /// A completed generation whose record is not written yet. Dropping it records a request that cost nothing.

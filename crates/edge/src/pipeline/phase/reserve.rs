@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use tidegate_quota::{ForModel, RefusalKind};
+use tidegate_quota::{ForModel, RejectionKind};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::Task;
 
 use super::ModelRequest;
 use crate::error::EdgeError;
-use crate::spend::quota::{self, Demand, Refused, ReservationGuard};
+use crate::spend::quota::{self, Demand, Rejected, ReservationGuard};
 
 /// Rejects a request that a limit has no room for. Waits only if the quota store has to be asked.
 pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<ReservationGuard, EdgeError> {
     let reserved = request.worker.shared.quotas.reserve(&demand(request, 0)).await;
     let held = match reserved {
         Ok(held) => held,
-        Err(refused) => Box::pin(with_other_models(request, refused)).await?,
+        Err(rejected) => Box::pin(with_other_models(request, rejected)).await?,
     };
     let reservation = held.reservation().filter(|_| request.hints.limit_headers);
     request.limit_headers = reservation.map(|reservation| Box::new(quota::headers(reservation, request.arrived.created_ms)));
@@ -37,22 +37,22 @@ pub(super) fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a>
 
 /// A limit of some models removes these from the request's choice, and adds its fallback. A budget removes the paid fallbacks of a free model.
 /// Any other limit rejects the request.
-async fn with_other_models(request: &mut ModelRequest<'_>, mut refused: Box<Refused>) -> Result<ReservationGuard, Box<Refused>> {
+async fn with_other_models(request: &mut ModelRequest<'_>, mut rejected: Box<Rejected>) -> Result<ReservationGuard, Box<Rejected>> {
     let state = Arc::clone(&request.state);
     let mut full = Vec::new();
     let asked = &state.model(request.models[0]).slug;
     let is_free = |model: &ModelIndex| state.model(*model).ceiling.free;
-    if refused.refusal.kind == RefusalKind::Funds && is_free(&request.models[0]) && !request.models.iter().all(is_free) {
+    if rejected.rejection.kind == RejectionKind::Funds && is_free(&request.models[0]) && !request.models.iter().all(is_free) {
         request.models.retain(|model| is_free(model));
         request.note(format!("a budget has no room for the paid fallbacks of {asked}"));
         match request.worker.shared.quotas.reserve(&demand(request, MAX_ROUNDS + 1)).await {
             Ok(held) => return Ok(held),
-            Err(again) => refused = again,
+            Err(again) => rejected = again,
         }
     }
     for round in 1..=MAX_ROUNDS {
-        let bucket = refused.refusal.bucket.clone().filter(|bucket| bucket.limit.model.is_some());
-        let Some(bucket) = bucket.filter(|_| refused.refusal.kind != RefusalKind::Unavailable) else { break };
+        let bucket = rejected.rejection.bucket.clone().filter(|bucket| bucket.limit.model.is_some());
+        let Some(bucket) = bucket.filter(|_| rejected.rejection.kind != RejectionKind::Unavailable) else { break };
         let fallback = bucket.limit.fallback.as_deref().and_then(|slug| state.snapshot.model(slug)).filter(|model| {
             let is_usable = request.call.api().task() == Task::Converse && state.model(*model).serves(Task::Converse);
             is_usable && request.policy.can_reach(&state, *model) && !request.models.contains(model)
@@ -71,10 +71,10 @@ async fn with_other_models(request: &mut ModelRequest<'_>, mut refused: Box<Refu
                 request.filter().header("x-tidegate-fallback", &format!("limit={}; from={asked}; to={next}", limit.dimension));
                 return Ok(held);
             }
-            Err(again) => refused = again,
+            Err(again) => rejected = again,
         }
     }
-    Err(refused)
+    Err(rejected)
 }
 
 /// Each round may be a call to the quota store.

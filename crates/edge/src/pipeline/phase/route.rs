@@ -74,19 +74,19 @@ fn intent(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
 fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
     let ModelRequest { state, call, models, variant_sort, .. } = request;
     let defaults = &state.config.defaults;
-    let mut refusing = refusing(request);
+    let mut rejecting = rejecting(request);
     if defaults.refuse_unpriced {
-        refusing.extend(unpriced(request)?);
+        rejecting.extend(unpriced(request)?);
     }
     if !request.policy.vendor_names.is_empty() {
-        refusing.extend(without_vendor_name(request));
+        rejecting.extend(without_vendor_name(request));
     }
     if let Some(guardrail) = &request.policy.bedrock_guardrail {
-        refusing.insert_many(0, without_guardrail(request, guardrail)?);
+        rejecting.insert_many(0, without_guardrail(request, guardrail)?);
     }
     let mut only_nearly = RequiredFeatures::of(call).map(|asked| only_nearly(state, models, asked)).unwrap_or_default();
     if let Some(converse) = call.converse() {
-        prefer_converse(request, converse, &mut refusing, &mut only_nearly)?;
+        prefer_converse(request, converse, &mut rejecting, &mut only_nearly)?;
     }
     Ok(Intent {
         models: models.clone(),
@@ -94,7 +94,7 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         preferences: Arc::clone(request.policy.preferences()),
         needs: needs_of(call),
         only_nearly,
-        refusing,
+        rejecting,
         poor: Vec::new(),
         last_resort: Vec::new(),
         lowers_output: false,
@@ -162,7 +162,7 @@ fn unpriced(request: &ModelRequest<'_>) -> Result<Vec<(EndpointIndex, &'static s
 fn prefer_converse(
     request: &ModelRequest<'_>,
     converse: &ConverseRequest,
-    refusing: &mut SmallVec<[(EndpointIndex, &'static str); 1]>,
+    rejecting: &mut SmallVec<[(EndpointIndex, &'static str); 1]>,
     only_nearly: &mut SmallVec<[EndpointIndex; 4]>,
 ) -> Result<(), EdgeError> {
     let ModelRequest { state, call, models, .. } = request;
@@ -172,7 +172,7 @@ fn prefer_converse(
     only_nearly.retain(|endpoint| !relaying.contains(endpoint));
     match converse.needs_converse() {
         Some(error) if relaying.is_empty() => return Err(error.clone().into()),
-        Some(_) => refusing.extend(others.into_iter().map(|endpoint| (endpoint, "messages"))),
+        Some(_) => rejecting.extend(others.into_iter().map(|endpoint| (endpoint, "messages"))),
         None if converse.loses_elsewhere() => *only_nearly = others.into(),
         None => {}
     }
@@ -255,7 +255,7 @@ fn only_nearly(state: &RoutingState, models: &[ModelIndex], asked: RequiredFeatu
 }
 
 /// The endpoints that are known to refuse a field of the call which cannot be dropped.
-fn refusing(request: &ModelRequest<'_>) -> SmallVec<[(EndpointIndex, &'static str); 1]> {
+fn rejecting(request: &ModelRequest<'_>) -> SmallVec<[(EndpointIndex, &'static str); 1]> {
     let ModelRequest { worker, state, call, models, .. } = request;
     let shared = &worker.shared;
     if shared.learned_quirks.is_empty() {
@@ -269,7 +269,7 @@ fn refusing(request: &ModelRequest<'_>) -> SmallVec<[(EndpointIndex, &'static st
 fn no_route(request: &ModelRequest<'_>, why: NoRoute) -> EdgeError {
     let ModelRequest { state, arrived, hints, models, .. } = request;
     let requested = request.requested.as_deref().unwrap_or(&state.model(models[0]).slug);
-    let metadata = hints.metadata_field.map(|field| (field, explain::refused(state, requested, &why, &arrived.region)));
+    let metadata = hints.metadata_field.map(|field| (field, explain::rejected(state, requested, &why, &arrived.region)));
     EdgeError::NoRoute { why: Box::new(why), models: slugs(state, models), metadata }
 }
 

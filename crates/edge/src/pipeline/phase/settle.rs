@@ -66,7 +66,7 @@ pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) ->
                 // The provider has responded, so this does not count against its health.
                 generation.end_attempt(AttemptEnd::Success, details);
                 generation.write_off("unfinished", completion.facts());
-                return refuse(&mut generation, &EdgeError::unfinished(reason));
+                return reject(&mut generation, &EdgeError::unfinished(reason));
             }
             let changed = generation.changed();
             let text_type = completion.text_type();
@@ -85,9 +85,9 @@ pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) ->
         Ok(Committed { mut generation, response: UpstreamResponse::Stream(_) }) => {
             // The caller asked for a complete response; the provider's stream is dropped unused.
             generation.end_attempt(AttemptEnd::Malformed, AttemptDetails::default());
-            refuse(&mut generation, &EdgeError::Attempts(Box::new(FailedAttempts::new())))
+            reject(&mut generation, &EdgeError::Attempts(Box::new(FailedAttempts::new())))
         }
-        Err((mut generation, error)) => refuse(&mut generation, &error),
+        Err((mut generation, error)) => reject(&mut generation, &error),
     }
 }
 
@@ -111,7 +111,7 @@ pub(crate) fn from_cache(request: ModelRequest<'_>, granted: Granted, hit: Hit) 
 }
 
 /// Ends the generation with this error, which becomes the response.
-pub(crate) fn refuse(generation: &mut Generation, error: &EdgeError) -> Reply {
+pub(crate) fn reject(generation: &mut Generation, error: &EdgeError) -> Reply {
     let fault = explain::fault(error, generation);
     generation.count_failure(error, &fault);
     generation.report_failure(error);

@@ -115,7 +115,7 @@ impl Batches {
         let place = lane.has_room(self.most).then(|| (lane.fetched, lane.batch.begun.len()));
         // Dropped after the lock is released, like the beginnings that the writer gave back: hardly more of them come back than begin, so that
         // two at a time are enough.
-        let refused = match place {
+        let rejected = match place {
             Some(_) => {
                 lane.batch.begun.push(Some(OpenRequest { opening, holding: Vec::new() }));
                 None
@@ -124,7 +124,7 @@ impl Batches {
         };
         let returned = (lane.batch.returned.pop(), lane.batch.returned.pop());
         drop(lane);
-        drop((refused, returned));
+        drop((rejected, returned));
         self.wake_if(wake);
         Ticket { lane: number, key, place }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidegate_quota::{ForModel, LimitSet, ReserveRequest, Selection};
 use ulid::Ulid;
 
-use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Refused, ReservationGuard};
+use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Rejected, ReservationGuard};
 use crate::active_config::auth::Caller;
 
 /// What each attempt needs for its reservation, when the caller of the request has such limits.
@@ -42,7 +42,7 @@ impl Quotas {
         (model, provider): (ForModel<'_>, &str),
         number: u8,
         last: &mut Option<Box<ReservationGuard>>,
-    ) -> Result<Option<Box<ReservationGuard>>, Box<Refused>> {
+    ) -> Result<Option<Box<ReservationGuard>>, Box<Rejected>> {
         let asked = ForModel { slug: &of.asked, is_free: of.is_free };
         let selection = of.limits.select_attempt(asked, model, provider);
         if selection.is_empty() {
@@ -60,7 +60,7 @@ impl Quotas {
         of: &ByAttempt,
         caller: &Caller,
         number: u8,
-    ) -> Result<ReservationGuard, Box<Refused>> {
+    ) -> Result<ReservationGuard, Box<Rejected>> {
         let selection = of.limits.select_spend(ForModel { slug: &of.asked, is_free: of.is_free }, None);
         if selection.is_empty() {
             return Ok(ReservationGuard::nothing(self));
@@ -74,7 +74,7 @@ impl Quotas {
         caller: &Caller,
         selection: Selection,
         number: u8,
-    ) -> Result<ReservationGuard, Box<Refused>> {
+    ) -> Result<ReservationGuard, Box<Rejected>> {
         let limits = &of.limits;
         let lifetime = of.lifetime;
         let usual = of.estimate.usage(OutputLength::Usual);

@@ -6,7 +6,7 @@ use http::{HeaderName, HeaderValue};
 use smallvec::SmallVec;
 use tidegate_identity::PersonId;
 use tidegate_ledger::UnixMillis;
-use tidegate_quota::{Dimension, Funding, Limit, LimitSet, Mode, Refusal, RefusalKind, Reservation, Scope, TokenKind, Window};
+use tidegate_quota::{Dimension, Funding, Limit, LimitSet, Mode, Rejection, RejectionKind, Reservation, Scope, TokenKind, Window};
 
 use crate::active_config::auth::Caller;
 
@@ -26,8 +26,8 @@ pub(crate) struct Explanation {
 }
 
 /// What a refusal says.
-pub(crate) fn explain(refusal: &Refusal) -> Explanation {
-    let Some(bucket) = &refusal.bucket else {
+pub(crate) fn explain(rejection: &Rejection) -> Explanation {
+    let Some(bucket) = &rejection.bucket else {
         return Explanation {
             message: "The use of this key cannot be counted at the moment, and its limits forbid to go on without.".to_owned(),
             reason: "store_unavailable",
@@ -52,8 +52,8 @@ pub(crate) fn explain(refusal: &Refusal) -> Explanation {
     if limit.per_user {
         what.push_str(" per user");
     }
-    match refusal.kind {
-        RefusalKind::Unavailable => Explanation {
+    match rejection.kind {
+        RejectionKind::Unavailable => Explanation {
             message: match limit.dimension {
                 Dimension::Spend(_) => format!("{whose} has {what} of {amount}, and what is left of it is not known at the moment."),
                 _ => format!("{whose} is limited to {amount} {what}, and what is left of them is not known at the moment."),
@@ -62,13 +62,13 @@ pub(crate) fn explain(refusal: &Refusal) -> Explanation {
             limit_source: "quota_store",
             remedy: "Try again shortly.",
         },
-        RefusalKind::Funds if refusal.too_big => Explanation {
+        RejectionKind::Funds if rejection.too_big => Explanation {
             message: format!("{whose} has {what} of {amount}, and this request alone may cost more than that."),
             reason: "weight_exceeds_budget",
             limit_source: source(limit),
             remedy: "Set a smaller `max_tokens`, shorten the prompt, or name a cheaper model.",
         },
-        RefusalKind::Funds if refusal.mode == Mode::Local => Explanation {
+        RejectionKind::Funds if rejection.mode == Mode::Local => Explanation {
             message: format!(
                 "{whose} has {what} of {amount}. How much of it is left is not known at the moment, and the part that may be spent meanwhile does not cover this request."
             ),
@@ -76,24 +76,24 @@ pub(crate) fn explain(refusal: &Refusal) -> Explanation {
             limit_source: source(limit),
             remedy: "Try again shortly: the rest of the budget can be spent when the quota store responds again.",
         },
-        RefusalKind::Funds => Explanation {
+        RejectionKind::Funds => Explanation {
             message: format!("{whose} has {what} of {amount}, and what is left of it does not cover this request."),
-            reason: if refusal.remaining > 0 { "in_flight_budget_exhausted" } else { "budget_exhausted" },
+            reason: if rejection.remaining > 0 { "in_flight_budget_exhausted" } else { "budget_exhausted" },
             limit_source: source(limit),
             remedy: match limit.funding {
-                _ if refusal.remaining > 0 => "Set a smaller `max_tokens`, or try again when other requests have ended.",
+                _ if rejection.remaining > 0 => "Set a smaller `max_tokens`, or try again when other requests have ended.",
                 Funding::Prepaid => "Add credits.",
-                Funding::Postpaid if refusal.retry_after.is_some() => "Wait for the next period, or ask an administrator to raise it.",
+                Funding::Postpaid if rejection.retry_after.is_some() => "Wait for the next period, or ask an administrator to raise it.",
                 Funding::Postpaid => "Ask an administrator to raise it.",
             },
         },
-        RefusalKind::Rate if refusal.too_big => Explanation {
+        RejectionKind::Rate if rejection.too_big => Explanation {
             message: format!("{whose} is limited to {amount} {what}, which lets nothing in."),
             reason: "weight_exceeds_limit",
             limit_source: source(limit),
             remedy: "Ask an administrator to raise it.",
         },
-        RefusalKind::Rate if refusal.mode == Mode::Local => Explanation {
+        RejectionKind::Rate if rejection.mode == Mode::Local => Explanation {
             message: format!(
                 "{whose} is limited to {amount} {what}. They cannot be counted together at the moment, and the part of this edge is used up."
             ),
@@ -101,7 +101,7 @@ pub(crate) fn explain(refusal: &Refusal) -> Explanation {
             limit_source: source(limit),
             remedy: "Wait as `Retry-After` says.",
         },
-        RefusalKind::Rate => Explanation {
+        RejectionKind::Rate => Explanation {
             message: format!("{whose} is limited to {amount} {what}, and has reached that."),
             reason: "rate_limit_exceeded",
             limit_source: source(limit),
@@ -196,14 +196,14 @@ pub(crate) fn headers(reservation: &Reservation, now_ms: u64) -> LimitHeaders {
 }
 
 /// Headers of a refusal: the limit that refused.
-pub(crate) fn refusal_headers(refusal: &Refusal, now_ms: u64) -> LimitHeaders {
+pub(crate) fn rejection_headers(rejection: &Rejection, now_ms: u64) -> LimitHeaders {
     let mut headers = LimitHeaders::new();
-    if let Some(bucket) = &refusal.bucket
-        && refusal.kind != RefusalKind::Unavailable
+    if let Some(bucket) = &rejection.bucket
+        && rejection.kind != RejectionKind::Unavailable
         && let Some(kind) = kind_of(bucket.limit.dimension)
     {
-        let remaining = u64::try_from(refusal.remaining).unwrap_or(0);
-        kind.push(&mut headers, bucket.limit.amount, remaining, refusal.retry_after.unwrap_or_default(), now_ms);
+        let remaining = u64::try_from(rejection.remaining).unwrap_or(0);
+        kind.push(&mut headers, bucket.limit.amount, remaining, rejection.retry_after.unwrap_or_default(), now_ms);
     }
     headers
 }

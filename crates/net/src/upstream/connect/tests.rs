@@ -153,7 +153,7 @@ async fn silent_addresses_do_not_hide_one_that_accepts() {
 
 /// Only the decision is tested: nothing connects.
 #[test]
-fn a_metadata_service_is_refused_even_where_private_addresses_are_allowed() {
+fn a_metadata_service_is_rejected_even_where_private_addresses_are_allowed() {
     let mut config = provider("http://llm.test/v1");
     config.allow_private_addresses = true;
     let origin = Origin::of(&config, None).unwrap();

@@ -53,7 +53,7 @@ impl Provider {
     }
 
     /// With a `refusal`, the first connection serves nothing.
-    async fn beginning_with(mut refusal: Option<&'static [u8]>, streams: u32) -> Self {
+    async fn beginning_with(mut rejection: Option<&'static [u8]>, streams: u32) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let config = ProviderConfig {
             info: ProviderInfo::new("p", "P", format!("http://{}", listener.local_addr().unwrap()), Dialect::OpenaiChat),
@@ -74,8 +74,8 @@ impl Provider {
         tasks.clone().spawn("provider", async move {
             while let Ok((socket, _)) = listener.accept().await {
                 accepted.fetch_add(1, Ordering::Relaxed);
-                if let Some(frame) = refusal.take() {
-                    tasks.spawn("refusing", refuse(socket, frame));
+                if let Some(frame) = rejection.take() {
+                    tasks.spawn("refusing", reject(socket, frame));
                     continue;
                 }
                 let retire = Arc::clone(&retire);
@@ -204,7 +204,7 @@ async fn after_a_failed_attempt_one_new_connection_is_opened() {
 }
 
 #[tokio::test]
-async fn a_request_that_the_provider_refuses_unread_is_sent_again() {
+async fn a_request_that_the_provider_rejects_unread_is_sent_again() {
     /// The frame with which the first connection responds to stream 1: a GOAWAY that names stream 0, or a reset with `REFUSED_STREAM`.
     const FRAMES: [&[u8]; 2] = [&[0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0], &[0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, 7]];
     for frame in FRAMES {
@@ -215,7 +215,7 @@ async fn a_request_that_the_provider_refuses_unread_is_sent_again() {
 }
 
 /// Sends `frame` once the first request has arrived, and keeps the connection open.
-async fn refuse(mut socket: TcpStream, frame: &[u8]) {
+async fn reject(mut socket: TcpStream, frame: &[u8]) {
     const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
     const HEADERS: u8 = 1;
     socket.write_all(&SETTINGS).await.unwrap();

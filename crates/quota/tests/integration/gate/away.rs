@@ -27,14 +27,16 @@ async fn without_the_store_each_edge_keeps_its_part_and_tells_later() {
                     assert_eq!(reservation.mode, Mode::Local);
                     held.push(reservation);
                 }
-                Decision::Refused(refusal) => assert_eq!(refusal.mode, Mode::Local),
+                Decision::Rejected(rejection) => assert_eq!(rejection.mode, Mode::Local),
             }
             pause(50).await;
         }
         // A third of the burst of thirty, then one per second.
         assert!((68..=71).contains(&held.len()), "{}", held.len());
-        let Decision::Refused(refusal) = bench.gate.reserve(&bench.request(&limits, usage(100_001))).await else { panic!("more than 5 %") };
-        assert_eq!(refusal.mode, Mode::Local);
+        let Decision::Rejected(rejection) = bench.gate.reserve(&bench.request(&limits, usage(100_001))).await else {
+            panic!("more than 5 %")
+        };
+        assert_eq!(rejection.mode, Mode::Local);
         bench.remote.away.store(false, Ordering::SeqCst);
         let count = held.len() as u64;
         for reservation in held {
@@ -66,14 +68,14 @@ async fn each_outage_outruns_a_budget_by_a_twentieth_and_all_together_by_no_more
         let outage = async |limits: &Arc<LimitSet>| {
             bench.remote.away.store(true, Ordering::SeqCst);
             let mut served = 0;
-            let refusal = loop {
+            let rejection = loop {
                 match bench.gate.reserve(&bench.request(limits, usage(100))).await {
                     Decision::Allowed(reservation) => bench.gate.settle(reservation, &usage(100)),
-                    Decision::Refused(refusal) => break refusal,
+                    Decision::Rejected(rejection) => break rejection,
                 }
                 served += 1;
             };
-            assert_eq!((refusal.mode, refusal.kind.status(), refusal.retry_after), (Mode::Local, 402, Some(Duration::from_secs(2))));
+            assert_eq!((rejection.mode, rejection.kind.status(), rejection.retry_after), (Mode::Local, 402, Some(Duration::from_secs(2))));
             served
         };
         let back = async || {
@@ -93,8 +95,8 @@ async fn each_outage_outruns_a_budget_by_a_twentieth_and_all_together_by_no_more
         bench.gate.reset_local_spend();
         // The budget is lowered to what is spent, so that the store refuses.
         let near = budget(40_000);
-        let Decision::Refused(refusal) = bench.gate.reserve(&bench.request(&near, usage(100))).await else { panic!("50,000 are spent") };
-        assert_eq!((refusal.mode, refusal.remaining), (Mode::Exact, -10_000));
+        let Decision::Rejected(rejection) = bench.gate.reserve(&bench.request(&near, usage(100))).await else { panic!("50,000 are spent") };
+        assert_eq!((rejection.mode, rejection.remaining), (Mode::Exact, -10_000));
         assert_eq!(outage(&near).await, 0, "it is outrun by more than a twentieth already");
     })
     .await;
@@ -149,19 +151,19 @@ async fn credits_are_spent_from_what_was_purchased_and_then_not_at_all() {
         }
         bench.remote.away.store(true, Ordering::SeqCst);
         let mut reserved = 0;
-        let refusal = loop {
+        let rejection = loop {
             match bench.gate.reserve(&bench.request(&limits, usage(100))).await {
                 Decision::Allowed(reservation) => {
                     assert_eq!(reservation.mode, Mode::Slice);
                     reserved += 1;
                     bench.gate.settle(reservation, &usage(100));
                 }
-                Decision::Refused(refusal) => break refusal,
+                Decision::Rejected(rejection) => break rejection,
             }
             pause(1).await;
         };
         assert!(reserved > 50, "{reserved} requests from the slice");
-        assert_eq!(refusal.kind.status(), 503);
+        assert_eq!(rejection.kind.status(), 503);
         bench.remote.away.store(false, Ordering::SeqCst);
         pause(6_000).await;
         assert_eq!(bench.used(&limits).await, [(600 + reserved) * 100]);
@@ -170,7 +172,7 @@ async fn credits_are_spent_from_what_was_purchased_and_then_not_at_all() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_was_refused_alone_is_not_asked_again_when_its_share_grows() {
+async fn a_request_that_was_rejected_alone_is_not_asked_again_when_its_share_grows() {
     use tidegate_quota::{Assign, ShareReporter, Shares, monotonic};
     bench(async |bench| {
         let shares = Arc::new(Shares::default());
@@ -235,7 +237,7 @@ async fn a_key_at_half_its_rate_is_served_as_soon_as_the_store_is_back() {
             bench.remote.away.store(request < 80, Ordering::SeqCst);
             match bench.gate.reserve(&bench.request(&limits, usage(100))).await {
                 Decision::Allowed(reservation) => bench.gate.settle(reservation, &usage(100)),
-                Decision::Refused(refusal) => panic!("request {request}: {refusal:?}"),
+                Decision::Rejected(rejection) => panic!("request {request}: {rejection:?}"),
             }
             pause(2_000).await;
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use prometheus::Registry;
 use tidegate_quota::{
-    Clock, Decision, Dimension, ForModel, Funding, Gate, GateOptions, Limit, LimitSet, MemoryStore, QuotaStore, RefusalKind,
+    Clock, Decision, Dimension, ForModel, Funding, Gate, GateOptions, Limit, LimitSet, MemoryStore, QuotaStore, RejectionKind,
     ReserveRequest, Scope, StoreDown, Subject, TokenKind, Usage, Window,
 };
 use ulid::Ulid;
@@ -13,19 +13,19 @@ use ulid::Ulid;
 use super::{bench, pause, set, set_with, usage};
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_rate_is_remembered_until_it_may_pass() {
+async fn a_rejected_rate_is_remembered_until_it_may_pass() {
     bench(async |bench| {
         let limits = set(&[Limit::new(Scope::Key, Dimension::TokensPerMinute(TokenKind::Input), 60_000)]);
         let tokens = |input_tokens| Usage { input_tokens, ..usage(0) };
         let Decision::Allowed(_) = bench.gate.reserve(&bench.request(&limits, tokens(60_000))).await else { panic!("the burst") };
-        let Decision::Refused(first) = bench.gate.reserve(&bench.request(&limits, tokens(1_000))).await else { panic!("empty") };
+        let Decision::Rejected(first) = bench.gate.reserve(&bench.request(&limits, tokens(1_000))).await else { panic!("empty") };
         assert!(first.retry_after.unwrap() > Duration::from_millis(990));
         let calls = bench.calls();
         for _ in 0..50 {
-            let Some(Decision::Refused(again)) = bench.gate.reserve_now(&bench.request(&limits, tokens(1_000))) else {
+            let Some(Decision::Rejected(again)) = bench.gate.reserve_now(&bench.request(&limits, tokens(1_000))) else {
                 panic!("forgotten")
             };
-            assert_eq!(again.kind, RefusalKind::Rate);
+            assert_eq!(again.kind, RejectionKind::Rate);
             assert!(again.retry_after.unwrap() <= first.retry_after.unwrap());
         }
         assert_eq!(bench.calls(), calls, "the store was not asked");
@@ -56,7 +56,7 @@ async fn long_requests_keep_their_slots() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shadow_limits_count_and_warn_but_never_refuse() {
+async fn shadow_limits_count_and_warn_but_never_reject() {
     bench(async |bench| {
         let shadow = Limit { shadow: true, ..Limit::new(Scope::Key, Dimension::Spend(Window::Day), 150) };
         let warns = Limit { warn_at: Some(80), ..Limit::new(Scope::Organisation, Dimension::Spend(Window::Day), 500) };
@@ -90,13 +90,13 @@ async fn a_rate_warns_when_little_of_what_can_be_had_at_once_is_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_remembered_refusal_says_how_long_it_takes_and_not_how_long_it_is_remembered() {
+async fn a_remembered_rejection_says_how_long_it_takes_and_not_how_long_it_is_remembered() {
     bench(async |bench| {
         let limits = set(&[Limit::new(Scope::Key, Dimension::RequestsPerMinute, 1)]);
         assert!(matches!(bench.gate.reserve(&bench.request(&limits, usage(0))).await, Decision::Allowed(_)));
-        let Decision::Refused(_) = bench.gate.reserve(&bench.request(&limits, usage(0))).await else { panic!("one a minute") };
+        let Decision::Rejected(_) = bench.gate.reserve(&bench.request(&limits, usage(0))).await else { panic!("one a minute") };
         pause(1_000).await;
-        let Some(Decision::Refused(again)) = bench.gate.reserve_now(&bench.request(&limits, usage(0))) else { panic!("forgotten") };
+        let Some(Decision::Rejected(again)) = bench.gate.reserve_now(&bench.request(&limits, usage(0))) else { panic!("forgotten") };
         assert!(again.retry_after.unwrap() > Duration::from_secs(58), "{again:?}");
     })
     .await;
@@ -163,7 +163,7 @@ fn the_worst_case_of_each_limit_is_told_in_numbers() {
 }
 
 #[test]
-fn limits_that_cannot_be_counted_are_refused_with_a_reason() {
+fn limits_that_cannot_be_counted_are_rejected_with_a_reason() {
     let subject = || Subject { organisation: "a{}:b".into(), workspace: None, key: "k".into() };
     let rate = Limit::new(Scope::Key, Dimension::RequestsPerMinute, 10);
     for (limits, reason) in [

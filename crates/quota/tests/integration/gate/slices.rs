@@ -33,7 +33,7 @@ async fn a_hot_key_is_paid_from_slices_and_settled_to_the_last_micro_dollar() {
                     sliced += u64::from(reservation.mode == Mode::Slice);
                     running.push_back((reservation, number % 1_700));
                 }
-                Decision::Refused(refusal) => panic!("{number}: {refusal:?}"),
+                Decision::Rejected(rejection) => panic!("{number}: {rejection:?}"),
             }
             if running.len() > 50 {
                 let (reservation, used) = running.pop_front().unwrap();
@@ -107,7 +107,7 @@ async fn a_hot_key_mostly_waits_for_nobody_and_for_one_call_at_most() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn four_edges_refuse_next_to_nothing_while_a_twentieth_of_the_limit_is_left() {
+async fn four_edges_reject_next_to_nothing_while_a_twentieth_of_the_limit_is_left() {
     let clock = Arc::new(Virtual { start: NOON, began: Instant::now() });
     let remote = Remote::new(clock.clone());
     let (stop, stopped) = tokio::sync::watch::channel(false);
@@ -126,7 +126,7 @@ async fn four_edges_refuse_next_to_nothing_while_a_twentieth_of_the_limit_is_lef
         edges.push(async move {
             let mut random = fastrand::Rng::with_seed(edge);
             let mut asked = 0_u32;
-            let mut refused = 0_u32;
+            let mut rejected = 0_u32;
             let began = Instant::now();
             // A quarter of 95 requests a second each, by chance earlier or later.
             while began.elapsed() < Duration::from_secs(60) {
@@ -140,11 +140,11 @@ async fn four_edges_refuse_next_to_nothing_while_a_twentieth_of_the_limit_is_lef
                 asked += 1;
                 match gate.reserve(&request).await {
                     Decision::Allowed(reservation) => gate.settle(reservation, &usage(100)),
-                    Decision::Refused(_) => refused += 1,
+                    Decision::Rejected(_) => rejected += 1,
                 }
                 pause(random.u64(20..66)).await;
             }
-            (asked, refused)
+            (asked, rejected)
         });
     }
     let edges = async {
@@ -154,10 +154,10 @@ async fn four_edges_refuse_next_to_nothing_while_a_twentieth_of_the_limit_is_lef
     };
     let (counts, _) = tokio::join!(edges, futures_util::future::join_all(workers));
     let asked: u32 = counts.iter().map(|(asked, _)| asked).sum();
-    let refused: u32 = counts.iter().map(|(_, refused)| refused).sum();
-    println!("{refused} of {asked} were refused");
+    let rejected: u32 = counts.iter().map(|(_, rejected)| rejected).sum();
+    println!("{rejected} of {asked} were refused");
     assert!((5_500..5_720).contains(&asked), "{asked} in a minute are not 95 %");
-    assert!(refused * 20 <= asked, "{refused} of {asked} were refused though the limit had room");
+    assert!(rejected * 20 <= asked, "{rejected} of {asked} were refused though the limit had room");
 }
 
 /// Organisations share one slot of a cluster, so that one server counts all of their keys: what a large one asks of it.
@@ -267,7 +267,7 @@ async fn a_cold_key_asks_once_per_request() {
                     assert_eq!(reservation.mode, Mode::Exact);
                     bench.gate.settle(reservation, &usage(0));
                 }
-                Decision::Refused(refusal) => panic!("{refusal:?}"),
+                Decision::Rejected(rejection) => panic!("{rejection:?}"),
             }
             pause(400).await;
         }

@@ -11,7 +11,7 @@ use super::MtlsOptions;
 use crate::mesh::aging::Aging;
 use crate::mesh::identity::Identity;
 use crate::mesh::plain;
-use crate::mesh::refusal::{MeshMetrics, Reason, Refusal, Side};
+use crate::mesh::rejection::{MeshMetrics, Reason, Rejection, Side};
 use crate::mesh::verdict;
 use crate::mesh::verify::{PeerVerifier, name_of};
 use crate::mesh::{BoxFuture, Dial, DialError, Expect, Io};
@@ -35,7 +35,7 @@ impl MtlsDialer {
         let stream = plain::connect(address).await?;
         let mut stream = self.handshake(address, stream).await?;
         if stream.get_ref().1.alpn_protocol() != Some(verdict::ALPN_MESH) {
-            self.metrics.refused(Side::Dial, Reason::Protocol);
+            self.metrics.rejected(Side::Dial, Reason::Protocol);
             return Err(DialError::Tls {
                 address: address.to_owned(),
                 reason: "it does not speak the mesh's protocol on this address".to_owned(),
@@ -44,11 +44,11 @@ impl MtlsDialer {
         // The server speaks first: what it refused in the handshake itself arrives here too, as an alert.
         let admitted = verdict::read(&mut stream).await;
         let (judged, found) = self.judge(&stream, &expect);
-        if let Err(refusal) = judged {
-            self.metrics.refused(Side::Dial, refusal.reason);
+        if let Err(rejection) = judged {
+            self.metrics.rejected(Side::Dial, rejection.reason);
             let reason = match &admitted {
-                Ok(Err(theirs)) => format!("{}; it refused us too: {theirs}", refusal.text),
-                _ => refusal.text,
+                Ok(Err(theirs)) => format!("{}; it refused us too: {theirs}", rejection.text),
+                _ => rejection.text,
             };
             if let Ok(Ok(())) = admitted {
                 // An error does not matter: we close the connection whether the server gets our reason or not.
@@ -57,17 +57,17 @@ impl MtlsDialer {
             }
             return Err(DialError::Unexpected { address: address.to_owned(), expected: expect, found, reason });
         }
-        let refused = |reason| DialError::Refused { address: address.to_owned(), reason };
+        let rejected = |reason| DialError::Rejected { address: address.to_owned(), reason };
         match admitted {
             Ok(Ok(())) => {}
             Ok(Err(reason)) => {
-                self.metrics.refused(Side::Dial, Reason::Peer);
-                return Err(refused(reason));
+                self.metrics.rejected(Side::Dial, Reason::Peer);
+                return Err(rejected(reason));
             }
             Err(error) => {
-                let refusal = Refusal::of_handshake(&error, &found, self.identity.name());
-                self.metrics.refused(Side::Dial, refusal.reason);
-                return Err(refused(refusal.text));
+                let rejection = Rejection::of_handshake(&error, &found, self.identity.name());
+                self.metrics.rejected(Side::Dial, rejection.reason);
+                return Err(rejected(rejection.text));
             }
         }
         verdict::send(&mut stream, Ok(())).await.map_err(|source| DialError::Connect { address: address.to_owned(), source })?;
@@ -82,23 +82,23 @@ impl MtlsDialer {
         let config = super::client_config(&state, Arc::clone(&verifier)).map_err(|error| failed(error.to_string()))?;
         let name = ServerName::try_from(HOST).map_err(|error| failed(error.to_string()))?;
         TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
-            let refusal = Refusal::of_handshake(&error, &verifier.claimed(), self.identity.name());
-            self.metrics.refused(Side::Dial, refusal.reason);
-            failed(refusal.text)
+            let rejection = Rejection::of_handshake(&error, &verifier.claimed(), self.identity.name());
+            self.metrics.rejected(Side::Dial, rejection.reason);
+            failed(rejection.text)
         })
     }
 
     /// Our verdict on the server, and who it is.
-    fn judge(&self, stream: &TlsStream<TcpStream>, expect: &Expect) -> (Result<(), Refusal>, String) {
+    fn judge(&self, stream: &TlsStream<TcpStream>, expect: &Expect) -> (Result<(), Rejection>, String) {
         let (_, connection) = stream.get_ref();
         let name = connection
             .peer_certificates()
             .and_then(<[_]>::first)
-            .ok_or_else(|| Refusal::new(Reason::Name, "it showed no certificate"))
+            .ok_or_else(|| Rejection::new(Reason::Name, "it showed no certificate"))
             .and_then(name_of);
         match name {
             Ok(name) => (expect.judge(self.identity.name().trust(), &name), name.to_string()),
-            Err(refusal) => (Err(refusal), "a certificate without one mesh name".to_owned()),
+            Err(rejection) => (Err(rejection), "a certificate without one mesh name".to_owned()),
         }
     }
 }

@@ -14,7 +14,7 @@ use super::MtlsOptions;
 use crate::mesh::aging::Aging;
 use crate::mesh::identity::Identity;
 use crate::mesh::plain;
-use crate::mesh::refusal::{MeshMetrics, Reason, Refusal, Side};
+use crate::mesh::rejection::{MeshMetrics, Reason, Rejection, Side};
 use crate::mesh::verdict;
 use crate::mesh::verify::{Admit, PeerVerifier, name_of};
 use crate::mesh::{Accept, BoxFuture, Carried, Io, MeshName, Peer};
@@ -113,7 +113,7 @@ struct Handshaker {
 impl Handshaker {
     async fn welcome(&self, stream: TcpStream, address: SocketAddr) {
         let outcome = tokio::time::timeout(self.options.timeout, self.receive(stream)).await;
-        let refusal = match outcome {
+        let rejection = match outcome {
             Ok(Ok((stream, name))) => {
                 self.metrics.connected(Side::Accept);
                 let io = Box::new(Aging::new(stream, self.options.max_age));
@@ -121,47 +121,49 @@ impl Handshaker {
                 let _ = self.sender.send((io, Peer { name: Some(name), address, carried: Carried::default() })).await;
                 return;
             }
-            Ok(Err(refused)) => refused,
-            Err(_) => Refused { who: "unknown".to_owned(), refusal: Refusal::new(Reason::Protocol, "the handshake was not done in time") },
+            Ok(Err(rejected)) => rejected,
+            Err(_) => {
+                Rejected { who: "unknown".to_owned(), rejection: Rejection::new(Reason::Protocol, "the handshake was not done in time") }
+            }
         };
-        let Refused { who, refusal } = refusal;
-        self.metrics.refused(Side::Accept, refusal.reason);
+        let Rejected { who, rejection } = rejection;
+        self.metrics.rejected(Side::Accept, rejection.reason);
         if let Some(suppressed) = self.metrics.may_log() {
-            let reason = &refusal.text;
+            let reason = &rejection.text;
             tracing::warn!(%address, %who, %reason, suppressed, "a connection of the mesh was refused");
         }
     }
 
-    async fn receive(&self, stream: TcpStream) -> Result<(TlsStream<TcpStream>, MeshName), Refused> {
+    async fn receive(&self, stream: TcpStream) -> Result<(TlsStream<TcpStream>, MeshName), Rejected> {
         let (mut stream, claimed) = self.handshake(stream).await?;
-        let refused = |refusal| Refused { who: claimed.clone(), refusal };
-        let broken = |error: io::Error| refused(Refusal::of_handshake(&error, &claimed, self.identity.name()));
+        let rejected = |rejection| Rejected { who: claimed.clone(), rejection };
+        let broken = |error: io::Error| rejected(Rejection::of_handshake(&error, &claimed, self.identity.name()));
         let speaks_verdicts = stream.get_ref().1.alpn_protocol() == Some(verdict::ALPN_MESH);
         let judged = self.judge(&stream);
         if speaks_verdicts {
-            let ours = judged.as_ref().map(|_| ()).map_err(|refusal| refusal.text.as_str());
+            let ours = judged.as_ref().map(|_| ()).map_err(|rejection| rejection.text.as_str());
             verdict::send(&mut stream, ours).await.map_err(broken)?;
         }
         match judged {
-            Err(refusal) => {
+            Err(rejection) => {
                 verdict::linger(&mut stream).await;
-                Err(refused(refusal))
+                Err(rejected(rejection))
             }
             Ok(name) => {
                 if speaks_verdicts && let Err(text) = verdict::read(&mut stream).await.map_err(broken)? {
-                    return Err(refused(Refusal::new(Reason::Peer, format!("the caller refused us: {text}"))));
+                    return Err(rejected(Rejection::new(Reason::Peer, format!("the caller refused us: {text}"))));
                 }
                 Ok((stream, name))
             }
         }
     }
 
-    async fn handshake(&self, stream: TcpStream) -> Result<(TlsStream<TcpStream>, String), Refused> {
+    async fn handshake(&self, stream: TcpStream) -> Result<(TlsStream<TcpStream>, String), Rejected> {
         let state = self.identity.state();
         let verifier = PeerVerifier::new(Arc::clone(&state));
-        let failed = |error: &io::Error| Refused {
+        let failed = |error: &io::Error| Rejected {
             who: verifier.claimed(),
-            refusal: Refusal::of_handshake(error, &verifier.claimed(), self.identity.name()),
+            rejection: Rejection::of_handshake(error, &verifier.claimed(), self.identity.name()),
         };
         plain::prepare(&stream).map_err(|error| failed(&error))?;
         let config = super::server_config(&state, Arc::clone(&verifier)).map_err(|error| failed(&io::Error::other(error)))?;
@@ -175,10 +177,10 @@ impl Handshaker {
         }
     }
 
-    fn judge(&self, stream: &TlsStream<TcpStream>) -> Result<MeshName, Refusal> {
+    fn judge(&self, stream: &TlsStream<TcpStream>) -> Result<MeshName, Rejection> {
         let (_, connection) = stream.get_ref();
         let leaf = connection.peer_certificates().and_then(<[_]>::first);
-        let leaf = leaf.ok_or_else(|| Refusal::new(Reason::Name, "it showed no certificate"))?;
+        let leaf = leaf.ok_or_else(|| Rejection::new(Reason::Name, "it showed no certificate"))?;
         let name = name_of(leaf)?;
         self.admit.judge(self.identity.name().trust(), &name)?;
         Ok(name)
@@ -187,9 +189,9 @@ impl Handshaker {
 
 /// A refusal, and who was refused.
 #[derive(Debug)]
-struct Refused {
+struct Rejected {
     who: String,
-    refusal: Refusal,
+    rejection: Rejection,
 }
 
 /// Handshakes at a time: enough for a thousand edges that reconnect within seconds, and a bound on what silent callers hold.

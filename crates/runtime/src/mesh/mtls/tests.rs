@@ -94,7 +94,7 @@ impl Metrics {
     }
 
     /// Waits for one refusal of this class, and proves that there was no other.
-    async fn wait_refused(&self, side: &str, reason: &str) {
+    async fn wait_rejected(&self, side: &str, reason: &str) {
         let line = format!("tidegate_mesh_refused_total{{reason=\"{reason}\",side=\"{side}\"}} 1");
         let waited = tokio::time::timeout(LONG, async {
             while !self.text().contains("tidegate_mesh_refused_total{") {
@@ -137,10 +137,10 @@ impl Pair {
     }
 
     /// Dials and is refused; returns the dialling side's error after both sides have counted the refusal.
-    async fn refused(&self, expect: Expect, accept_reason: &str, dial_reason: &str) -> DialError {
+    async fn rejected(&self, expect: Expect, accept_reason: &str, dial_reason: &str) -> DialError {
         let error = self.dial(expect).await.err().expect("must be refused");
-        self.accepting.wait_refused("accept", accept_reason).await;
-        self.dialing.wait_refused("dial", dial_reason).await;
+        self.accepting.wait_rejected("accept", accept_reason).await;
+        self.dialing.wait_rejected("dial", dial_reason).await;
         error
     }
 }
@@ -210,7 +210,7 @@ async fn what_a_caller_may_not_do_is_said_on_both_sides() {
         let pair = Pair::new(Arc::clone(&server), edges(), client.load()).await;
         // The dialling side finds another trust domain by itself too, and says so first.
         let (dial_class, theirs) = if class == "trust_domain" { ("trust_domain", "it refused us too: ") } else { ("peer", "refused us: ") };
-        let error = pair.refused(control(), class, dial_class).await.to_string();
+        let error = pair.rejected(control(), class, dial_class).await.to_string();
         assert!(error.contains(words) && error.contains(theirs) && error.contains(name), "{error}");
         pair.tasks.close(LONG).await.unwrap();
     }
@@ -227,7 +227,7 @@ async fn what_a_server_is_not_is_said_on_both_sides() {
     for (name, class, words) in table {
         let server = PeerFiles::new(&ca, &[name], &[&ca]);
         let pair = Pair::new(server.load(), edges(), Arc::clone(&client)).await;
-        let error = pair.refused(control(), "peer", class).await;
+        let error = pair.rejected(control(), "peer", class).await;
         let text = error.to_string();
         assert!(matches!(&error, DialError::Unexpected { found, expected, .. } if found == name && *expected == control()), "{text}");
         assert!(text.contains(words) && text.contains("expected role control in region eu"), "{text}");
@@ -258,10 +258,10 @@ async fn a_certificate_must_have_exactly_one_name() {
         let stream = tokio::net::TcpStream::connect(pair.listener.local_addr()).await.unwrap();
         let name = rustls_pki_types::ServerName::try_from("tidegate.mesh").unwrap();
         let mut stream = tokio_rustls::TlsConnector::from(config).connect(name, stream).await.unwrap();
-        let refused = crate::mesh::verdict::read(&mut stream).await.unwrap().unwrap_err();
-        assert!(refused.contains(words), "{refused}");
+        let rejected = crate::mesh::verdict::read(&mut stream).await.unwrap().unwrap_err();
+        assert!(rejected.contains(words), "{rejected}");
         drop(stream);
-        pair.accepting.wait_refused("accept", "name").await;
+        pair.accepting.wait_rejected("accept", "name").await;
         pair.tasks.close(LONG).await.unwrap();
     }
 }
@@ -274,8 +274,8 @@ async fn another_ca_is_not_believed_by_either_side() {
     let server = PeerFiles::new(&ours, &[EU_CONTROL], &[&ours]);
     let client = PeerFiles::new(&other, &[EU_EDGE], &[&ours, &other]);
     let pair = Pair::new(server.load(), edges(), client.load()).await;
-    let error = pair.refused(control(), "authority", "peer").await;
-    assert!(matches!(error, DialError::Refused { .. }), "{error}");
+    let error = pair.rejected(control(), "authority", "peer").await;
+    assert!(matches!(error, DialError::Rejected { .. }), "{error}");
     assert!(
         error.to_string().contains("it does not trust the authority of our certificate (spiffe://mesh.test/region/eu/edge/e1)"),
         "{error}"
@@ -285,7 +285,7 @@ async fn another_ca_is_not_believed_by_either_side() {
     // The client does not trust the server.
     let client = PeerFiles::new(&other, &[EU_EDGE], &[&other]);
     let pair = Pair::new(server.load(), edges(), client.load()).await;
-    let error = pair.refused(control(), "peer", "authority").await;
+    let error = pair.rejected(control(), "peer", "authority").await;
     assert!(matches!(error, DialError::Tls { .. }), "{error}");
     assert!(
         error.to_string().contains("its certificate (spiffe://mesh.test/region/eu/control/c1) is of no authority that we trust"),
@@ -295,7 +295,7 @@ async fn another_ca_is_not_believed_by_either_side() {
 }
 
 #[tokio::test]
-async fn an_expired_certificate_is_refused_and_named() {
+async fn an_expired_certificate_is_rejected_and_named() {
     let ca = CertificateAuthority::new("one");
     let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
     let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
@@ -303,7 +303,7 @@ async fn an_expired_certificate_is_refused_and_named() {
     assert!(matches!(client.load_at(now()), Err(TlsError::Expired { .. })));
     // It was good when this process started, and was never renewed.
     let pair = Pair::new(server.load(), edges(), client.load_at(now() - 2 * DAY).unwrap()).await;
-    let error = pair.refused(control(), "validity", "peer").await.to_string();
+    let error = pair.rejected(control(), "validity", "peer").await.to_string();
     assert!(error.contains("it finds our certificate (spiffe://mesh.test/region/eu/edge/e1) expired"), "{error}");
     pair.tasks.close(LONG).await.unwrap();
 }
@@ -355,7 +355,7 @@ async fn who_does_not_speak_tls_is_told_apart() {
     let mut response = Vec::new();
     let _ = plain.read_to_end(&mut response).await;
     drop(plain);
-    pair.accepting.wait_refused("accept", "protocol").await;
+    pair.accepting.wait_rejected("accept", "protocol").await;
 
     let socket = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let address = socket.local_addr().unwrap().to_string();
@@ -396,14 +396,14 @@ async fn an_ordinary_tool_is_judged_the_same_way() {
             let _ = stream.read_to_end(&mut said).await;
             assert!(said.is_empty());
             drop(stream);
-            pair.accepting.wait_refused("accept", "region").await;
+            pair.accepting.wait_rejected("accept", "region").await;
         }
         pair.tasks.close(LONG).await.unwrap();
     }
 }
 
 #[tokio::test]
-async fn who_shows_no_certificate_is_refused() {
+async fn who_shows_no_certificate_is_rejected() {
     let ca = CertificateAuthority::new("one");
     let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
     let pair = Pair::new(server.load(), edges(), server.load()).await;
@@ -419,12 +419,12 @@ async fn who_shows_no_certificate_is_refused() {
     let mut stream = tokio_rustls::TlsConnector::from(Arc::new(config)).connect(host, stream).await.unwrap();
     assert!(crate::mesh::verdict::read(&mut stream).await.is_err());
     drop(stream);
-    pair.accepting.wait_refused("accept", "authority").await;
+    pair.accepting.wait_rejected("accept", "authority").await;
     pair.tasks.close(LONG).await.unwrap();
 }
 
 #[tokio::test]
-async fn grpc_knows_its_peer_and_why_it_was_refused() {
+async fn grpc_knows_its_peer_and_why_it_was_rejected() {
     use crate::mesh::grpc::tests::{call, serve};
     let ca = CertificateAuthority::new("one");
     let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
@@ -482,22 +482,22 @@ fn a_renewal_is_checked_like_a_stranger() {
     let member = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     let identity = member.load();
     let before = identity.certificate();
-    let refused = |words: &str| {
+    let rejected = |words: &str| {
         let report = identity.reload_now(now());
         assert!(report.replaced.is_empty());
         assert!(report.errors[0].to_string().contains(words), "{:?}", report.errors);
         assert_eq!(identity.certificate(), before);
     };
     other.issue(member.dir.path(), &[EU_EDGE], now() + DAY);
-    refused("would not be believed by the mesh");
+    rejected("would not be believed by the mesh");
     ca.issue(member.dir.path(), &[US_EDGE], now() + DAY);
-    refused("a renewal keeps the name");
+    rejected("a renewal keeps the name");
     ca.issue(member.dir.path(), &[EU_EDGE, US_EDGE], now() + DAY);
-    refused("it must have exactly one");
+    rejected("it must have exactly one");
     ca.issue(member.dir.path(), &[EU_EDGE], now() - 1);
-    refused("expired at");
+    rejected("expired at");
     fs::write(member.dir.path().join("tls.crt"), "garbage").unwrap();
-    refused("holds no PEM certificate");
+    rejected("holds no PEM certificate");
     ca.issue(member.dir.path(), &[EU_EDGE], now() + 2 * DAY);
     assert_eq!(identity.reload_now(now()).replaced.len(), 1);
     fs::write(member.dir.path().join("ca.crt"), "").unwrap();

@@ -145,8 +145,8 @@ async fn names_and_keys_come_as_googles_clients_send_them() {
     ok(&nobody.clone().with_header("x-goog-api-key", KEY).post(path, &ask("hello")).await);
     ok(&nobody.clone().post(&format!("{path}?key={KEY}"), &ask("hello")).await);
     for (caller, path) in [(nobody.clone(), path.to_owned()), (nobody, format!("{path}?key=wrong"))] {
-        let refused = caller.post(&path, &ask("hello")).await;
-        assert_eq!((refused.status, &refused.json()["error"]["status"]), (401, &json!("UNAUTHENTICATED")), "{}", refused.text());
+        let rejected = caller.post(&path, &ask("hello")).await;
+        assert_eq!((rejected.status, &rejected.json()["error"]["status"]), (401, &json!("UNAUTHENTICATED")), "{}", rejected.text());
     }
 }
 

@@ -139,7 +139,7 @@ async fn a_provider_of_the_same_api_gets_the_callers_own_request() {
 }
 
 #[tokio::test]
-async fn what_needs_a_memory_is_refused_with_the_way_out() {
+async fn what_needs_a_memory_is_rejected_with_the_way_out() {
     let mesh = mesh_of(Dialect::OpenaiChat, "some-model").await;
     for (name, value, way_out) in [
         ("store", json!(true), "store: false"),

@@ -110,8 +110,8 @@ async fn each_model_is_asked_for_what_it_does() {
         (RERANK, json!({ "model": EMBED, "query": "q", "documents": ["a"] }), "/v1/embeddings"),
         ("/v1/completions", json!({ "model": EMBED, "prompt": "hi" }), "/v1/embeddings"),
     ] {
-        let refused = mesh.post(path, &request).await;
-        assert!(refused.status == 400 && refused.text().contains(way), "{path}: {}", refused.text());
+        let rejected = mesh.post(path, &request).await;
+        assert!(rejected.status == 400 && rejected.text().contains(way), "{path}: {}", rejected.text());
     }
     let availability =
         mesh.post(EMBEDDINGS, &json!({ "model": "m", "input": "hi" })).await.json()["error"]["metadata"]["availability"].clone();
@@ -135,8 +135,8 @@ async fn limits_of_tokens_and_money_count_texts() {
         .start()
         .await;
     ok(&tokens.post(EMBEDDINGS, &json!({ "model": EMBED, "input": text })).await);
-    let refused = tokens.post(EMBEDDINGS, &json!({ "model": EMBED, "input": text })).await;
-    assert_eq!((refused.status, refused.error_type().as_str()), (429, "rate_limit_exceeded"), "{}", refused.text());
+    let rejected = tokens.post(EMBEDDINGS, &json!({ "model": EMBED, "input": text })).await;
+    assert_eq!((rejected.status, rejected.error_type().as_str()), (429, "rate_limit_exceeded"), "{}", rejected.text());
     tokens.edge.shutdown().await;
 
     let searches = topology()
@@ -153,8 +153,8 @@ async fn limits_of_tokens_and_money_count_texts() {
     let response = ok(&searches.post(RERANK, &json!({ "model": RANK, "query": "text 7", "documents": documents, "top_n": 3 })).await);
     assert_eq!((&response["usage"]["search_units"], &response["usage"]["cost"]), (&json!(2), &json!(0.004)), "two searches at $0.002");
     assert_eq!((response["results"].as_array().map(Vec::len), &response["results"][0]["index"]), (Some(3), &json!(7)), "{response}");
-    let refused = searches.post(RERANK, &json!({ "model": RANK, "query": "q", "documents": ["a"] })).await;
-    assert_eq!(refused.status, 402, "{}", refused.text());
+    let rejected = searches.post(RERANK, &json!({ "model": RANK, "query": "q", "documents": ["a"] })).await;
+    assert_eq!(rejected.status, 402, "{}", rejected.text());
     searches.edge.shutdown().await;
 }
 

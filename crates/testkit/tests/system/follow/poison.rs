@@ -48,15 +48,15 @@ async fn begun() -> World {
 async fn roll_out(world: &mut World, upserts: Vec<Resource>) -> (RolloutStage, Vec<(String, String, String)>) {
     let revision = world.agree(command::Body::Change(Change { upserts, ..Change::default() }));
     world.apply_all();
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for _ in 0..MAX_ROUNDS {
         lead(world);
         world.pass(Duration::from_secs(1)).await;
         for status in statuses(world) {
-            if let Some(nack) = status.refused
-                && !refused.iter().any(|(edge, _, _)| *edge == status.edge)
+            if let Some(nack) = status.rejected
+                && !rejected.iter().any(|(edge, _, _)| *edge == status.edge)
             {
-                refused.push((status.edge, nack.stage, nack.reason));
+                rejected.push((status.edge, nack.stage, nack.reason));
             }
         }
         for edge in 0..EDGES {
@@ -64,7 +64,7 @@ async fn roll_out(world: &mut World, upserts: Vec<Resource>) -> (RolloutStage, V
         }
         let ended = world.newest.rollouts().iter().find(|rollout| rollout.revision == revision).map(|rollout| rollout.stage());
         if let Some(stage @ (RolloutStage::Reverted | RolloutStage::Done)) = ended {
-            return (stage, refused);
+            return (stage, rejected);
         }
     }
     panic!("the rollout of {revision} does not end: {:?}", world.newest.rollouts().running());
@@ -74,7 +74,7 @@ async fn everyone_is_well(world: &mut World, what: &str) {
     world.pass(Duration::from_secs(5)).await;
     let newest = world.log.len() as u64;
     for status in statuses(world) {
-        assert!(status.refused.is_none(), "{what}: {status:?}");
+        assert!(status.rejected.is_none(), "{what}: {status:?}");
         assert_eq!(status.applied, newest, "{what}: {} routes by what is agreed", status.edge);
     }
 }
@@ -88,21 +88,21 @@ async fn every_poison() {
     let mut taken = Vec::new();
     for (name, _) in POISONS {
         let poison = Body { poison: Some((*name).to_owned()), ..Body::default() };
-        let (stage, refused) = roll_out(&mut world, endpoint(&poison)).await;
+        let (stage, rejected) = roll_out(&mut world, endpoint(&poison)).await;
         if stage != RolloutStage::Reverted {
             taken.push(*name);
             roll_out(&mut world, endpoint(&Body::default())).await;
             continue;
         }
-        assert_eq!(refused.len(), 1, "{name}: only the first edge met it: {refused:?}");
-        assert!(!refused[0].2.is_empty(), "{name}: a refusal says why");
+        assert_eq!(rejected.len(), 1, "{name}: only the first edge met it: {rejected:?}");
+        assert!(!rejected[0].2.is_empty(), "{name}: a refusal says why");
         everyone_is_well(&mut world, name).await;
     }
     assert!(taken.is_empty(), "these were taken: {taken:#?}");
     // And after all of that a harmless one reaches everybody.
     let drained = Body { drained: true, ..Body::default() };
-    let (stage, refused) = roll_out(&mut world, endpoint(&drained)).await;
-    assert_eq!((stage, refused), (RolloutStage::Done, Vec::new()));
+    let (stage, rejected) = roll_out(&mut world, endpoint(&drained)).await;
+    assert_eq!((stage, rejected), (RolloutStage::Done, Vec::new()));
     everyone_is_well(&mut world, "the last").await;
 }
 
@@ -111,9 +111,9 @@ async fn too_much() {
     let mut world = begun().await;
     let many: Vec<Resource> =
         (0..20_000).map(|number| Resource { id: Some(id(Kind::Model, &format!("m{number}"))), body: "{}".into(), revision: 0 }).collect();
-    let (stage, refused) = roll_out(&mut world, many).await;
-    assert_eq!((stage, refused.len()), (RolloutStage::Reverted, 1), "{refused:?}");
-    assert_eq!(refused[0].1, "limits", "{refused:?}");
+    let (stage, rejected) = roll_out(&mut world, many).await;
+    assert_eq!((stage, rejected.len()), (RolloutStage::Reverted, 1), "{rejected:?}");
+    assert_eq!(rejected[0].1, "limits", "{rejected:?}");
     everyone_is_well(&mut world, "a list that doubled").await;
 }
 

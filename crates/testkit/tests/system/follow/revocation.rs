@@ -84,7 +84,7 @@ async fn partitioned(seed: u64) -> Vec<u64> {
 }
 
 #[test]
-fn a_revoked_key_is_refused_within_a_second_where_anybody_can_say_so_and_within_its_grace_elsewhere() {
+fn a_revoked_key_is_rejected_within_a_second_where_anybody_can_say_so_and_within_its_grace_elsewhere() {
     let lags = parking_lot::Mutex::new(Vec::new());
     let all = &lags;
     seeds::run(50, |seed| async move {

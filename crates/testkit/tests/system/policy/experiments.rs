@@ -137,7 +137,7 @@ async fn a_split_whose_candidate_fails_serves_everybody_and_stays_stopped() {
 }
 
 #[tokio::test]
-async fn a_candidate_that_refuses_only_reasons_or_falls_silent_is_stopped() {
+async fn a_candidate_that_rejects_only_reasons_or_falls_silent_is_stopped() {
     let world = World::new();
     let is_stopped = async |edge: &Gateway| (edge.admin("/experiments").await["experiments"][0]["status"] == "stopped").then_some(());
     let cut_call = json!({ "tool_calls": [{ "id": "1", "type": "function", "function": { "name": "f", "arguments": "{\"a" } }] });

@@ -57,8 +57,8 @@ async fn zero_data_retention_from_any_level_stops_all_storing() {
         assert_eq!((response.status, response.header("x-openrouter-cache-status")), (200, "BYPASS"), "{config}");
         assert_eq!(ann.get(&format!("/v1/responses/{}", response.json()["id"].as_str().unwrap())).await.status, 404, "{config}");
         for (path, body) in [("/v1/responses", responses), (CHAT, with(chat("test/chat", "Hi"), request))] {
-            let refused = ann.post(path, &with(body, json!({ "store": true }))).await;
-            assert!(refused.status == 400 && refused.text().contains("zero data retention"), "{config}, {path}: {}", refused.text());
+            let rejected = ann.post(path, &with(body, json!({ "store": true }))).await;
+            assert!(rejected.status == 400 && rejected.text().contains("zero data retention"), "{config}, {path}: {}", rejected.text());
         }
         gateway.stop().await;
     }

@@ -37,7 +37,7 @@ fn one_is_dead(canned: &Canned) -> impl FnOnce(&mut ProviderDraft) {
 }
 
 /// The credentials that the edge says are refused, with the reason.
-async fn refused(mesh: &Mesh) -> Vec<(String, String)> {
+async fn rejected(mesh: &Mesh) -> Vec<(String, String)> {
     let status = mesh.operations().get("/status").await.json();
     let text = |out: &Value, name: &str| out[name].as_str().expect("a text").to_owned();
     status["credentials_out"].as_array().expect("a list").iter().map(|out| (text(out, "credential"), text(out, "reason"))).collect()
@@ -87,7 +87,7 @@ async fn a_dead_account_is_never_the_callers_problem() {
             assert_eq!(response.status, 200, "{reason}: {}", response.text());
         }
         assert_eq!(canned.hits(), 13, "{reason}: it went out at once");
-        assert_eq!(refused(&mesh).await, [("dead".to_owned(), reason.to_owned())], "{body}");
+        assert_eq!(rejected(&mesh).await, [("dead".to_owned(), reason.to_owned())], "{body}");
         let metrics = mesh.operations().get("/metrics").await.text();
         let line = format!("tidegate_edge_credential_out{{credential=\"dead\",provider=\"a\",reason=\"{reason}\",region=");
         assert!(metrics.lines().any(|shown| shown.starts_with(&line) && shown.ends_with(" 1")), "{line}");
@@ -107,7 +107,7 @@ async fn when_every_account_is_dead_callers_learn_no_name() {
     canned.only_to("nobody", &completion("well"));
     mesh.edge.reload(mesh.config.clone()).expect("the same configuration");
     assert_eq!(mesh.post(CHAT, &plain()).await.status, 200, "whoever has paid reads the configuration again");
-    assert!(refused(&mesh).await.is_empty());
+    assert!(rejected(&mesh).await.is_empty());
 }
 
 #[tokio::test]
@@ -121,12 +121,12 @@ async fn a_stream_that_begins_with_a_dead_account_goes_on_with_another() {
         request["stream"] = json!(true);
         let response = mesh.post(CHAT, &request).await;
         assert!(response.status == 200 && response.text().contains("\"provider\":\"B\""), "{kind}: {}", response.text());
-        assert_eq!(refused(&mesh).await, [("main".to_owned(), "credit_exhausted".to_owned())], "{kind}");
+        assert_eq!(rejected(&mesh).await, [("main".to_owned(), "credit_exhausted".to_owned())], "{kind}");
     }
 }
 
 #[tokio::test]
-async fn a_refusal_is_believed_when_two_providers_say_it() {
+async fn a_rejection_is_believed_when_two_providers_say_it() {
     let no =
         |who: &str| json!({ "error": { "message": format!("{who} does not take this"), "type": "invalid_request_error" } }).to_string();
     let first = Canned::start("400 Bad Request", &no("One")).await;
@@ -156,7 +156,7 @@ async fn a_callers_words_take_no_account_away() {
     let mut request = plain();
     request["messages"][0]["content"] = json!(words);
     assert_eq!(mesh.post(CHAT, &request).await.status, 400);
-    assert_eq!((mesh.post(CHAT, &plain()).await.status, refused(&mesh).await), (200, Vec::new()));
+    assert_eq!((mesh.post(CHAT, &plain()).await.status, rejected(&mesh).await), (200, Vec::new()));
 }
 
 /// The accounts that a provider was asked with, oldest first.
@@ -197,7 +197,7 @@ async fn a_rejected_key_costs_one_attempt_and_no_reputation() {
     mesh.sim("a").set_keys(vec!["secret-new".to_owned()]);
     assert_eq!(shares(&mesh, ["a"], 20, plain).await, [20]);
     let stats = mesh.sim("a").stats();
-    assert!(stats.by_status.get(&401).is_none_or(|refused| *refused == 1), "{stats:?}");
+    assert!(stats.by_status.get(&401).is_none_or(|rejected| *rejected == 1), "{stats:?}");
     let explained = explained(&mesh, &mesh.post(CHAT, &plain()).await).await;
     assert_eq!(explained["record"]["considered"][0]["failures"], 0.0);
 }

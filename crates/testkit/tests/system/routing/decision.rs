@@ -49,8 +49,8 @@ async fn router_metadata_names_the_model_as_the_caller_did() {
         assert_eq!(served["tidegate_metadata"]["requested"], requested, "{served}");
         assert_eq!((&served["model"], &served["tidegate_metadata"]["strategy"]), (&json!("m"), &json!("direct")));
         request["provider"] = json!({ "only": ["nobody"] });
-        let refused = caller.post(CHAT, &request).await.json();
-        assert_eq!(refused["tidegate_metadata"]["requested"], requested, "{refused}");
+        let rejected = caller.post(CHAT, &request).await.json();
+        assert_eq!(rejected["tidegate_metadata"]["requested"], requested, "{rejected}");
     }
 }
 

@@ -35,18 +35,18 @@ async fn any_error_of_a_model_moves_on_and_the_response_names_the_one_that_serve
 
 #[tokio::test]
 async fn when_all_models_fail_the_last_error_is_told() {
-    let rejecting =
+    let first =
         Canned::start("400 Bad Request", &json!({ "error": { "message": "first", "code": "context_length_exceeded" } }).to_string()).await;
-    let refusing = Canned::start("422 Unprocessable Entity", &json!({ "error": { "message": "second" } }).to_string()).await;
+    let second = Canned::start("422 Unprocessable Entity", &json!({ "error": { "message": "second" } }).to_string()).await;
     let mesh = topology()
         .model("n")
         .provider("a", |p| {
             p.models = vec!["m".to_owned()];
-            p.served_by(&rejecting);
+            p.served_by(&first);
         })
         .provider("b", |p| {
             p.models = vec!["n".to_owned()];
-            p.served_by(&refusing);
+            p.served_by(&second);
         })
         .start()
         .await;

@@ -53,12 +53,12 @@ pub(super) struct Device {
 /// What an endpoint decided.
 pub(super) enum Reply<T> {
     Granted(T),
-    Refused(Refusal),
+    Rejected(Rejection),
 }
 
 /// An OAuth error response.
 #[derive(Debug, Deserialize)]
-pub(super) struct Refusal {
+pub(super) struct Rejection {
     pub(super) error: String,
     error_description: Option<String>,
 }
@@ -92,15 +92,15 @@ impl Client {
         let ask = |form| reply::<Device>(&self.post(&provider.device_authorization_endpoint, login.at(provider).post(form))?);
         let outcome = match ask(&form)? {
             Reply::Granted(device) => Reply::Granted(Device { pkce: Some(pkce), ..device }),
-            Reply::Refused(refusal) if refusal.error == "invalid_request" => ask(&form[..1])?,
-            refused @ Reply::Refused(_) => refused,
+            Reply::Rejected(rejection) if rejection.error == "invalid_request" => ask(&form[..1])?,
+            rejected @ Reply::Rejected(_) => rejected,
         };
         match outcome {
             Reply::Granted(device) => Ok(device),
-            Reply::Refused(refusal) => {
+            Reply::Rejected(rejection) => {
                 let Login { issuer, client_id, .. } = login;
                 bail!(
-                    "{issuer} refuses the sign-in ({refusal}): `{client_id}` must allow the device grant, or use `--browser`. {SECRET_HELP}"
+                    "{issuer} refuses the sign-in ({rejection}): `{client_id}` must allow the device grant, or use `--browser`. {SECRET_HELP}"
                 )
             }
         }
@@ -121,7 +121,7 @@ impl Client {
         let request = session.login.at(&session.endpoints).exchange(flow, redirect_uri, code);
         match reply(&self.post(&session.endpoints.token_endpoint, request)?)? {
             Reply::Granted(tokens) => Ok(tokens),
-            Reply::Refused(refusal) => Err(refusal.into_error()),
+            Reply::Rejected(rejection) => Err(rejection.into_error()),
         }
     }
 
@@ -138,13 +138,13 @@ impl Client {
             failure = None;
             match self.post(&provider.token_endpoint, login.at(provider).post(&form)).and_then(|response| reply(&response)) {
                 Ok(Reply::Granted(tokens)) => return Ok(tokens),
-                Ok(Reply::Refused(refusal)) => match &*refusal.error {
+                Ok(Reply::Rejected(rejection)) => match &*rejection.error {
                     "authorization_pending" => {}
                     "slow_down" => interval += INTERVAL,
                     "expired_token" => break,
                     // Google rejects a verifier for which it has stored no challenge.
-                    "invalid_grant" | "invalid_request" if form.len() > 2 && refusal.names("verifier") => drop(form.pop()),
-                    _ => return Err(refusal.into_error()),
+                    "invalid_grant" | "invalid_request" if form.len() > 2 && rejection.names("verifier") => drop(form.pop()),
+                    _ => return Err(rejection.into_error()),
                 },
                 Err(error) => (failure, interval) = (Some(error), interval * 2),
             }
@@ -201,7 +201,7 @@ impl Login {
     }
 }
 
-impl Refusal {
+impl Rejection {
     fn names(&self, word: &str) -> bool {
         self.error_description.as_ref().is_some_and(|description| description.contains(word))
     }
@@ -212,7 +212,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.error)?;
         self.error_description.iter().try_for_each(|description| write!(f, ": {description}"))
@@ -235,8 +235,8 @@ fn check_url(url: &str) -> anyhow::Result<()> {
 
 fn reply<T: DeserializeOwned>(response: &Response<Bytes>) -> anyhow::Result<Reply<T>> {
     let status = response.status();
-    if let Some(refusal) = serde_json::from_slice(response.body()).ok().filter(|_| !status.is_server_error()) {
-        return Ok(Reply::Refused(refusal));
+    if let Some(rejection) = serde_json::from_slice(response.body()).ok().filter(|_| !status.is_server_error()) {
+        return Ok(Reply::Rejected(rejection));
     }
     // The parser's message could quote a token.
     let granted = serde_json::from_slice(response.body()).ok().filter(|_| status.is_success());

@@ -274,7 +274,7 @@ impl Server {
                 if !restart.is_empty() {
                     tracing::warn!(sections = restart.join(", "), "changed in the file; these settings need a restart");
                 }
-                (if has_changed { "applied" } else { "unchanged" }, FileDifference { refused: None, restart })
+                (if has_changed { "applied" } else { "unchanged" }, FileDifference { rejected: None, restart })
             }
             Err(error) => ("refused", rejection(&error)),
         };
@@ -296,5 +296,5 @@ impl Server {
 fn rejection(error: &anyhow::Error) -> FileDifference {
     let reason = format!("{error:#}");
     tracing::error!(reason, "the new configuration is rejected; the previous one stays in use");
-    FileDifference { refused: Some(reason), restart: Vec::new() }
+    FileDifference { rejected: Some(reason), restart: Vec::new() }
 }

@@ -53,7 +53,7 @@ async fn one_case_of_each_kind() {
         ("openai", "openai/gpt-4.1", "tools", CellOutcome::Served),
         ("anthropic", "anthropic/claude-haiku-4.5", "tools", CellOutcome::Served),
         ("google-ai-studio", "google/gemini-3.8-flash", "text", CellOutcome::Served),
-        ("anthropic", "anthropic/claude-haiku-4.5", "audio", CellOutcome::Refused),
+        ("anthropic", "anthropic/claude-haiku-4.5", "audio", CellOutcome::Rejected),
         ("anthropic", "anthropic/claude-haiku-4.5", "inference in the US", CellOutcome::PassedOn),
         ("nebius", "z-ai/glm-5.3", "text", CellOutcome::Unknown),
     ] {
@@ -137,7 +137,7 @@ async fn vectors_and_rankings_are_asked_for_as_each_vendor_wants() {
             let response = stage.caller.post(path, &request).await;
             assert_eq!(response.status, 200, "{provider} {model}: {}", response.text());
             let difference = Charge::difference(&stage.caller, provider, &[Charge::of(&response)], &sim.invoices_after(before)).await;
-            assert_eq!((difference, sim.refusals()), (None, vec![]), "{provider} {model}");
+            assert_eq!((difference, sim.rejections()), (None, vec![]), "{provider} {model}");
         }
     }
 }

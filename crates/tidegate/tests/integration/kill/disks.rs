@@ -90,8 +90,11 @@ fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
 
     let remounted = Command::new("mount").args(["-o", "remount,ro"]).arg(&mounted).status().unwrap();
     assert!(remounted.success());
-    let refused =
+    let rejected =
         Command::new(env!("CARGO_BIN_EXE_tidegate")).args(["edge", "--config"]).arg(&path).env("KILL_TEST_KEY", "k").output().unwrap();
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && said.contains(mounted.to_str().unwrap()) && said.contains("mount its disk for writing"), "{said}");
+    let said = String::from_utf8_lossy(&rejected.stderr);
+    assert!(
+        !rejected.status.success() && said.contains(mounted.to_str().unwrap()) && said.contains("mount its disk for writing"),
+        "{said}"
+    );
 }

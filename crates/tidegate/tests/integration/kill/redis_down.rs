@@ -46,7 +46,7 @@ pub(super) fn ask(edge: &Edge, key: &str) -> (u16, Value) {
 fn spend(edges: &[Edge]) -> f64 {
     let mut spent = 0.0;
     for edge in edges {
-        let refused = loop {
+        let rejected = loop {
             let (status, response) = ask(edge, "budget");
             if status != 200 {
                 break (status, response);
@@ -54,8 +54,8 @@ fn spend(edges: &[Edge]) -> f64 {
             spent += response["usage"]["cost"].as_f64().unwrap();
             assert!(spent < BUDGET, "nothing ends it");
         };
-        assert_eq!(refused.0, 402, "{}", refused.1);
-        assert_eq!(refused.1["error"]["metadata"]["reason"], "local_part_exhausted", "{}", refused.1);
+        assert_eq!(rejected.0, 402, "{}", rejected.1);
+        assert_eq!(rejected.1["error"]["metadata"]["reason"], "local_part_exhausted", "{}", rejected.1);
     }
     spent
 }

@@ -83,7 +83,7 @@ impl ConverseRequest {
             facts.forces_tool() && quirks.forced_tools == ForcedTools::Never,
             facts.stream() && facts.has_tools() && !quirks.streams_tools,
             notes.has_unportable_tool_name,
-            facts.parameters().any(|name| quirks.refuses(name, || facts.thinking())),
+            facts.parameters().any(|name| quirks.rejects(name, || facts.thinking())),
         ];
         !rejections.contains(&true)
     }

@@ -62,8 +62,8 @@ impl Link {
                 self.kept = Kept { digest: Some(self.replica.digest()), at_micros: shared.clock.micros(), is_urgent: false };
                 tracing::info!(index, age_seconds = age_ms / 1000, keys = self.replica.key_count(), "started with the kept state");
             }
-            Err(refusal) => {
-                tracing::error!(reason = %refusal.reason, stage = refusal.stage.as_str(), "the kept state does not work any more");
+            Err(rejection) => {
+                tracing::error!(reason = %rejection.reason, stage = rejection.stage.as_str(), "the kept state does not work any more");
                 self.publish_keys();
                 self.replica.distrust();
             }

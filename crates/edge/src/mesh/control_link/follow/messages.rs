@@ -8,7 +8,7 @@ use tidegate_proto::Kind;
 use tidegate_proto::v1::{ControlMessage, EdgeQuery, ResourceId, Revoke, control_message, edge_message};
 
 use super::super::replica::Taken;
-use super::super::trial::{Refusal, Stage};
+use super::super::trial::{Rejection, Stage};
 use super::{Ended, Link, millis_to_micros};
 
 impl Link {
@@ -29,7 +29,7 @@ impl Link {
                     totals.follow(&self.cluster_id);
                 }
                 self.link_shares(welcome.takes_shares);
-                self.tell_refused();
+                self.tell_rejected();
                 Taken::default()
             }
             Some(control_message::Body::Snapshot(part)) => {
@@ -137,9 +137,9 @@ impl Link {
         }
         for (key, reason) in taken.unusable.into_iter().take(KEY_PROBLEMS) {
             let resource = Some(ResourceId { kind: Kind::Key.as_str().to_owned(), name: key });
-            let refusal = Refusal { resource, ..Refusal::new(Stage::Key, reason) };
-            self.shared().metrics.refused_revision(refusal.stage.as_str());
-            self.say(edge_message::Body::Nack(refusal.to_nack(self.replica.index())));
+            let rejection = Rejection { resource, ..Rejection::new(Stage::Key, reason) };
+            self.shared().metrics.rejected_revision(rejection.stage.as_str());
+            self.say(edge_message::Body::Nack(rejection.to_nack(self.replica.index())));
         }
         self.consider();
         self.acknowledge();

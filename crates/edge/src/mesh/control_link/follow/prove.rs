@@ -11,7 +11,7 @@ use tidegate_proto::{Digest, Kind, ResourceMap};
 use tokio::task::JoinHandle;
 
 use super::super::guard::{self, BootGuard};
-use super::super::trial::{Candidate, Refusal, Stage, try_out};
+use super::super::trial::{Candidate, Rejection, Stage, try_out};
 use super::{Link, micros};
 use crate::active_config::state::RoutingState;
 
@@ -26,7 +26,7 @@ pub(super) struct Routed {
 }
 
 /// A configuration that was refused, remembered so that it is not tried again and again.
-pub(super) struct Refused {
+pub(super) struct Rejected {
     pub(super) digest: Digest,
     pub(super) nack: Nack,
     /// Its owners have been tried with the rest of what is in use.
@@ -39,7 +39,7 @@ pub(super) struct Compiling {
     pub(super) trial: Trial,
     /// It is what is in use, with the owners of a rejected configuration.
     pub(super) is_owners_only: bool,
-    pub(super) job: JoinHandle<Result<RoutingState, Refusal>>,
+    pub(super) job: JoinHandle<Result<RoutingState, Rejection>>,
 }
 
 /// A configuration that serves but has not proven itself.
@@ -62,11 +62,11 @@ impl Link {
         let known = digest == self.routed.mesh.digest() && self.routed.ever;
         if self.replica.position().is_none() || self.compiling.is_some() || known {
             if known {
-                self.refuses_nothing();
+                self.rejects_nothing();
             }
             return;
         }
-        if self.refused.as_ref().is_some_and(|refused| refused.digest == digest) {
+        if self.rejected.as_ref().is_some_and(|rejected| rejected.digest == digest) {
             return self.consider_owners();
         }
         let index = self.replica.index();
@@ -74,7 +74,7 @@ impl Link {
         if self.routed.ever
             && let Err(reason) = self.guard.admits(self.replica.mesh())
         {
-            self.refuse(index, digest, &Refusal::new(Stage::BootGuard, reason));
+            self.reject(index, digest, &Rejection::new(Stage::BootGuard, reason));
             return self.consider_owners();
         }
         self.compiling = Some(self.compile(index, self.replica.mesh().clone()));
@@ -82,8 +82,8 @@ impl Link {
 
     /// Tries the owners of the rejected configuration, once.
     fn consider_owners(&mut self) {
-        let Some(refused) = self.refused.as_mut().filter(|refused| !refused.owners_tried && self.routed.ever) else { return };
-        refused.owners_tried = true;
+        let Some(rejected) = self.rejected.as_mut().filter(|rejected| !rejected.owners_tried && self.routed.ever) else { return };
+        rejected.owners_tried = true;
         let mut mesh = self.routed.mesh.clone();
         for kind in [Kind::Organisation, Kind::Workspace] {
             for id in self.routed.mesh.of_kind(kind).filter_map(|owner| owner.id.as_ref()) {
@@ -91,7 +91,7 @@ impl Link {
             }
             self.replica.mesh().of_kind(kind).for_each(|owner| mesh.upsert(owner.clone()));
         }
-        if ![self.routed.mesh.digest(), refused.digest].contains(&mesh.digest()) && self.guard.admits(&mesh).is_ok() {
+        if ![self.routed.mesh.digest(), rejected.digest].contains(&mesh.digest()) && self.guard.admits(&mesh).is_ok() {
             // The index stays, so the control plane still sees that this edge lacks the rest.
             self.compiling = Some(Compiling { is_owners_only: true, ..self.compile(self.routed.index, mesh) });
         }
@@ -120,9 +120,9 @@ impl Link {
         Compiling { index, mesh, trial, is_owners_only: false, job }
     }
 
-    pub(super) fn compiled(&mut self, outcome: Result<Result<RoutingState, Refusal>, tokio::task::JoinError>) {
+    pub(super) fn compiled(&mut self, outcome: Result<Result<RoutingState, Rejection>, tokio::task::JoinError>) {
         let Some(Compiling { index, mesh, trial, is_owners_only, .. }) = self.compiling.take() else { return };
-        let outcome = outcome.unwrap_or_else(|error| Err(Refusal::new(Stage::Panic, format!("compiling it failed: {error}"))));
+        let outcome = outcome.unwrap_or_else(|error| Err(Rejection::new(Stage::Panic, format!("compiling it failed: {error}"))));
         match outcome {
             Ok(state) => {
                 let before = self.shared().state.load_full();
@@ -135,7 +135,7 @@ impl Link {
                 if is_owners_only {
                     tracing::info!(index, "using the organisations and workspaces of a revision that is otherwise rejected");
                 } else {
-                    self.refuses_nothing();
+                    self.rejects_nothing();
                     self.guard.clear();
                     tracing::info!(index, "routing by a newer revision");
                 }
@@ -150,7 +150,7 @@ impl Link {
                     extensions: 0,
                 });
             }
-            Err(refusal) => {
+            Err(rejection) => {
                 if self.baking.is_none() {
                     self.end_trial();
                 } else if let (Some(store), Some(baking)) = (&self.store, &self.baking)
@@ -160,9 +160,9 @@ impl Link {
                     tracing::error!(%error, "a trial cannot be noted");
                 }
                 if is_owners_only {
-                    tracing::error!(reason = %refusal.reason, "the organisations and workspaces of the rejected revision cannot be used either");
+                    tracing::error!(reason = %rejection.reason, "the organisations and workspaces of the rejected revision cannot be used either");
                 } else {
-                    self.refuse(index, mesh.digest(), &refusal);
+                    self.reject(index, mesh.digest(), &rejection);
                 }
             }
         }
@@ -189,32 +189,32 @@ impl Link {
         self.attached.ready.met();
     }
 
-    pub(super) fn refuse(&mut self, index: u64, digest: Digest, refusal: &Refusal) {
+    pub(super) fn reject(&mut self, index: u64, digest: Digest, rejection: &Rejection) {
         let problems = &self.shared().problems;
         problems.revision.holds(self.shared().clock.unix_seconds());
-        let nack = Nack { since_ms: problems.revision.get().unwrap_or_default() * 1000, ..refusal.to_nack(index) };
+        let nack = Nack { since_ms: problems.revision.get().unwrap_or_default() * 1000, ..rejection.to_nack(index) };
         tracing::error!(
             revision = index,
-            stage = refusal.stage.as_str(),
-            resource = ?refusal.resource.as_ref().map(|id| format!("{} `{}`", id.kind, id.name)),
-            reason = %refusal.reason,
-            more = refusal.more,
+            stage = rejection.stage.as_str(),
+            resource = ?rejection.resource.as_ref().map(|id| format!("{} `{}`", id.kind, id.name)),
+            reason = %rejection.reason,
+            more = rejection.more,
             "a revision is rejected; the previous one stays in use"
         );
-        self.shared().metrics.refused_revision(refusal.stage.as_str());
-        self.refused = Some(Refused { digest, nack, owners_tried: false });
-        self.tell_refused();
+        self.shared().metrics.rejected_revision(rejection.stage.as_str());
+        self.rejected = Some(Rejected { digest, nack, owners_tried: false });
+        self.tell_rejected();
     }
 
-    fn refuses_nothing(&mut self) {
-        self.refused = None;
+    fn rejects_nothing(&mut self) {
+        self.rejected = None;
         self.shared().problems.revision.ends();
     }
 
     /// Tells the control node what is refused of the configuration, if anything is.
-    pub(super) fn tell_refused(&self) {
-        if let Some(refused) = &self.refused {
-            self.say(edge_message::Body::Nack(refused.nack.clone()));
+    pub(super) fn tell_rejected(&self) {
+        if let Some(rejected) = &self.rejected {
+            self.say(edge_message::Body::Nack(rejected.nack.clone()));
         }
     }
 
@@ -248,7 +248,11 @@ impl Link {
         self.route_by(before, before_mesh, before_index);
         self.end_trial();
         self.guard = BootGuard::new(Some(trial));
-        self.refuse(index, digest, &Refusal::new(Stage::Panic, "requests panicked that did not before; went back to the revision before"));
+        self.reject(
+            index,
+            digest,
+            &Rejection::new(Stage::Panic, "requests panicked that did not before; went back to the revision before"),
+        );
         self.acknowledge();
     }
 

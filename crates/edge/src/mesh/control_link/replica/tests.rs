@@ -82,7 +82,7 @@ fn a_difference_with_another_digest_changes_nothing_and_asks_for_everything() {
 }
 
 #[test]
-fn a_gap_and_a_snapshot_of_the_past_are_refused() {
+fn a_gap_and_a_snapshot_of_the_past_are_rejected() {
     let resources = [model("m", 1)];
     let mut ours = holding(5, &resources);
     assert!(matches!(ours.delta(delta(4, position(6, &resources), vec![], vec![])), Err(Divergence::Gap { from: 4, held: Some(5) })));

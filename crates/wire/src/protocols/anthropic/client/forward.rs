@@ -72,7 +72,7 @@ pub(crate) fn encode(
     let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.fields.len());
     for json_field in &source.fields {
         let name = json_field.key.decode(body);
-        let refused = target.quirks.refuses(&name, || call.thinking());
+        let rejected = target.quirks.rejects(&name, || call.thinking());
         let is_kept = match (&*name, json_field.field) {
             _ if json_field.kind == Kind::Null || quirks.cloud_api.omits(&name) => false,
             ("model" | "messages" | "max_tokens" | "stream" | "cache_control", _) => true,
@@ -87,11 +87,11 @@ pub(crate) fn encode(
             (_, Some(field)) if field.treatment() == Treatment::Gateway => {
                 target.quirks.aggregator && !matches!(field, Field::Models | Field::Provider)
             }
-            (_, Some(field)) if refused || !(target.supports)(&name) => {
+            (_, Some(field)) if rejected || !(target.supports)(&name) => {
                 dropped.push(field.name());
                 false
             }
-            _ => !refused,
+            _ => !rejected,
         };
         removed.push(!is_kept);
         match &*name {

@@ -15,14 +15,14 @@ impl Encoder<'_, '_> {
     /// Writes `temperature`, `top_p`, `top_k` and the stop sequences.
     pub(super) fn write_sampling(&mut self, json: &mut Json<'_>) -> Result<(), RequestError> {
         let request = self.request;
-        let refused = fixed_version(self.target).is_some_and(|version| version >= VERSION_WITHOUT_SAMPLING);
+        let rejected = fixed_version(self.target).is_some_and(|version| version >= VERSION_WITHOUT_SAMPLING);
         // While the model thinks, the API accepts neither of these.
-        let fixed = refused || self.plan.thinks();
+        let fixed = rejected || self.plan.thinks();
         let temperature = self.parameters.take_unless(fixed, "temperature", request.temperature);
         let top_k = self.parameters.take_unless(fixed, "top_k", request.top_k);
         let crowded = temperature.is_some() && self.target.quirks.one_sampler;
         let narrow = self.plan.thinks() && request.top_p.is_some_and(|top_p| top_p < LEAST_TOP_P_WHEN_THINKING);
-        let top_p = self.parameters.take_unless(refused || crowded || narrow, "top_p", request.top_p);
+        let top_p = self.parameters.take_unless(rejected || crowded || narrow, "top_p", request.top_p);
         if let Some(temperature) = temperature {
             json.key("temperature");
             json.float(temperature.clamp(0.0, 1.0));

@@ -45,7 +45,7 @@ pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, tar
     for field in &source.fields {
         let name = field.key.decode(&source.body);
         // The path names the model.
-        let is_kept = field.kind != Kind::Null && name != "model" && !is_for_gateway(&name) && !writer.refuses(&name);
+        let is_kept = field.kind != Kind::Null && name != "model" && !is_for_gateway(&name) && !writer.rejects(&name);
         removed.push(!is_kept);
         let unread = |error: ScanError| RequestError::invalid(&*name, error.to_string());
         match &*camel(name.as_ref().into()) {
@@ -78,8 +78,8 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn refuses(&self, name: &str) -> bool {
-        self.target.quirks.refuses(name, || self.call.thinking())
+    fn rejects(&self, name: &str) -> bool {
+        self.target.quirks.rejects(name, || self.call.thinking())
     }
 
     /// Removes the settings that the model does not accept.
@@ -115,7 +115,7 @@ impl Writer<'_> {
         }
         let Some((_, chat)) = NUMBERS.iter().chain(&others).find(|(own, _)| *own == name) else { return true };
         let is_parameter = Field::from_name(chat.as_bytes()).is_some_and(|field| field.treatment() == Treatment::Parameter);
-        if !is_parameter || (!self.refuses(chat) && (self.target.supports)(chat)) {
+        if !is_parameter || (!self.rejects(chat) && (self.target.supports)(chat)) {
             return true;
         }
         // A value of zero changes nothing, so the caller need not be told that it was removed.

@@ -51,13 +51,13 @@ pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Resu
         }
     } else {
         let edits_results =
-            quirks.call_ids == CallIds::ExactlyNine || ["role", "content", "tool_call_id"].into_iter().any(|name| history.refuses(name));
+            quirks.call_ids == CallIds::ExactlyNine || ["role", "content", "tool_call_id"].into_iter().any(|name| history.rejects(name));
         for &message in messages.rich.iter().chain(messages.plain_results.iter().filter(|_| edits_results)) {
             history.message(message)?;
         }
     }
     let tools = call.json_fields().iter().find(|field| field.field == Some(Field::Tools) && field.kind == Kind::Array);
-    if let Some(tools) = tools.filter(|_| call.has_cache_marked_tool() && history.refuses(CACHE_MARK)) {
+    if let Some(tools) = tools.filter(|_| call.has_cache_marked_tool() && history.rejects(CACHE_MARK)) {
         for tool in call.outlined().objects(tools.value.start)? {
             let fields = call.outlined().fields(tool)?;
             let removed: Removed = fields.iter().map(|field| field.key.is(call.outlined(), CACHE_MARK)).collect();
@@ -243,7 +243,7 @@ fn parts(body: &Body, at: usize, quirks: &Quirks) -> Result<(Written, Written), 
     let mut media = Written::new();
     for part in body.objects(at)? {
         let fields = body.fields(part)?;
-        let taken = fields.iter().filter(|field| !quirks.message_rejects.iter().any(|refused| field.key.is(body, refused)));
+        let taken = fields.iter().filter(|field| !quirks.message_rejects.iter().any(|rejected| field.key.is(body, rejected)));
         let taken: Vec<&[u8]> = taken.map(|field| &body[field.key.outer().start..field.value.end]).collect();
         let is_text = fields.iter().any(|field| field.key.is(body, "type") && field.value.of(body) == b"\"text\"");
         let part = [b"{".as_slice(), &taken.join(&b','), b"}"].concat();
@@ -265,7 +265,7 @@ impl History<'_> {
     fn message(&mut self, at: usize) -> Result<(), ScanError> {
         let body = self.body;
         let fields = body.fields(at)?;
-        let mut removed = self.refused(&fields);
+        let mut removed = self.rejected(&fields);
         for (at, field) in fields.iter().enumerate() {
             removed[at] |= field.kind == Kind::Array && field.key.is(body, "tool_calls") && is_empty(field.value.of(body));
             if field.kind == Kind::Array && (field.key.is(body, "content") || field.key.is(body, "tool_calls")) {
@@ -326,7 +326,7 @@ impl History<'_> {
         {
             self.mend_arguments(function.value)?;
         }
-        remove(&fields, &self.refused(&fields), self.edits);
+        remove(&fields, &self.rejected(&fields), self.edits);
         Ok(())
     }
 
@@ -364,13 +364,13 @@ impl History<'_> {
         Ok(())
     }
 
-    fn refused(&self, fields: &[JsonField]) -> Removed {
-        let refused = &self.quirks.message_rejects;
-        fields.iter().map(|field| refused.iter().any(|name| field.key.is(self.body, name))).collect()
+    fn rejected(&self, fields: &[JsonField]) -> Removed {
+        let rejected = &self.quirks.message_rejects;
+        fields.iter().map(|field| rejected.iter().any(|name| field.key.is(self.body, name))).collect()
     }
 
-    fn refuses(&self, name: &str) -> bool {
-        self.quirks.message_rejects.iter().any(|refused| refused == name)
+    fn rejects(&self, name: &str) -> bool {
+        self.quirks.message_rejects.iter().any(|rejected| rejected == name)
     }
 }
 

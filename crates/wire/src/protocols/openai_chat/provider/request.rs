@@ -20,11 +20,11 @@ use crate::model::{
 
 /// Writes `call` for an upstream that speaks the same dialect.
 pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
-    let refuses_tools = target.quirks.chat_refuses_tools(call);
-    if refuses_tools && target.quirks.chat_tools == ChatTools::Never {
+    let rejects_tools = target.quirks.chat_rejects_tools(call);
+    if rejects_tools && target.quirks.chat_tools == ChatTools::Never {
         return Err(RequestError::invalid(Field::Tools.name(), "this model takes no tools by the API that its provider is asked by"));
     }
-    let unthinking = if refuses_tools {
+    let unthinking = if rejects_tools {
         Some("the model does not reason, because it takes no tools then")
     } else if target.quirks.forced_tools == ForcedTools::WithoutThinking && call.forces_tool() && call.thinking() != Thinking::Off {
         Some("the model does not reason, because it cannot be made to call a tool then")
@@ -127,8 +127,8 @@ impl Writer<'_> {
     fn action_for(&mut self, json_field: &JsonField) -> FieldAction {
         let Some(field) = json_field.field else {
             // Unknown fields pass, unless this vendor is known to refuse them.
-            let refused = !self.quirks.rejects.is_empty() && self.rejects(&json_field.key.decode(self.call.body()));
-            return if refused { FieldAction::Remove } else { FieldAction::Keep };
+            let rejected = !self.quirks.rejects.is_empty() && self.rejects(&json_field.key.decode(self.call.body()));
+            return if rejected { FieldAction::Remove } else { FieldAction::Keep };
         };
         match field.treatment() {
             Treatment::Core => self.core(field, json_field),
@@ -361,7 +361,7 @@ impl Writer<'_> {
     }
 
     fn rejects(&self, name: &str) -> bool {
-        self.quirks.refuses(name, || self.call.thinking())
+        self.quirks.rejects(name, || self.call.thinking())
     }
 }
 

@@ -145,27 +145,27 @@ impl Writer<'_> {
 
     fn keeps(&mut self, name: &str, field: Option<Field>) -> bool {
         let quirks = self.target.quirks;
-        let refused = quirks.refuses(name, || self.call.thinking());
+        let rejected = quirks.rejects(name, || self.call.thinking());
         match (name, field) {
             ("model" | "input" | "stream" | "instructions", _) => true,
-            ("user", _) => quirks.user && self.target.user.is_some() && !refused,
+            ("user", _) => quirks.user && self.target.user.is_some() && !rejected,
             // Codex writes this for its own use. OpenAI's own API refuses it.
             ("client_metadata", _) => false,
             // In this API, these fields are for the vendor, and not for the gateway.
-            ("prompt_cache_options", _) if refused => self.drop("prompt_cache_options"),
-            ("max_tool_calls" | "prompt_cache_options" | "stream_options", _) => !refused,
+            ("prompt_cache_options", _) if rejected => self.drop("prompt_cache_options"),
+            ("max_tool_calls" | "prompt_cache_options" | "stream_options", _) => !rejected,
             ("reasoning", _) if !self.able => self.drop("reasoning"),
             (_, Some(field)) => match field.treatment() {
                 Treatment::Gateway => {
                     quirks.aggregator
-                        && !refused
+                        && !rejected
                         && !matches!(field, Field::Models | Field::Route | Field::Preset | Field::Debug | Field::Provider)
                 }
                 Treatment::Core | Treatment::Reasoning | Treatment::Parameter | Treatment::Extra => {
-                    if refused || !(self.target.supports)(name) { self.drop(field.name()) } else { true }
+                    if rejected || !(self.target.supports)(name) { self.drop(field.name()) } else { true }
                 }
             },
-            (_, None) => !refused,
+            (_, None) => !rejected,
         }
     }
 

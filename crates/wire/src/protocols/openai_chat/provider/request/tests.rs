@@ -170,12 +170,12 @@ fn turns() -> Value {
 }
 
 #[test]
-fn what_a_vendor_refuses_in_messages_is_left_out() {
+fn what_a_vendor_rejects_in_messages_is_left_out() {
     let tools = json!([{"type": "function", "function": {"name": "f"}, "cache_control": {"type": "ephemeral"}}]);
     let body = json!({"messages": turns(), "tools": tools});
     assert_eq!(send(&body, "", false, &[]).body["messages"], turns(), "nothing is known of this vendor");
-    let refused = "message_rejects=['reasoning','reasoning_details','refusal','cache_control','index']";
-    let sent = send(&body, refused, false, &[]).body;
+    let rejected = "message_rejects=['reasoning','reasoning_details','refusal','cache_control','index']";
+    let sent = send(&body, rejected, false, &[]).body;
     let call = json!({"id": "c", "type": "function", "function": {"name": "f", "arguments": "{}"}});
     assert_eq!(
         sent["messages"],
@@ -264,7 +264,7 @@ fn tools_win_over_reasoning_where_chat_takes_only_one() {
 }
 
 #[test]
-fn a_forced_call_wins_over_thinking_where_both_are_refused() {
+fn a_forced_call_wins_over_thinking_where_both_are_rejected() {
     let tools = json!([{"type": "function", "function": {"name": "f"}}]);
     let named = json!({"type": "function", "function": {"name": "f"}});
     let quirks = "reasoning='thinking'\nefforts=['low','high','max']\nforced_tools='without-thinking'";
@@ -287,7 +287,7 @@ fn a_forced_call_wins_over_thinking_where_both_are_refused() {
 }
 
 #[test]
-fn a_schema_is_told_in_words_where_it_is_refused() {
+fn a_schema_is_told_in_words_where_it_is_rejected() {
     let format = json!({"type": "json_schema", "json_schema": {"name": "a", "schema": {"type": "object", "title": "years"}}});
     let body = json!({"messages": messages(), "response_format": format});
     assert_eq!(send(&body, "", false, &[]).body["response_format"], format);
@@ -300,7 +300,7 @@ fn a_schema_is_told_in_words_where_it_is_refused() {
 }
 
 #[test]
-fn a_choice_of_arguments_is_spelled_out_where_it_is_refused() {
+fn a_choice_of_arguments_is_spelled_out_where_it_is_rejected() {
     let tool = |parameters: Value| json!({"type": "function", "function": {"name": "f", "parameters": parameters}});
     let nested = tool(json!({"type": "object", "properties": {"a": {"anyOf": [{"type": "string"}, {"type": "null"}]}}}));
     let choice = tool(json!({"type": "object", "properties": {"a": {"type": "string"}}, "anyOf": [{"required": ["a"]}]}));
@@ -313,7 +313,7 @@ fn a_choice_of_arguments_is_spelled_out_where_it_is_refused() {
 }
 
 #[test]
-fn only_the_first_message_is_the_systems_where_further_ones_are_refused() {
+fn only_the_first_message_is_the_systems_where_further_ones_are_rejected() {
     let message = |role: &str, content: &str| json!({"role": role, "content": content});
     let body = json!({"messages": [message("developer", "a"), message("system", "b"), message("user", "c"), message("developer", "d")]});
     let sent = send(&body, "one_system=true", false, &[]);
@@ -325,7 +325,7 @@ fn only_the_first_message_is_the_systems_where_further_ones_are_refused() {
 }
 
 #[test]
-fn forms_that_a_vendor_refuses_are_written_in_its_own() {
+fn forms_that_a_vendor_rejects_are_written_in_its_own() {
     let bare = json!({"type": "function", "function": {"name": "f"}});
     let body = json!({"messages": messages(), "stop": "HALT", "temperature": 1.5, "tools": [bare]});
     let sent = send(&body, "stop_as_list=true\ntemperature_to_one=true\nneeds_parameters=true", false, &[]);
@@ -472,9 +472,9 @@ proptest! {
     }
 
     #[test]
-    fn refused_fields_leave_whole_messages_behind(
+    fn rejected_fields_leave_whole_messages_behind(
         messages in prop::collection::vec((prop::sample::subsequence(FIELD_NAMES.to_vec(), 0..FIELD_NAMES.len()).prop_shuffle(), 0..8_usize), 1..5),
-        refused in prop::sample::subsequence(FIELD_NAMES.to_vec(), 1..FIELD_NAMES.len()),
+        rejected in prop::sample::subsequence(FIELD_NAMES.to_vec(), 1..FIELD_NAMES.len()),
         pretty: bool,
     ) {
         let messages: Vec<Value> = messages
@@ -488,7 +488,7 @@ proptest! {
         let body = json!({"messages": messages});
         let text = if pretty { serde_json::to_string_pretty(&body) } else { serde_json::to_string(&body) }.unwrap();
         let call = ChatCall::read(text.into(), &ReadLimits::default()).unwrap();
-        let provider = provider(&format!("message_rejects={refused:?}"));
+        let provider = provider(&format!("message_rejects={rejected:?}"));
         let target = Target {
             dialect: Dialect::OpenaiChat, model: "up", provider: &provider,
         quirks: &provider.quirks, supports: &|_| true, context_length: None,
@@ -497,7 +497,7 @@ proptest! {
         let sent: Value = tidegate_json::from_slice(&encode(&call, &target).unwrap().contiguous_body()).unwrap();
         let mut expected = messages;
         for message in &mut expected {
-            message.as_object_mut().unwrap().retain(|name, _| !refused.contains(&name.as_str()));
+            message.as_object_mut().unwrap().retain(|name, _| !rejected.contains(&name.as_str()));
         }
         prop_assert_eq!(&sent["messages"], &Value::Array(expected));
     }

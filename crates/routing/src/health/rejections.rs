@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::{Settings, Timestamp};
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Refusals {
+pub(super) struct Rejections {
     count: Option<Count>,
     episode: Option<Episode>,
     /// A share of refusals that a lower load did not reduce, and when that was found.
@@ -28,7 +28,7 @@ pub(super) enum Reaction {
 struct Count {
     began: Timestamp,
     attempts_before: u32,
-    refusals: u32,
+    rejections: u32,
 }
 
 /// Back-offs that follow each other.
@@ -38,35 +38,35 @@ struct Episode {
     /// The load when the limit first held requests back.
     load_before: Option<f64>,
     attempts: f64,
-    refusals: f64,
+    rejections: f64,
     backed_off: Timestamp,
 }
 
-impl Refusals {
+impl Rejections {
     /// Adds a refusal. `attempts` counts all attempts so far, and wraps around.
     pub(super) fn add(&mut self, attempts: u32, in_flight: u32, limit: f64, settings: &Settings, now: Timestamp) -> Reaction {
-        let fresh = Count { began: now, attempts_before: attempts, refusals: 0 };
+        let fresh = Count { began: now, attempts_before: attempts, rejections: 0 };
         let Some(count) = self.count.as_mut().filter(|count| now.since(count.began) < COUNT_LENGTH) else {
             self.count = Some(fresh);
             return Reaction::None;
         };
-        count.refusals += 1;
-        let refusals = f64::from(count.refusals);
-        let attempts = f64::from(attempts.wrapping_sub(count.attempts_before).max(count.refusals));
+        count.rejections += 1;
+        let rejections = f64::from(count.rejections);
+        let attempts = f64::from(attempts.wrapping_sub(count.attempts_before).max(count.rejections));
         let background = self.background.filter(|(_, found)| now.since(*found) < BACKGROUND_LIFETIME).map_or(0.0, |(share, _)| share);
-        if now.since(count.began) < settings.limit_step || !is_clearly_above(background + TOLERATED_SHARE, refusals, attempts) {
+        if now.since(count.began) < settings.limit_step || !is_clearly_above(background + TOLERATED_SHARE, rejections, attempts) {
             return Reaction::None;
         }
         self.count = Some(fresh);
 
-        let begun = Episode { limit_before: limit, load_before: None, attempts: 0.0, refusals: 0.0, backed_off: now };
+        let begun = Episode { limit_before: limit, load_before: None, attempts: 0.0, rejections: 0.0, backed_off: now };
         let mut episode = self.episode.take().filter(|episode| now.since(episode.backed_off) < EPISODE_GAP).unwrap_or(begun);
         episode.attempts = episode.attempts + attempts;
-        episode.refusals = episode.refusals + refusals;
+        episode.rejections = episode.rejections + rejections;
         episode.backed_off = now;
         let load = f64::from(in_flight);
         if episode.load_before.is_some_and(|before| load <= LOWER_LOAD * before) {
-            self.background = Some((episode.refusals / episode.attempts, now));
+            self.background = Some((episode.rejections / episode.attempts, now));
             return Reaction::Restore(episode.limit_before);
         }
         if limit * settings.limit_backoff < load {
@@ -82,14 +82,14 @@ impl Refusals {
 }
 
 /// Whether the refusals exceed this share of the attempts by two standard deviations.
-fn is_clearly_above(share: f64, refusals: f64, attempts: f64) -> bool {
+fn is_clearly_above(share: f64, rejections: f64, attempts: f64) -> bool {
     let share = share.min(1.0);
-    refusals >= LEAST_REFUSALS && refusals > attempts * share + 2.0 * (attempts * share * (1.0 - share)).sqrt()
+    rejections >= LEAST_REJECTIONS && rejections > attempts * share + 2.0 * (attempts * share * (1.0 - share)).sqrt()
 }
 
 /// Failover handles this share at less cost than a limit that sends requests to a dearer provider.
 const TOLERATED_SHARE: f64 = 0.1;
-const LEAST_REFUSALS: f64 = 3.0;
+const LEAST_REJECTIONS: f64 = 3.0;
 const COUNT_LENGTH: Duration = Duration::from_secs(10);
 const EPISODE_GAP: Duration = Duration::from_secs(60);
 /// More than one back-off below the load that was refused.

@@ -9,7 +9,7 @@ use super::{CHAT, costs, plain, topology};
 const CALLERS: [&str; 4] = ["first-key", "second-key", "third-key", "fourth-key"];
 
 /// A provider that refuses requests with this field, in the words of OpenAI, and serves the others.
-async fn refusing(field: &str) -> Canned {
+async fn rejecting(field: &str) -> Canned {
     let error = json!({ "message": format!("Unknown parameter: '{field}'."), "type": "invalid_request_error", "param": field });
     let canned = Canned::start("400 Bad Request", &json!({ "error": error }).to_string()).await;
     canned.only_to(&format!("\"{field}\""), &completion("well"));
@@ -33,13 +33,13 @@ async fn ask(mesh: &Mesh, caller: &str, request: &Value) -> TestResponse {
 /// What the edge says it learnt.
 async fn learnt(mesh: &Mesh) -> Vec<(String, bool)> {
     let status = mesh.operations().get("/status").await.json();
-    let refusals = status["refusals"].as_array().expect("a list").iter();
-    refusals.map(|refusal| (refusal["field"].as_str().expect("a name").to_owned(), refusal["left_out"] == true)).collect()
+    let rejections = status["refusals"].as_array().expect("a list").iter();
+    rejections.map(|rejection| (rejection["field"].as_str().expect("a name").to_owned(), rejection["left_out"] == true)).collect()
 }
 
 #[tokio::test]
 async fn what_three_callers_met_spares_the_fourth() {
-    let canned = refusing("seed").await;
+    let canned = rejecting("seed").await;
     let mesh = with_callers().provider("a", |p| p.served_by(&canned)).start().await;
     let request = with("seed", json!(7));
     for caller in &CALLERS[..3] {
@@ -53,7 +53,7 @@ async fn what_three_callers_met_spares_the_fourth() {
 
 #[tokio::test]
 async fn requests_go_elsewhere_with_what_cannot_be_left_out() {
-    let canned = refusing("tools").await;
+    let canned = rejecting("tools").await;
     let mesh = with_callers().provider("a", |p| p.served_by(&canned)).provider("b", costs("9")).start().await;
     let mut request = with("tools", json!([{ "type": "function", "function": { "name": "find", "parameters": { "type": "object" } } }]));
     request["provider"] = json!({ "order": ["a", "b"] });
@@ -70,7 +70,7 @@ async fn requests_go_elsewhere_with_what_cannot_be_left_out() {
 
 #[tokio::test]
 async fn one_callers_mistake_changes_nothing_for_others() {
-    let canned = refusing("seed").await;
+    let canned = rejecting("seed").await;
     let mesh = with_callers().provider("a", |p| p.served_by(&canned)).start().await;
     for _ in 0..10 {
         assert_eq!(ask(&mesh, CALLERS[0], &with("seed", json!(7))).await.status, 400);

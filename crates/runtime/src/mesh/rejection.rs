@@ -49,12 +49,12 @@ impl Reason {
 
 /// A refusal with its words.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct Rejection {
     pub(super) reason: Reason,
     pub(super) text: String,
 }
 
-impl Refusal {
+impl Rejection {
     pub(super) fn new(reason: Reason, text: impl Into<String>) -> Self {
         Self { reason, text: text.into() }
     }
@@ -124,7 +124,7 @@ fn alert_text(alert: AlertDescription, ours: &MeshName) -> String {
 #[derive(Debug, Clone)]
 pub struct MeshMetrics {
     connections: IntCounterVec,
-    refused: IntCounterVec,
+    rejected: IntCounterVec,
     quiet: Arc<LogThrottle>,
 }
 
@@ -160,22 +160,22 @@ impl MeshMetrics {
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let connections =
             IntCounterVec::new(Opts::new("tidegate_mesh_connections_total", "Connections inside the mesh that came about."), &["side"])?;
-        let refused = IntCounterVec::new(
+        let rejected = IntCounterVec::new(
             Opts::new("tidegate_mesh_refused_total", "Connections inside the mesh that one of the two sides refused."),
             &["side", "reason"],
         )?;
         registry.register(Box::new(connections.clone()))?;
-        registry.register(Box::new(refused.clone()))?;
+        registry.register(Box::new(rejected.clone()))?;
         let quiet = LogThrottle { clock: Clock::start(), last: AtomicU64::new(0), suppressed: AtomicU64::new(0) };
-        Ok(Self { connections, refused, quiet: Arc::new(quiet) })
+        Ok(Self { connections, rejected, quiet: Arc::new(quiet) })
     }
 
     pub(super) fn connected(&self, side: Side) {
         self.connections.with_label_values(&[side.as_str()]).inc();
     }
 
-    pub(super) fn refused(&self, side: Side, reason: Reason) {
-        self.refused.with_label_values(&[side.as_str(), reason.as_str()]).inc();
+    pub(super) fn rejected(&self, side: Side, reason: Reason) {
+        self.rejected.with_label_values(&[side.as_str(), reason.as_str()]).inc();
     }
 
     /// Whether a line may be logged now, and how many were not since the last one.
