@@ -187,7 +187,7 @@ mod tests {
         }
     }
 
-    fn caller(certificate: Option<&str>, authorization: Option<&str>) -> Result<Principal, AdminError> {
+    fn client(certificate: Option<&str>, authorization: Option<&str>) -> Result<Principal, AdminError> {
         let (mut request, ()) = http::Request::new(()).into_parts();
         request.headers.extend(authorization.map(|value| (header::AUTHORIZATION, value.parse().unwrap())));
         access().authenticate(certificate.map(|name| name.parse().unwrap()).as_ref(), &request)
@@ -195,23 +195,23 @@ mod tests {
 
     #[test]
     fn tokens_and_certificates_have_the_roles_that_were_declared() {
-        let ci = caller(None, Some("bearer secret")).unwrap();
+        let ci = client(None, Some("bearer secret")).unwrap();
         assert_eq!((ci.name.as_str(), ci.roles.clone()), ("ci", [Role::Operator].into()));
-        let ann = caller(Some("spiffe://mesh/region/eu/admin/ann"), None).unwrap();
+        let ann = client(Some("spiffe://mesh/region/eu/admin/ann"), None).unwrap();
         assert_eq!(ann.roles, [Role::Viewer, Role::KeyAdmin].into());
-        let bob = caller(Some("spiffe://mesh/region/eu/admin/bob"), None).unwrap();
+        let bob = client(Some("spiffe://mesh/region/eu/admin/bob"), None).unwrap();
         assert_eq!(bob.roles, [Role::Viewer].into());
     }
 
     #[test]
     fn the_certificate_of_an_edge_has_no_role() {
-        assert_eq!(caller(Some("spiffe://mesh/region/eu/edge/ann"), None).unwrap_err().status, StatusCode::UNAUTHORIZED);
+        assert_eq!(client(Some("spiffe://mesh/region/eu/edge/ann"), None).unwrap_err().status, StatusCode::UNAUTHORIZED);
     }
 
     #[test]
     fn a_wrong_token_is_rejected_even_over_a_good_certificate() {
         let ann = Some("spiffe://mesh/region/eu/admin/ann");
-        assert_eq!(caller(ann, Some("Bearer guess")).unwrap_err().status, StatusCode::UNAUTHORIZED);
+        assert_eq!(client(ann, Some("Bearer guess")).unwrap_err().status, StatusCode::UNAUTHORIZED);
     }
 
     #[test]
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn edges_and_strangers_are_nobody() {
         for name in [None, Some("spiffe://mesh/region/eu/edge/ann"), Some("spiffe://mesh/region/eu/control/ann")] {
-            assert_eq!(caller(name, None).unwrap_err().status, StatusCode::UNAUTHORIZED);
+            assert_eq!(client(name, None).unwrap_err().status, StatusCode::UNAUTHORIZED);
         }
     }
 

@@ -28,7 +28,7 @@ pub use extract::{Path, Query, flag, read_body};
 pub use feature_level::FeatureLevelView;
 pub use overrides::OverrideView;
 pub use response::{Created, Download, Json, Text};
-pub use routes::{Caller, InProcess, Operation, Route, Routes};
+pub use routes::{Client, InProcess, Operation, Route, Routes};
 pub use server::{ServerLimits, serve};
 
 /// The prefix of every path of the admin API.

@@ -179,8 +179,8 @@ impl InProcess {
     /// Runs a request as `principal`. Returns the body of a successful response.
     pub async fn call(&self, principal: Principal, request: http::Request<Bytes>) -> Result<Bytes, AdminError> {
         let mut request = request.map(Body::from);
-        let caller = Caller { principal, path: request.uri().path().to_owned(), reason: Arc::default() };
-        request.extensions_mut().insert(Authentication(Ok(caller)));
+        let client = Client { principal, path: request.uri().path().to_owned(), reason: Arc::default() };
+        request.extensions_mut().insert(Authentication(Ok(client)));
         // A router is always ready.
         let Ok(mut response) = self.0.clone().call(request).await;
         match response.extensions_mut().remove::<AdminError>() {
@@ -198,7 +198,7 @@ struct Listener {
 
 /// The authenticated caller of a request.
 #[derive(Debug, Clone)]
-pub struct Caller {
+pub struct Client {
     /// Name and roles.
     pub principal: Principal,
     /// The path as it was sent. Handlers see it without its prefix.
@@ -206,28 +206,28 @@ pub struct Caller {
     reason: Arc<OnceLock<String>>,
 }
 
-impl Caller {
+impl Client {
     /// Records the reason for a change in the log line of the request.
     pub fn log_reason(&self, reason: &str) {
         self.reason.get_or_init(|| reason.to_owned());
     }
 }
 
-impl OperationInput for Caller {}
+impl OperationInput for Client {}
 
-impl<S: Send + Sync> FromRequestParts<S> for Caller {
+impl<S: Send + Sync> FromRequestParts<S> for Client {
     type Rejection = AdminError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, AdminError> {
-        caller_of(&parts.extensions)
+        client_of(&parts.extensions)
     }
 }
 
 /// The outcome of authentication. It is an error only for routes that need a role.
 #[derive(Clone)]
-struct Authentication(Result<Caller, AdminError>);
+struct Authentication(Result<Client, AdminError>);
 
-fn caller_of(extensions: &http::Extensions) -> Result<Caller, AdminError> {
+fn client_of(extensions: &http::Extensions) -> Result<Client, AdminError> {
     let missing = || Err(AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "this route is served without authentication"));
     extensions.get().map_or_else(missing, |Authentication(outcome)| outcome.clone())
 }
@@ -239,7 +239,7 @@ async fn front(State(listener): State<Arc<Listener>>, request: Request, next: Ne
     let path = parts.uri.path().to_owned();
     let principal = listener.access.authenticate(parts.extensions.get::<Peer>().and_then(|peer| peer.name.as_ref()), &parts);
     let unauthenticated = principal.as_ref().err().cloned();
-    parts.extensions.insert(Authentication(principal.map(|principal| Caller { principal, path: path.clone(), reason: Arc::default() })));
+    parts.extensions.insert(Authentication(principal.map(|principal| Client { principal, path: path.clone(), reason: Arc::default() })));
     if let Some(trimmed) = without_trailing_slash(&parts.uri) {
         parts.uri = trimmed;
     }
@@ -293,21 +293,21 @@ fn unrouted_as_text(allowed: &[&str]) -> Response {
 async fn authorize(State(operation): State<Operation>, request: Request, next: Next) -> Response {
     let mut response = match operation.permission {
         Permission::Public => next.run(request).await,
-        Permission::Read | Permission::Needs(_) => run_as_caller(operation, request, next).await.into_response(),
+        Permission::Read | Permission::Needs(_) => run_as_client(operation, request, next).await.into_response(),
     };
     response.extensions_mut().insert(Routed);
     response
 }
 
-async fn run_as_caller(operation: Operation, request: Request, next: Next) -> Result<Response, AdminError> {
-    let caller = caller_of(request.extensions())?;
-    caller.principal.may(operation.permission)?;
+async fn run_as_client(operation: Operation, request: Request, next: Next) -> Result<Response, AdminError> {
+    let client = client_of(request.extensions())?;
+    client.principal.may(operation.permission)?;
     let is_read = request.method().is_safe();
     let response = next.run(request).await;
     if !is_read {
         let outcome = response.extensions().get::<AdminError>().map_or("done", |error| error.code);
-        let reason = caller.reason.get().map_or("", String::as_str);
-        tracing::info!(operation = operation.id, actor = caller.principal.name, reason, outcome, "admin request");
+        let reason = client.reason.get().map_or("", String::as_str);
+        tracing::info!(operation = operation.id, actor = client.principal.name, reason, outcome, "admin request");
     }
     Ok(response)
 }

@@ -137,7 +137,7 @@ impl Cursor {
         // A key that no longer exists was removed by its last change. Earlier changes, such as its creation, revoked nothing.
         let mut last: HashMap<&Id, u64> = HashMap::new();
         for (index, changed) in state.changes_since(self.revoked).into_iter().flatten() {
-            last.extend(changed.ids.iter().filter(|id| id.kind().is_some_and(Kind::is_caller)).map(|id| (id, index)));
+            last.extend(changed.ids.iter().filter(|id| id.kind().is_some_and(Kind::is_client)).map(|id| (id, index)));
         }
         let mut revoke = Revoke { leader_time_ms: state.leader_time_ms(), ..Revoke::default() };
         let count = |revoke: &Revoke| revoke.public_ids.len() + revoke.people.len();

@@ -270,11 +270,11 @@ async fn a_stopping_node_commits_the_writes_of_connections_that_it_has_accepted(
     good(&node, Method::POST, "/keys", json!({ "name": "first" })).await;
     let request = "POST /admin/v1/keys HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\nx-reason: test\r\ncontent-length: 12\r\n\r\n{\"name\":\"a\"}";
     let address = node.bound().admin;
-    let mut callers = Vec::new();
+    let mut clients = Vec::new();
     for sent in [0, request.len() - 1] {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(&request.as_bytes()[..sent]).await.unwrap();
-        callers.push((stream, &request[sent..]));
+        clients.push((stream, &request[sent..]));
     }
     // Connections are accepted in order.
     get(address, "/admin/v1/status").await;
@@ -283,7 +283,7 @@ async fn a_stopping_node_commits_the_writes_of_connections_that_it_has_accepted(
         while TcpStream::connect(address).await.is_ok() {
             tokio::task::yield_now().await;
         }
-        for (mut stream, rest) in callers {
+        for (mut stream, rest) in clients {
             stream.write_all(rest.as_bytes()).await.unwrap();
             let mut response = String::new();
             stream.read_to_string(&mut response).await.unwrap();

@@ -10,7 +10,7 @@ use tidegate_routing::{AttemptPlan, ModelIndex, Preferences};
 use tidegate_runtime::telemetry::TraceContext;
 use tidegate_wire::{Api, BedrockGuardrail, InPath, PaidOptions};
 
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::active_config::hash;
 use crate::active_config::state::{RoutingState, VendorName, workspace_id};
 use crate::hints::Hints;
@@ -21,7 +21,7 @@ pub(crate) use live::{Billed, Live, Placement, Remainder, Seen};
 pub(crate) struct RequestContext {
     /// Names in decisions are indices into this state; it lives as long as anything refers to it.
     pub(crate) state: Arc<RoutingState>,
-    pub(crate) caller: Arc<Caller>,
+    pub(crate) principal: Arc<Principal>,
     /// What the request asks for beyond tokens at the standard price.
     pub(crate) paid: Option<Box<PaidOptions>>,
     /// How far the response has come, for the journal.
@@ -62,10 +62,10 @@ pub(crate) enum RoutePrice {
 
 impl RequestContext {
     /// Of a request that has no body for the gateway to read.
-    pub(crate) fn plain(state: &Arc<RoutingState>, caller: &Arc<Caller>, arrived: Arrived, model: ModelIndex) -> Self {
+    pub(crate) fn plain(state: &Arc<RoutingState>, principal: &Arc<Principal>, arrived: Arrived, model: ModelIndex) -> Self {
         Self {
             state: Arc::clone(state),
-            caller: Arc::clone(caller),
+            principal: Arc::clone(principal),
             paid: None,
             live: Live::default(),
             arrived,
@@ -94,8 +94,8 @@ impl RequestContext {
 
     /// Whose share of a provider the request takes. The keys and tokens of a person have one together.
     pub(crate) fn flow(&self) -> Flow {
-        let user = self.caller.person.as_ref().map_or(&**self.caller.counted_as(), |person| person.id.as_str());
-        let workspace = workspace_id(self.caller.membership.workspace.as_deref().unwrap_or_default());
+        let user = self.principal.person.as_ref().map_or(&**self.principal.counted_as(), |person| person.id.as_str());
+        let workspace = workspace_id(self.principal.membership.workspace.as_deref().unwrap_or_default());
         Flow {
             priority: if self.is_internal { Priority::Batch } else { self.hints.priority },
             workspace,

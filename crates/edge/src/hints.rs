@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_can_shorten_the_deadline_but_not_stretch_it() {
+    fn a_client_can_shorten_the_deadline_but_not_stretch_it() {
         let most = Duration::from_secs(600);
         assert_eq!(read(&[("x-request-timeout", "2.5")]).timeout(most), Duration::from_millis(2500));
         for ignored in ["9999", "-1", "soon", "inf", "1e300"] {

@@ -71,9 +71,9 @@ pub(crate) async fn respond(
         let end = match &served {
             Ok(reply) => (reply.status.as_u16(), ""),
             Err(failure) => {
-                let caller = client.as_ref().map(|client| &*client.caller);
+                let principal = client.as_ref().map(|client| &*client.principal);
                 let model = failure.model.as_deref();
-                shared.rejected(&arrived, caller, model, &failure.error);
+                shared.rejected(&arrived, principal, model, &failure.error);
                 failure.label()
             }
         };
@@ -108,7 +108,7 @@ async fn serve(
         Method::OPTIONS => return Ok(preflight(head)),
         _ => return Err(EdgeError::MethodNotAllowed { allowed: METHODS }.into()),
     }
-    let Received { state, caller, account, head, body: bytes, received, complete, timeout, place, .. } =
+    let Received { state, principal, account, head, body: bytes, received, complete, timeout, place, .. } =
         receive(worker, Sender::Client(connection), Api::Mcp, request).await.map_err(|not_received| not_received.0)?;
     let client = known.insert(Arc::new(Client {
         worker: Arc::clone(worker),
@@ -118,7 +118,7 @@ async fn serve(
         complete,
         place: Some(place).into(),
         state,
-        caller,
+        principal,
         account,
         head,
         received,

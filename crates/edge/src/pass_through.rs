@@ -16,7 +16,7 @@ use tidegate_wire::{Api, ErrorType, FailureKind, RequestError, Texts};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::config::PassThrough;
 use crate::context::{Arrived, RoutePrice};
@@ -45,21 +45,21 @@ pub(crate) async fn respond(
 ) -> Result<Reply, EdgeError> {
     let shared = &worker.shared;
     let arrived = Arrived { api: Api::PassThrough, ..arrived };
-    let Received { state, caller, account, head, hints, body, request_bytes: _, received, complete, timeout, place } =
+    let Received { state, principal, account, head, hints, body, request_bytes: _, received, complete, timeout, place } =
         receive(worker, Sender::Client(connection), Api::PassThrough, request).await.map_err(|not_received| {
             shared.rejected(&arrived, not_received.1.as_deref(), None, &not_received.0);
             not_received.0
         })?;
-    let rejected = |error: &EdgeError| shared.rejected(&arrived, Some(&caller), None, error);
-    let route = Route::of(&state, &caller, &account, &head, is_own).inspect_err(rejected)?;
+    let rejected = |error: &EdgeError| shared.rejected(&arrived, Some(&principal), None, error);
+    let route = Route::of(&state, &principal, &account, &head, is_own).inspect_err(rejected)?;
     let deadline = received + timeout;
-    let mut call = Call { worker, state: &state, caller: &caller, account, id: &arrived.id, route: &route, deadline, timeout };
+    let mut call = Call { worker, state: &state, principal: &principal, account, id: &arrived.id, route: &route, deadline, timeout };
     let admitted = admit(&mut call).await.inspect_err(rejected)?;
     let account = call.account;
     let request = RelayedRequest {
         worker,
         state: &state,
-        caller: &caller,
+        principal: &principal,
         account: &account,
         arrived,
         headers: &head.fields,
@@ -142,13 +142,19 @@ struct Route {
 }
 
 impl Route {
-    fn of(state: &RoutingState, caller: &Caller, account: &Account, head: &Head, is_own: fn(&str) -> bool) -> Result<Self, EdgeError> {
+    fn of(
+        state: &RoutingState,
+        principal: &Principal,
+        account: &Account,
+        head: &Head,
+        is_own: fn(&str) -> bool,
+    ) -> Result<Self, EdgeError> {
         let below = head.path().strip_prefix(Api::PassThrough.path()).and_then(|below| below.strip_prefix('/')).unwrap_or_default();
         let (name, path) = below.split_at(below.find('/').unwrap_or(below.len()));
         let is_granted = |config: &PassThrough| {
             account.workspace.as_deref() == Some(&config.workspace)
-                && !caller.public_id.is_empty()
-                && config.keys.iter().any(|id| **id == *caller.public_id)
+                && !principal.public_id.is_empty()
+                && config.keys.iter().any(|id| **id == *principal.public_id)
         };
         let provider = state.config.providers.iter().find(|provider| provider.info.slug == name);
         let granted = provider.and_then(|provider| Some((provider, provider.pass_through.as_ref().filter(|config| is_granted(config))?)));
@@ -158,7 +164,7 @@ impl Route {
             return Err(denied(format!(
                 "This API key has no grant for a pass-through provider `{name:.64}`. An operator adds its ID `{}` to `pass_through.keys`, for the \
                  key's own workspace.",
-                caller.counted_as()
+                principal.counted_as()
             )));
         };
         if provider.shares_account_with(&state.config.providers).is_some() {
@@ -196,7 +202,7 @@ impl Route {
 struct Call<'a> {
     worker: &'a Arc<Worker>,
     state: &'a Arc<RoutingState>,
-    caller: &'a Arc<Caller>,
+    principal: &'a Arc<Principal>,
     account: Arc<Account>,
     id: &'a Arc<str>,
     route: &'a Route,
@@ -229,9 +235,9 @@ impl Admissible for Call<'_> {
     }
 
     fn subject(&self) -> Subject<'_> {
-        let Self { worker, state, caller, account, id, .. } = self;
+        let Self { worker, state, principal, account, id, .. } = self;
         let model = Some(&self.state.model(self.route.model).slug);
-        Subject { worker, state, caller, account, id, model, user: None, is_handshake: false }
+        Subject { worker, state, principal, account, id, model, user: None, is_handshake: false }
     }
 
     fn charge_to(&mut self, account: Arc<Account>) {
@@ -257,7 +263,7 @@ impl Admissible for Call<'_> {
             id: self.id,
             timeout: self.timeout,
         };
-        Ok(self.worker.shared.quotas.reserve_fixed(self.caller, &self.account, demand).await?)
+        Ok(self.worker.shared.quotas.reserve_fixed(self.principal, &self.account, demand).await?)
     }
 
     fn route(&mut self) -> Result<Box<Plan>, EdgeError> {

@@ -11,7 +11,7 @@ use tidegate_runtime::clock::Clock;
 use tidegate_runtime::telemetry::Telemetry;
 use tokio::sync::Notify;
 
-use crate::active_config::auth::{Caller, FailureLimiter, Freshness, Keys, RevokedKeys};
+use crate::active_config::auth::{FailureLimiter, Freshness, Keys, Principal, RevokedKeys};
 use crate::active_config::cluster_level::ClusterLevel;
 use crate::active_config::management::Management;
 use crate::active_config::problems::{FileDifference, StatusProblems};
@@ -148,8 +148,8 @@ impl Shared {
 
     /// Whether this caller's prompts and responses go to the archive.
     #[inline]
-    pub(crate) fn archives(&self, caller: &Caller) -> bool {
-        self.content.is_on() && caller.stores_content()
+    pub(crate) fn archives(&self, principal: &Principal) -> bool {
+        self.content.is_on() && principal.stores_content()
     }
 
     /// Puts a value into the storage, and counts what it evicts.

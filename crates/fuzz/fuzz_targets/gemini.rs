@@ -36,14 +36,14 @@ fuzz_target!(|body: &[u8]| {
             let sent = request.contiguous_body();
             serde_json::from_slice::<IgnoredAny>(&sent).expect("what is sent is JSON");
             if provider.dialect == Dialect::Gemini {
-                nothing_of_the_callers_is_lost(body, &sent);
+                nothing_of_the_clients_is_lost(body, &sent);
             }
         }
     }
 });
 
 /// Fields that no version of the API knows are passed on with the value they had.
-fn nothing_of_the_callers_is_lost(asked: &[u8], sent: &[u8]) {
+fn nothing_of_the_clients_is_lost(asked: &[u8], sent: &[u8]) {
     // serde_json refuses lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
     let Ok(Value::Object(asked)) = serde_json::from_slice(asked) else {
         return;

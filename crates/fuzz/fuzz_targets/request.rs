@@ -37,7 +37,7 @@ fuzz_target!(|body: &[u8]| {
                 assert_eq!(sent.len(), request.content_length());
                 serde_json::from_slice::<IgnoredAny>(&sent).expect("what is sent is JSON");
                 if dialect == Dialect::OpenaiChat {
-                    nothing_of_the_callers_is_lost(body, &sent);
+                    nothing_of_the_clients_is_lost(body, &sent);
                 }
             }
         }
@@ -45,7 +45,7 @@ fuzz_target!(|body: &[u8]| {
 });
 
 /// Fields that no version of any API knows are passed on with the value they had.
-fn nothing_of_the_callers_is_lost(asked: &[u8], sent: &[u8]) {
+fn nothing_of_the_clients_is_lost(asked: &[u8], sent: &[u8]) {
     // serde_json refuses lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
     let Ok(Value::Object(asked)) = serde_json::from_slice(asked) else {
         return;

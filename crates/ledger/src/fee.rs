@@ -14,7 +14,7 @@ pub struct Fee {
 
 /// What the caller is charged for one generation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct CallerCharge {
+pub struct ClientCharge {
     /// The fee.
     pub fee: Money,
     /// The whole amount: cost and fee, or only the fee if the provider bills the caller itself.
@@ -23,13 +23,13 @@ pub struct CallerCharge {
 
 impl Fee {
     /// The amount for a generation with this charge. The fee is rounded to the nearest pico-dollar; a free response has none.
-    pub fn on(&self, charge: &Charge, own_key: bool) -> CallerCharge {
+    pub fn on(&self, charge: &Charge, own_key: bool) -> ClientCharge {
         if own_key {
             let fee = charge.total.share_ppm(self.own_key_ppm);
-            return CallerCharge { fee, charged: fee };
+            return ClientCharge { fee, charged: fee };
         }
         let fee = charge.total.share_ppm(self.markup_ppm);
-        CallerCharge { fee, charged: charge.total + fee }
+        ClientCharge { fee, charged: charge.total + fee }
     }
 
     /// The highest possible amount for a request with the list price `estimate`, whichever account is used.
@@ -56,7 +56,7 @@ mod tests {
         assert_eq!((ours.fee.picodollars(), ours.charged.picodollars()), (100_000, 2_100_000));
         let theirs = fee.on(&cost(2_000_000), true);
         assert_eq!((theirs.fee.picodollars(), theirs.charged.picodollars()), (20_000, 20_000));
-        assert_eq!(fee.on(&cost(0), false), CallerCharge::default());
+        assert_eq!(fee.on(&cost(0), false), ClientCharge::default());
         assert_eq!(Fee::default().on(&cost(7), false).charged.picodollars(), 7);
     }
 

@@ -37,7 +37,7 @@ mod usage;
 
 pub use charge::{Charge, Ending, SERVER_ERROR_TYPES};
 pub use decimal::DecimalText;
-pub use fee::{CallerCharge, Fee};
+pub use fee::{ClientCharge, Fee};
 pub use generation::{ApiType, AttemptRecord, Generation, Line, UnixMillis};
 pub use invoice::{Billable, Invoice, Itemization, LineItem};
 pub use money::{Money, MoneyError, Rate};

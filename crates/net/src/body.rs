@@ -117,7 +117,7 @@ impl Body for EdgeBody {
                 })
             }
         };
-        if frame.is_pending() { Awaits::Provider } else { Awaits::Caller }.tell();
+        if frame.is_pending() { Awaits::Provider } else { Awaits::Client }.tell();
         frame
     }
 

@@ -94,7 +94,7 @@ where
                 Ok(request) => service.respond(&info, request).await,
                 Err(error) => service.reject(error),
             };
-            Awaits::Caller.tell();
+            Awaits::Client.tell();
             Ok::<_, Infallible>(Response::from(reply))
         }
     });

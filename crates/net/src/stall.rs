@@ -18,7 +18,7 @@ use tokio::time::{Sleep, sleep};
 #[derive(Clone, Copy)]
 pub(crate) enum Awaits {
     /// There is something to send.
-    Caller,
+    Client,
     /// There is nothing to send yet.
     Provider,
 }
@@ -66,7 +66,7 @@ where
                     return Poll::Ready(());
                 }
                 match LAST.take() {
-                    Some(Awaits::Caller) => timer = Some(Box::pin(sleep(write_stall))),
+                    Some(Awaits::Client) => timer = Some(Box::pin(sleep(write_stall))),
                     Some(Awaits::Provider) => timer = None,
                     None => {}
                 }

@@ -112,7 +112,7 @@ impl Kind {
     }
 
     /// Whether it is a key or a person. There are many of those, and they change without a new configuration.
-    pub fn is_caller(self) -> bool {
+    pub fn is_client(self) -> bool {
         matches!(self, Kind::Key | Kind::Person)
     }
 }

@@ -19,7 +19,7 @@ use tidegate_quota::{
 use ulid::Ulid;
 
 const RUN: Duration = Duration::from_secs(8);
-const CALLERS: usize = 128;
+const CLIENTS: usize = 128;
 const ORGANISATIONS: usize = 100;
 
 const USAGE: Usage = Usage { requests: 1, input_tokens: 1_000, output_tokens: 400, micro_dollars: 1_500 };
@@ -69,13 +69,13 @@ async fn pairs(address: &str) {
     let nanos = AtomicU64::new(0);
     let before = server_seconds(address);
     let began = Instant::now();
-    join_all((0..CALLERS).map(|caller| {
+    join_all((0..CLIENTS).map(|client| {
         let store = &store;
         let organisations = &organisations;
         let done = &done;
         let nanos = &nanos;
         async move {
-            let mut number = caller;
+            let mut number = client;
             while began.elapsed() < RUN {
                 number = (number + 1) % ORGANISATIONS;
                 let asked = Instant::now();
@@ -91,7 +91,7 @@ async fn pairs(address: &str) {
     let done = done.into_inner();
     let seconds = began.elapsed().as_secs_f64();
     report(&format!(
-        "one Redis, six limits, {CALLERS} callers: {:.0} reserve + settle pairs/s ({:.0} script calls/s), mean reserve {:.2} ms",
+        "one Redis, six limits, {CLIENTS} callers: {:.0} reserve + settle pairs/s ({:.0} script calls/s), mean reserve {:.2} ms",
         done as f64 / seconds,
         2.0 * done as f64 / seconds,
         nanos.into_inner() as f64 / done as f64 / 1e6

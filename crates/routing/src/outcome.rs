@@ -284,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_callers_fault_or_departure_hurts_nobody() {
+    fn a_clients_fault_or_departure_hurts_nobody() {
         for end in [AttemptEnd::Rejected(400), AttemptEnd::Rejected(413), AttemptEnd::TooLargeForAccount, AttemptEnd::Cancelled] {
             assert_eq!(end.verdict(), AttemptEvidence::Neutral);
             assert!(end.blocks_account().is_none() && !end.sheds_load());

@@ -161,9 +161,9 @@ mod tests {
             assert_eq!(rejected.unwrap_err().kind(), io::ErrorKind::AddrInUse);
         }
         // The kernel spreads by a hash over addresses and ports: that one of three gets none of 64 happens less than once in 10^10.
-        let callers: Vec<_> = (0..64).map(|_| std::net::TcpStream::connect(address).unwrap()).collect();
+        let clients: Vec<_> = (0..64).map(|_| std::net::TcpStream::connect(address).unwrap()).collect();
         let mut accepted = [0; 3];
-        while accepted.iter().sum::<usize>() < callers.len() {
+        while accepted.iter().sum::<usize>() < clients.len() {
             for (accepted, socket) in accepted.iter_mut().zip(&sockets) {
                 *accepted += std::iter::from_fn(|| socket.accept().ok()).count();
             }

@@ -164,9 +164,9 @@ impl Telemetry {
     }
 
     /// The context of a new request: a child of the caller's, or the root of a new trace. A caller's decision to sample is kept.
-    pub fn begin(&self, caller: Option<TraceContext>, random: &mut fastrand::Rng) -> TraceContext {
-        if let Some(caller) = caller {
-            return caller.child(random);
+    pub fn begin(&self, client: Option<TraceContext>, random: &mut fastrand::Rng) -> TraceContext {
+        if let Some(client) = client {
+            return client.child(random);
         }
         let root = TraceContext::root(random);
         match &self.exporting {

@@ -15,9 +15,9 @@
 
 #![allow(clippy::missing_panics_doc, reason = "a test kit fails by panicking, with the reason as message")]
 
-mod caller;
 mod canned;
 mod certs;
+mod client;
 pub mod control;
 mod health;
 pub mod matrix;
@@ -30,9 +30,9 @@ mod small_disk;
 mod topology;
 mod wan;
 
-pub use caller::{Caller, Event, Stream, TestResponse};
 pub use canned::Canned;
 pub use certs::{TestCa, leaf};
+pub use client::{Event, Stream, TestClient, TestResponse};
 pub use small_disk::SmallDisk;
 pub use topology::{KEY, Mesh, ProviderDraft, Topology, chat, key, stream};
 pub use wan::{Path, Unavailable, Wan};

@@ -18,7 +18,7 @@ use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
 use tidegate_routing::{DataPolicy, ModalitySet, Settings};
 use tidegate_wire::{AuthScheme, Dialect, ProviderInfo, Quirks, RateLimitScheme};
 
-use crate::caller::Caller;
+use crate::client::TestClient;
 use crate::raw::RawUpstream;
 
 /// What is to be started. Models are `m` unless a provider says otherwise; every provider hosts them all.
@@ -80,11 +80,11 @@ pub struct ProviderDraft {
     pub endpoint: Box<dyn Fn(&mut EndpointConfig) + Send>,
 }
 
-/// A running mesh; calls like a [`Caller`] with the first key.
+/// A running mesh; calls like a [`TestClient`] with the first key.
 pub struct Mesh {
     /// The edge itself.
     pub edge: Edge,
-    caller: Caller,
+    client: TestClient,
     sims: HashMap<String, SimHandle>,
     /// What the edge was started with, for reloads.
     pub config: MeshConfig,
@@ -202,8 +202,8 @@ impl Topology {
         let Parts { edge, mesh, sims, services } = self.build();
         let config = mesh;
         let edge = Box::pin(Edge::start(edge, config.clone(), services)).await?;
-        let caller = Caller::new(edge.bound().listeners[0].1).with_key(KEY);
-        Ok(Mesh { edge, caller, sims, config })
+        let client = TestClient::new(edge.bound().listeners[0].1).with_key(KEY);
+        Ok(Mesh { edge, client, sims, config })
     }
 
     /// Starts the providers, and returns the configuration of an edge in front of them.
@@ -280,8 +280,8 @@ impl Mesh {
 
     /// A caller with the first key, to be changed.
     #[must_use]
-    pub fn caller(&self) -> Caller {
-        self.caller.clone()
+    pub fn client(&self) -> TestClient {
+        self.client.clone()
     }
 
     /// Address of the TLS listener.
@@ -292,8 +292,8 @@ impl Mesh {
 
     /// A caller of the operations port.
     #[must_use]
-    pub fn operations(&self) -> Caller {
-        Caller::new(self.edge.bound().operations.expect("the operations port is on"))
+    pub fn operations(&self) -> TestClient {
+        TestClient::new(self.edge.bound().operations.expect("the operations port is on"))
     }
 
     /// A metric's value, summed over the series whose labels contain all of `labels`; 0 when absent.
@@ -348,10 +348,10 @@ pub(crate) fn metric_of(edge: &Edge, name: &str, labels: &[(&str, &str)]) -> f64
 }
 
 impl Deref for Mesh {
-    type Target = Caller;
+    type Target = TestClient;
 
-    fn deref(&self) -> &Caller {
-        &self.caller
+    fn deref(&self) -> &TestClient {
+        &self.client
     }
 }
 

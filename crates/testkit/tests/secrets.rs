@@ -17,7 +17,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 /// What every secret begins with.
 const MARK: &str = "canary";
-const CALLER_KEY: &str = "canary-caller-key-4f9d1c";
+const CLIENT_KEY: &str = "canary-caller-key-4f9d1c";
 const RAW_KEY: &str = "canary-raw-key-77ab02";
 const WRONG_KEY: &str = "canary-wrong-key-93b1ee";
 const CREDENTIAL: &str = "canary-credential-e07a55";
@@ -84,7 +84,7 @@ fn secretive(config: &MeshConfig) -> MeshConfig {
     let mut config = config.clone();
     config.revision += 1;
     config.keys_pepper = Some(PEPPER.into());
-    config.keys = vec![peppered("plain", CALLER_KEY), KeyConfig { raw_errors: true, ..peppered("raw", RAW_KEY) }];
+    config.keys = vec![peppered("plain", CLIENT_KEY), KeyConfig { raw_errors: true, ..peppered("raw", RAW_KEY) }];
     for provider in &mut config.providers {
         provider.credentials = vec![CredentialConfig::new("main", Some(CREDENTIAL.into()))];
     }
@@ -118,8 +118,8 @@ fn marked(streamed: bool) -> Value {
     request
 }
 
-fn caller(mesh: &Mesh, key: &str) -> tidegate_testkit::Caller {
-    mesh.caller()
+fn client(mesh: &Mesh, key: &str) -> tidegate_testkit::TestClient {
+    mesh.client()
         .with_key(key)
         .with_header("cookie", "canary-cookie")
         .with_header("x-title", "canary-title")
@@ -140,7 +140,7 @@ fn without_attribution(mut record: Value) -> Value {
 }
 
 async fn look_at_generation(mesh: &Mesh, key: &str, id: &str) {
-    let record = caller(mesh, key).get(&format!("/v1/generation?id={id}")).await;
+    let record = client(mesh, key).get(&format!("/v1/generation?id={id}")).await;
     assert_eq!(record.status, 200, "{}", record.text());
     clean("a generation's record", &without_attribution(record.json()["data"].clone()).to_string());
     let explained = mesh.operations().get(&format!("/explain/{id}")).await;
@@ -184,46 +184,46 @@ async fn what_comes_in_does_not_come_out_elsewhere() {
             request["provider"] = json!({ "only": [slug] });
             request["model"] = json!("m@preset/careful");
             mesh.sim(slug).push_script(tidegate_provider_sim::Script::text("canary-answer"));
-            let response = caller(&mesh, CALLER_KEY).post("/v1/chat/completions", &request).await;
+            let response = client(&mesh, CLIENT_KEY).post("/v1/chat/completions", &request).await;
             assert_eq!(response.status, 200, "{slug}: {}", response.text());
             assert!(response.text().contains("canary-answer"));
-            for secret in [CREDENTIAL, PEPPER, CALLER_KEY] {
+            for secret in [CREDENTIAL, PEPPER, CLIENT_KEY] {
                 assert!(!response.text().contains(secret), "{slug}: {}", response.text());
             }
             let seen = mesh.sim(slug).last_request().expect("a request");
             assert!(String::from_utf8_lossy(&seen.body).contains(PROMPT), "the provider is who it is meant for");
             assert!(!String::from_utf8_lossy(&seen.body).contains("canary-user"), "end users are hashed");
-            look_at_generation(&mesh, CALLER_KEY, response.header("x-generation-id")).await;
+            look_at_generation(&mesh, CLIENT_KEY, response.header("x-generation-id")).await;
         }
         for fault in ["status=401", "status=402", "status=429", "status=500", "reset", "malformed", "cut=3"] {
             let mut request = marked(fault == "cut=3");
             request["provider"] = json!({ "only": [slug] });
             mesh.edge.reload(renamed(secretive(&mesh.config), fault)).expect("a good configuration");
             mesh.sim(slug).push_script(fault.parse().expect("a script"));
-            let response = caller(&mesh, CALLER_KEY).post("/v1/chat/completions", &request).await;
-            look_at_generation(&mesh, CALLER_KEY, response.header("x-generation-id")).await;
+            let response = client(&mesh, CLIENT_KEY).post("/v1/chat/completions", &request).await;
+            look_at_generation(&mesh, CLIENT_KEY, response.header("x-generation-id")).await;
         }
     }
     let unknown = json!({ "model": "m", "messages": [{ "role": PROMPT, "content": PROMPT }] });
-    look_at_error("a bad role", &caller(&mesh, CALLER_KEY).post("/v1/chat/completions", &unknown).await);
+    look_at_error("a bad role", &client(&mesh, CLIENT_KEY).post("/v1/chat/completions", &unknown).await);
     let mistyped = json!({ "model": "m", "messages": [{ "role": "user", "content": "x" }], "temperature": PROMPT, "user": [PROMPT] });
-    look_at_error("a bad type", &caller(&mesh, CALLER_KEY).post("/v1/chat/completions", &mistyped).await);
+    look_at_error("a bad type", &client(&mesh, CLIENT_KEY).post("/v1/chat/completions", &mistyped).await);
     let half = format!("{{\"model\":\"m\",\"messages\":[{{\"role\":\"user\",\"content\":\"{PROMPT}");
-    look_at_error("half a body", &caller(&mesh, CALLER_KEY).send(http::Method::POST, "/v1/chat/completions", half.into()).await);
-    look_at_error("a wrong key", &caller(&mesh, WRONG_KEY).post("/v1/chat/completions", &marked(false)).await);
-    look_at_error("a wrong key", &caller(&mesh, WRONG_KEY).get("/v1/key").await);
+    look_at_error("half a body", &client(&mesh, CLIENT_KEY).send(http::Method::POST, "/v1/chat/completions", half.into()).await);
+    look_at_error("a wrong key", &client(&mesh, WRONG_KEY).post("/v1/chat/completions", &marked(false)).await);
+    look_at_error("a wrong key", &client(&mesh, WRONG_KEY).get("/v1/key").await);
     let google = json!({ "contents": [{ "role": "user", "parts": [{ "text": PROMPT }] }] });
-    for (key, expected) in [(CALLER_KEY, 200), (WRONG_KEY, 401)] {
-        for caller in [mesh.caller().without_key(), mesh.caller().without_key().over_http2()] {
-            let response = caller.post(&format!("/v1beta/models/m:generateContent?key={key}"), &google).await;
+    for (key, expected) in [(CLIENT_KEY, 200), (WRONG_KEY, 401)] {
+        for client in [mesh.client().without_key(), mesh.client().without_key().over_http2()] {
+            let response = client.post(&format!("/v1beta/models/m:generateContent?key={key}"), &google).await;
             assert_eq!(response.status, expected, "{}", response.text());
             assert!(!response.text().contains(key), "{}", response.text());
-            let nowhere = caller.post(&format!("/v1beta/nothing?key={key}"), &google).await;
+            let nowhere = client.post(&format!("/v1beta/nothing?key={key}"), &google).await;
             look_at_error("a path that Google has", &nowhere);
         }
     }
     for route in ["/v1/key", "/v1/models", "/v1/providers", "/v1/models/m/m/endpoints"] {
-        clean(route, &caller(&mesh, CALLER_KEY).get(route).await.text());
+        clean(route, &client(&mesh, CLIENT_KEY).get(route).await.text());
     }
     for route in ["/metrics", "/livez", "/readyz"] {
         clean(route, &mesh.operations().get(route).await.text());
@@ -277,7 +277,7 @@ async fn journal_and_exports_hold_no_secret_and_content_is_where_it_belongs() {
             .reload(renamed(MeshConfig { revision: config.revision + 1, ..config.clone() }, &format!("account{fault}")))
             .expect("a good configuration");
         config.revision += 1;
-        for (key, prompt) in [(CALLER_KEY, PROMPT), (RAW_KEY, OPTED)] {
+        for (key, prompt) in [(CLIENT_KEY, PROMPT), (RAW_KEY, OPTED)] {
             for streamed in [false, true] {
                 let script =
                     if fault.is_empty() { tidegate_provider_sim::Script::text("canary-answer") } else { fault.parse().expect("a script") };
@@ -285,12 +285,12 @@ async fn journal_and_exports_hold_no_secret_and_content_is_where_it_belongs() {
                 let mut request = marked(streamed);
                 request["messages"][0]["content"] = json!(prompt);
                 request["model"] = json!("m@preset/careful");
-                caller(&mesh, key).post("/v1/chat/completions", &request).await;
+                client(&mesh, key).post("/v1/chat/completions", &request).await;
             }
         }
     }
     mesh.edge.shutdown().await;
-    let secrets = [CALLER_KEY, RAW_KEY, CREDENTIAL, PEPPER, "canary-cookie", "canary-header-value"];
+    let secrets = [CLIENT_KEY, RAW_KEY, CREDENTIAL, PEPPER, "canary-cookie", "canary-header-value"];
     let words =
         ["canary-answer", "canary-preset", "canary-stop-word", "canary-metadata", "canary_tool", "canary-unknown", "canary-opted", PROMPT];
     for (what, place) in [("the journal", &records), ("an export", &exports)] {
@@ -316,13 +316,13 @@ async fn a_providers_own_words_stay_inside() {
     for line in ["401 No", "402 No", "429 No", "500 No", "502 No", "503 No", "529 No"] {
         mesh.edge.reload(renamed(secretive(&mesh.config), line)).expect("a good configuration");
         let request = marked(false);
-        let caller = caller(&mesh, CALLER_KEY);
-        let (response, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
+        let client = client(&mesh, CLIENT_KEY);
+        let (response, ()) = tokio::join!(client.post("/v1/chat/completions", &request), async {
             upstream.accept().await.respond(line, "content-type: application/json\r\nx-request-id: canary-id\r\n", &inside).await;
         });
         let text = response.text();
         assert!(response.status >= 400 && !text.contains("db-7"), "{line}: {text}");
-        look_at_generation(&mesh, CALLER_KEY, response.header("x-generation-id")).await;
+        look_at_generation(&mesh, CLIENT_KEY, response.header("x-generation-id")).await;
     }
     mesh.edge.shutdown().await;
     clean("the log", &log.text());
@@ -335,11 +335,11 @@ async fn a_provider_that_repeats_our_credential_does_not_give_it_away() {
     let mesh = Topology::new().raw("raw", &upstream).with(|t| t.defaults.max_attempts = 1).start().await;
     let repeating = json!({ "error": { "message": format!("bad key {CREDENTIAL}"), "code": CREDENTIAL, "type": CREDENTIAL } }).to_string();
     for line in ["400 Bad", "401 No", "403 No", "404 No", "422 No", "500 No"] {
-        for (user, key) in [("plain", CALLER_KEY), ("raw", RAW_KEY)] {
+        for (user, key) in [("plain", CLIENT_KEY), ("raw", RAW_KEY)] {
             mesh.edge.reload(renamed(secretive(&mesh.config), &format!("{line} {user}"))).expect("a good configuration");
-            let caller = mesh.caller().with_key(key);
+            let client = mesh.client().with_key(key);
             let request = chat("m", "hello");
-            let (response, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
+            let (response, ()) = tokio::join!(client.post("/v1/chat/completions", &request), async {
                 upstream.accept().await.respond(line, "content-type: application/json\r\n", &repeating).await;
             });
             assert!(response.status >= 400);
@@ -347,7 +347,7 @@ async fn a_provider_that_repeats_our_credential_does_not_give_it_away() {
         }
     }
     mesh.edge.reload(secretive(&mesh.config)).expect("a good configuration");
-    let raw = mesh.caller().with_key(RAW_KEY);
+    let raw = mesh.client().with_key(RAW_KEY);
     let request = stream("m", "hello");
     let (mut running, mut exchange) = tokio::join!(raw.stream("/v1/chat/completions", &request), async {
         let mut exchange = upstream.accept().await;
@@ -386,14 +386,14 @@ async fn one_key_does_not_see_anothers_generations() {
     let upstream = RawUpstream::bind().await;
     let mesh = Topology::new().raw("raw", &upstream).start().await;
     mesh.edge.reload(secretive(&mesh.config)).expect("a good configuration");
-    let caller = mesh.caller().with_key(CALLER_KEY);
+    let client = mesh.client().with_key(CLIENT_KEY);
     let request = marked(false);
-    let (response, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
+    let (response, ()) = tokio::join!(client.post("/v1/chat/completions", &request), async {
         upstream.accept().await.respond("200 OK", "content-type: application/json\r\n", &completion("hi").to_string()).await;
     });
     let path = format!("/v1/generation?id={}", response.header("x-generation-id"));
-    assert_eq!(caller.get(&path).await.status, 200);
-    let other = mesh.caller().with_key(RAW_KEY).get(&path).await;
+    assert_eq!(client.get(&path).await.status, 200);
+    let other = mesh.client().with_key(RAW_KEY).get(&path).await;
     assert_eq!(other.status, 404, "{}", other.text());
     assert!(!other.text().contains(MARK));
     mesh.edge.shutdown().await;

@@ -15,7 +15,7 @@ use tidegate_admin::read::{
     FailureQuery, FileList, FileSummary, Health, HealthTable, Owner, RegionProgress, RequestError, RequestList, RequestQuery,
     RequestSummary, UptimeSlot, UsagePeriod, UsageQuery, WorkspaceStorage,
 };
-use tidegate_admin::{AdminError, Caller, InProcess, Json, PREFIX, Result, Role, Routes, State};
+use tidegate_admin::{AdminError, Client, InProcess, Json, PREFIX, Result, Role, Routes, State};
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Facets, Money, PROBES_KEY, Period, PriceTable, Rate, Row, UsageTotals};
 use tidegate_routing::{CredentialSpec, EndpointSpec, ModelSpec, ProviderSpec, Snapshot, SnapshotSpec};
@@ -136,18 +136,18 @@ impl Fixture {
 
 /// The routes of the admin API that the console calls, with their permissions.
 fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
-    async fn read(caller: Caller) -> Json<Value> {
-        let organisation = if caller.path.contains("globex") { "globex" } else { "acme" };
-        let spec = if caller.path.contains("/workspace/") { json!({ "organisation": organisation }) } else { json!({}) };
+    async fn read(client: Client) -> Json<Value> {
+        let organisation = if client.path.contains("globex") { "globex" } else { "acme" };
+        let spec = if client.path.contains("/workspace/") { json!({ "organisation": organisation }) } else { json!({}) };
         for (subject, workspace, key) in [("member", "search", "own-key"), ("claims", "globex-claims", "globex-key")] {
-            if caller.path.ends_with(&format!("%23{subject}")) {
+            if client.path.ends_with(&format!("%23{subject}")) {
                 return Json(json!({ "id": format!("https://idp.test#{subject}"), "workspaces": [workspace], "keys": [key] }));
             }
         }
-        if caller.path.ends_with("/provider/a") {
+        if client.path.ends_with("/provider/a") {
             return Json(json!({ "revision": 1, "spec": { "credentials": [{ "name": "main", "secret": "sealed" }] } }));
         }
-        if caller.path.ends_with("/workspace/support") {
+        if client.path.ends_with("/workspace/support") {
             let spec = json!({ "organisation": "acme", "limits": [{ "spend_per_day": 5 }, { "spend_per_month": 50 }] });
             let file = json!({ "name": "file", "source": "mesh.yaml", "declarative": true, "fields": [".", "limits[spend_per_day]"] });
             let console = json!({ "name": "console", "declarative": false, "fields": ["limits[spend_per_month]"] });
@@ -156,13 +156,13 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
         Json(json!({ "revision": 1, "spec": spec }))
     }
     type Changes = Arc<Mutex<Vec<(String, Value)>>>;
-    async fn change(State(changes): State<Changes>, caller: Caller, body: bytes::Bytes) -> Json<Value> {
+    async fn change(State(changes): State<Changes>, client: Client, body: bytes::Bytes) -> Json<Value> {
         let body: Value = serde_json::from_slice(&body).unwrap();
-        let moves_secret = caller.path.ends_with("/provider/a") && body["secrets"] == json!({}) && body["spec"]["base_url"].is_string();
+        let moves_secret = client.path.ends_with("/provider/a") && body["secrets"] == json!({}) && body["spec"]["base_url"].is_string();
         if moves_secret && body["reason"].is_null() {
             return Json(json!({ "needs": [{ "role": "secret-admin", "kind": "provider", "name": "a", "reason": "it would move" }] }));
         }
-        changes.lock().push((caller.path, body));
+        changes.lock().push((client.path, body));
         Json(json!({ "id": "new", "key": "secret" }))
     }
     let keys = Needs(Role::KeyAdmin).to("", "");

@@ -11,7 +11,7 @@ use http::request::Parts;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tidegate_admin::{AdminError, Caller, Principal, Query, Result, flag, openapi, read_body};
+use tidegate_admin::{AdminError, Client, Principal, Query, Result, flag, openapi, read_body};
 
 use super::Admin;
 
@@ -89,27 +89,27 @@ impl<S: Send + Sync, B: WriteBody> FromRequest<S> for Write<B> {
 
     async fn from_request(request: Request, state: &S) -> Result<Self> {
         let (mut parts, body) = request.into_parts();
-        let caller = Caller::from_request_parts(&mut parts, state).await?;
+        let client = Client::from_request_parts(&mut parts, state).await?;
         let body = read_body(body, B::LIMIT).await?;
         let Query(Reason { reason: in_query }) = Query::from_request_parts(&mut parts, state).await?;
         let reason = header(&parts, "x-reason").map(str::to_owned).or(in_query).or_else(|| reason_in(&body)).unwrap_or_default();
-        caller.log_reason(&reason);
+        client.log_reason(&reason);
         let request_id = match header(&parts, "idempotency-key") {
             Some(key) if key.is_empty() || key.len() > MAX_KEY => {
                 return Err(AdminError::bad_request(format!("`Idempotency-Key` has 1 to {MAX_KEY} characters")));
             }
             // With the caller's name in it, two callers never have the same id.
-            Some(key) => format!("{}/{key}", caller.principal.name),
+            Some(key) => format!("{}/{key}", client.principal.name),
             None => format!("auto/{:032x}", fastrand::u128(..)),
         };
         let mut hasher = blake3::Hasher::new();
-        for part in [parts.method.as_str().as_bytes(), caller.path.as_bytes(), &body] {
+        for part in [parts.method.as_str().as_bytes(), client.path.as_bytes(), &body] {
             hasher.update(&(part.len() as u64).to_be_bytes());
             hasher.update(part);
         }
         let digest = Bytes::copy_from_slice(hasher.finalize().as_bytes());
         let consistency = Consistency::from_request_parts(&mut parts, state).await?;
-        Ok(Write(WriteContext { principal: caller.principal, reason, request_id, digest, consistency }, B::parse(body)?))
+        Ok(Write(WriteContext { principal: client.principal, reason, request_id, digest, consistency }, B::parse(body)?))
     }
 }
 

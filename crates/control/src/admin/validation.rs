@@ -177,7 +177,7 @@ fn resource_changes<'a>(state: &'a State, changes: &'a Changes) -> Vec<ResourceC
 
 /// The resources of a set with changes, as the rules take them: without keys, which are many and have rules of their own.
 fn with(set: &ResourceSet, changes: &Changes) -> Vec<Resource> {
-    let kept = set.iter().filter(|(id, _)| !id.kind().is_some_and(Kind::is_caller) && !changes.contains_key(id));
+    let kept = set.iter().filter(|(id, _)| !id.kind().is_some_and(Kind::is_client) && !changes.contains_key(id));
     let mut resources: Vec<Resource> = kept.map(|(_, resource)| resource.as_ref().clone()).collect();
     resources.extend(changes.iter().filter_map(|(id, body)| Some(Resource { id: Some(id.into()), body: body.clone()?, revision: 0 })));
     resources

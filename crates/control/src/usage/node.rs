@@ -259,7 +259,7 @@ impl MeshUsage {
                 () = self.0.arrived.notified() => {}
             }
             let next_commit = Instant::now() + COMMIT_PAUSE;
-            let (batches, callers): (Vec<_>, Vec<_>) = std::mem::take(&mut *self.0.waiting.lock()).into_iter().unzip();
+            let (batches, clients): (Vec<_>, Vec<_>) = std::mem::take(&mut *self.0.waiting.lock()).into_iter().unzip();
             let batches = batches.concat();
             let now_ms = self.0.parts.clock.unix_millis();
             let max_bytes = self.0.parts.config.max_bytes;
@@ -267,9 +267,9 @@ impl MeshUsage {
             let insert = move |store: &Store| (has_room && store.size()? <= max_bytes).then(|| store.insert(batches, now_ms)).transpose();
             let outcome = self.blocking(insert).await.and_then(|position| position.ok_or(UsageError::Full));
             self.0.commits.send_replace(());
-            for caller in callers {
+            for client in clients {
                 // A caller that has left sends its batches again.
-                let _ = caller.send(outcome.clone());
+                let _ = client.send(outcome.clone());
             }
             sleep_until(next_commit).await;
         }

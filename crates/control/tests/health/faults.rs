@@ -13,7 +13,7 @@ fn world(endpoints: usize, seed: u64) -> World {
 
 /// Callers' errors over requests from one second to another.
 fn failed(world: &World, from: u64, until: u64) -> f64 {
-    let sum = world.callers.range(from..until).fold((0, 0), |sum, (_, tally)| (sum.0 + tally.0, sum.1 + tally.1));
+    let sum = world.clients.range(from..until).fold((0, 0), |sum, (_, tally)| (sum.0 + tally.0, sum.1 + tally.1));
     f64::from(sum.1) / f64::from(sum.0)
 }
 
@@ -29,7 +29,7 @@ fn everybody_is_back(world: &World) -> bool {
 }
 
 #[test]
-fn callers_hardly_notice_a_provider_fault() {
+fn clients_hardly_notice_a_provider_fault() {
     each_seed(2, |seed| {
         let kinds =
             [(1.0, AttemptEnd::Server(500)), (0.6, AttemptEnd::Server(502)), (1.0, AttemptEnd::Connect), (0.7, AttemptEnd::Overloaded)];
@@ -40,7 +40,7 @@ fn callers_hardly_notice_a_provider_fault() {
             let ratio = failed(&world, 12, 60);
             assert!(ratio < 0.01, "{end:?}: {ratio} of requests failed after the first two seconds");
             let retries = world.retries.range(12..60).map(|(_, count)| count).sum::<u32>();
-            let requests = world.callers.range(12..60).map(|(_, of)| of.0).sum::<u32>();
+            let requests = world.clients.range(12..60).map(|(_, of)| of.0).sum::<u32>();
             assert!(f64::from(retries) <= 0.2 * f64::from(requests), "{end:?}: {retries} retries of {requests} requests");
             assert!(world.left_out <= 0.5, "{end:?}: {} of the weight left out", world.left_out);
             // Probes by token, a wait, and a ramp.
@@ -66,7 +66,7 @@ fn never_more_than_half_of_the_weight_is_left_out() {
 }
 
 #[test]
-fn a_slow_endpoint_loses_its_callers_without_being_ejected() {
+fn a_slow_endpoint_loses_its_clients_without_being_ejected() {
     each_seed(4, |seed| {
         let mut world = world(3, seed);
         world.faults.push(Fault { slower: 10, ..Fault::of(0, 40_000, 0.0) });
@@ -82,7 +82,7 @@ fn a_slow_endpoint_loses_its_callers_without_being_ejected() {
 }
 
 #[test]
-fn bursts_of_429_eject_nobody_and_reach_no_caller() {
+fn bursts_of_429_eject_nobody_and_reach_no_client() {
     each_seed(4, |seed| {
         let mut world = world(3, seed);
         world.faults.push(Fault { end: AttemptEnd::RateLimited, period_ms: Some(3_000), ..Fault::of(0, 5_000, 0.9) });
@@ -126,7 +126,7 @@ fn a_flapping_endpoint_is_kept_out_for_longer_each_time() {
 
 /// It comes back little by little, and is not taken for well at the first request that works.
 #[test]
-fn an_endpoint_that_recovers_slowly_costs_callers_nothing() {
+fn an_endpoint_that_recovers_slowly_costs_clients_nothing() {
     each_seed(4, |seed| {
         let mut world = world(3, seed);
         for (from, until, probability) in [(10, 30, 1.0), (30, 45, 0.7), (45, 60, 0.4), (60, 75, 0.15)] {

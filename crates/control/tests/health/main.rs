@@ -217,7 +217,7 @@ fn a_seed_decides_everything() {
         world.faults.push(Fault::of(1, 5_000, 0.7));
         world.run_until(30_000, |_| false);
         let entries: Vec<(u64, usize, usize)> = world.entries.iter().map(|entry| (entry.at_ms, entry.bytes, entry.cells)).collect();
-        (entries, world.callers.clone(), world.regions[1].nodes[0].agreed.to_section())
+        (entries, world.clients.clone(), world.regions[1].nodes[0].agreed.to_section())
     };
     each_seed(2, |seed| assert!(run(seed) == run(seed)));
 }

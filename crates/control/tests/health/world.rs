@@ -146,7 +146,7 @@ pub(crate) struct World {
     pub(crate) faults: Vec<Fault>,
     pub(crate) now_ms: u64,
     pub(crate) entries: Vec<Entry>,
-    pub(crate) callers: BTreeMap<u64, (u32, u32)>,
+    pub(crate) clients: BTreeMap<u64, (u32, u32)>,
     /// First attempts of the second, by endpoint.
     pub(crate) firsts: BTreeMap<u64, Vec<u32>>,
     /// Second and further attempts of the second.
@@ -206,7 +206,7 @@ impl World {
             faults: Vec::new(),
             now_ms: 0,
             entries: Vec::new(),
-            callers: BTreeMap::new(),
+            clients: BTreeMap::new(),
             firsts: BTreeMap::new(),
             retries: BTreeMap::new(),
             left_out: 0.0,
@@ -313,7 +313,7 @@ impl World {
             sick.hurry(self.now_ms);
         }
         self.look_at(plan.decision());
-        let tally = self.callers.entry(self.now_ms / 1_000).or_default();
+        let tally = self.clients.entry(self.now_ms / 1_000).or_default();
         tally.0 += 1;
         tally.1 += u32::from(!worked);
     }

@@ -52,7 +52,7 @@ pub fn digest(key: &str, pepper: Option<&SecretString>) -> [u8; 32] {
 /// order in memory: what every request reads comes first, because with so many keys, the one of a request is rarely in a core's own cache.
 #[derive(Debug)]
 #[repr(C)]
-pub(crate) struct Caller {
+pub(crate) struct Principal {
     pub(crate) first: Secret,
     /// Unix seconds after which the key is refused; 0 means never.
     pub(crate) expires_at: u64,
@@ -64,7 +64,7 @@ pub(crate) struct Caller {
     /// A spend budget is near its end, so that the most a response can cost is reserved.
     pub(crate) near_end: AtomicBool,
     pub(crate) policy: Arc<Policy>,
-    /// See [`Caller::resolve`].
+    /// See [`Principal::resolve`].
     account: ArcSwapOption<Account>,
     /// Mixes into affinity keys and hashed user ids, so that two keys never share either.
     pub(crate) salt: u64,
@@ -154,9 +154,9 @@ impl AuthFailure {
     }
 }
 
-impl Caller {
+impl Principal {
     /// A key of a file. `previous` lends its policy when it is the same.
-    fn of_config(key: &KeyConfig, previous: Option<&Caller>) -> Self {
+    fn of_config(key: &KeyConfig, previous: Option<&Principal>) -> Self {
         let own = KeyPolicy::of(key);
         let policy = match previous {
             Some(previous) if previous.policy.own == own => Arc::clone(&previous.policy),

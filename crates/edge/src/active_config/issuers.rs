@@ -9,7 +9,7 @@ use bytes::Bytes;
 use moka::sync::Cache;
 use tidegate_identity::{Claims, KeySet, PersonId, TokenError, Unverified};
 
-use crate::active_config::auth::{AuthFailure, Caller, Membership, People, Policy};
+use crate::active_config::auth::{AuthFailure, Membership, People, Policy, Principal};
 use crate::config::IssuerConfig;
 
 /// The issuers of one configuration.
@@ -18,11 +18,11 @@ pub(crate) struct Issuers {
     /// By their hash: a signature is checked once.
     tokens: Cache<[u8; 32], Arc<Verified>>,
     /// By issuer, mapping and subject. The next token of a person finds the same caller, with its account.
-    callers: Cache<(usize, usize, String), Arc<Caller>>,
+    principals: Cache<(usize, usize, String), Arc<Principal>>,
 }
 
 struct Verified {
-    caller: Arc<Caller>,
+    principal: Arc<Principal>,
     /// Unix seconds.
     expires: u64,
     /// The ID of its holder, then those that other subject claims give them. Disabling any of them rejects the token.
@@ -66,14 +66,14 @@ impl Issuers {
         Some(Arc::new(Self {
             all: configs.iter().map(issuer).collect(),
             tokens: Cache::builder().max_capacity(REMEMBERED).time_to_live(VERIFIED_FOR).build(),
-            callers: Cache::new(REMEMBERED),
+            principals: Cache::new(REMEMBERED),
         }))
     }
 
     /// The holder of `token`. [`AuthFailure::Unknown`] if it is no JWT.
-    pub(crate) fn authenticate(&self, token: &[u8], people: &People, now: u64) -> Result<Arc<Caller>, AuthFailure> {
+    pub(crate) fn authenticate(&self, token: &[u8], people: &People, now: u64) -> Result<Arc<Principal>, AuthFailure> {
         let hash = *blake3::hash(token).as_bytes();
-        let verified = match self.tokens.get(&hash).filter(|known| is_current(&known.caller, &known.ids[0], people)) {
+        let verified = match self.tokens.get(&hash).filter(|known| is_current(&known.principal, &known.ids[0], people)) {
             Some(known) => known,
             None => self.verify(token, people, now).map(Arc::new).inspect(|verified| self.tokens.insert(hash, Arc::clone(verified)))?,
         };
@@ -83,7 +83,7 @@ impl Issuers {
         if verified.ids.iter().any(|id| people.is_disabled(id)) {
             return Err(AuthFailure::PersonDisabled);
         }
-        Ok(Arc::clone(&verified.caller))
+        Ok(Arc::clone(&verified.principal))
     }
 
     /// The IDs under which this person's tokens are counted.
@@ -122,16 +122,16 @@ impl Issuers {
         let mapping = mapping.map_err(|undecided| AuthFailure::Forbidden(undecided.message()))?.ok_or(AuthFailure::Unmapped)?;
         let (policy, membership) = issuer.grants[mapping].clone();
         let id = people.stored(&ids[0]).map_or_else(|| ids[0].clone(), |person| PersonId::new(iss, person.id.subject()));
-        let new = || Arc::new(Caller::of_token(&id.usage_key(name), people.stored(&id).cloned(), policy, membership));
-        let entry = self.callers.entry((number, mapping, id.subject().to_owned()));
-        let caller = entry.or_insert_with_if(new, |known| !is_current(known, &id, people)).into_value();
-        Ok(Verified { caller, expires, ids })
+        let new = || Arc::new(Principal::of_token(&id.usage_key(name), people.stored(&id).cloned(), policy, membership));
+        let entry = self.principals.entry((number, mapping, id.subject().to_owned()));
+        let principal = entry.or_insert_with_if(new, |known| !is_current(known, &id, people)).into_value();
+        Ok(Verified { principal, expires, ids })
     }
 }
 
 /// Whether the caller was made from the newest version of its person, and so knows all their keys.
-fn is_current(caller: &Caller, id: &PersonId, people: &People) -> bool {
-    caller.person.as_ref().map(|person| person.revision) == people.stored(id).map(|person| person.revision)
+fn is_current(principal: &Principal, id: &PersonId, people: &People) -> bool {
+    principal.person.as_ref().map(|person| person.revision) == people.stored(id).map(|person| person.revision)
 }
 
 impl SigningKeys {

@@ -185,7 +185,7 @@ impl RoutingState {
     }
 
     /// Whether a request to this endpoint may be sent with an account that is the callers' own.
-    pub(crate) fn may_use_callers_account(&self, endpoint: EndpointIndex) -> bool {
+    pub(crate) fn may_use_principals_account(&self, endpoint: EndpointIndex) -> bool {
         let provider = self.snapshot.provider(self.endpoint(endpoint).provider());
         provider.credentials().any(|(credential, _)| self.is_own_key(credential))
     }

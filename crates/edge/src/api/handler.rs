@@ -41,7 +41,7 @@ pub use table::routes;
 use table::{Action, ROOT_ROUTES};
 pub(crate) use table::{Served, all_served};
 
-use crate::active_config::auth::{AuthFailure, Caller, Restrictions};
+use crate::active_config::auth::{AuthFailure, Principal, Restrictions};
 use crate::active_config::state::RoutingState;
 use crate::config::Limits;
 use crate::context::Arrived;
@@ -84,8 +84,8 @@ impl Reading<'_> {
     }
 
     /// With the restrictions of the caller, if there is one and they have any.
-    fn for_caller(self) -> Result<Self, EdgeError> {
-        let restrictions = check_key(&self)?.map(|caller| Arc::clone(&caller.resolve(&self.state.owners).restrictions));
+    fn for_principal(self) -> Result<Self, EdgeError> {
+        let restrictions = check_key(&self)?.map(|principal| Arc::clone(&principal.resolve(&self.state.owners).restrictions));
         Ok(Self { restrictions: restrictions.filter(|restrictions| restrictions.is_any()), ..self })
     }
 
@@ -226,7 +226,7 @@ async fn respond(
             let reading = Reading { shared, state: &state, connection, api, fields, query, restrictions: None, segments };
             match action {
                 Action::Read(read) => {
-                    let reading = reading.for_caller()?;
+                    let reading = reading.for_principal()?;
                     let mut reply = read(&reading)?;
                     if reading.restrictions.is_some() {
                         reply.headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, max-age=30"));
@@ -234,7 +234,7 @@ async fn respond(
                     reply
                 }
                 Action::Ollama(operation) => {
-                    match Box::pin(async { ollama::respond(operation, &reading.for_caller()?, request.body).await }).await {
+                    match Box::pin(async { ollama::respond(operation, &reading.for_principal()?, request.body).await }).await {
                         Ok(reply) => reply,
                         Err(error) => {
                             return Ok(adapted::in_format_of(Adapter::OllamaChat, rejection(shared, None, &error, id, created_ms)));
@@ -270,9 +270,9 @@ fn root(shared: &Shared, connection: &ConnectionInfo, head: &Head) -> Result<Rep
 
 /// Public routes need no key, but a wrong key is refused: people test their keys this way. While the edge cannot tell whether a key is
 /// wrong, it responds anyway.
-fn check_key(reading: &Reading<'_>) -> Result<Option<Arc<Caller>>, EdgeError> {
+fn check_key(reading: &Reading<'_>) -> Result<Option<Arc<Principal>>, EdgeError> {
     match authenticate(reading.shared, reading.connection, reading.fields, reading.now()) {
-        Ok(caller) => Ok(Some(caller)),
+        Ok(principal) => Ok(Some(principal)),
         Err(EdgeError::Auth(AuthFailure::Missing | AuthFailure::Undecided)) => Ok(None),
         Err(error) => Err(error),
     }

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use tidegate_quota::{Bucket, Period};
 
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::shared::Shared;
 use crate::spend::quota::{Bound, Budgets, MeshRegion, Spent};
 
 /// Whether a budget of `caller` will have room for `wanted` micro-dollars if the work that is running costs nothing.
-pub(super) async fn is_only_reserved(shared: &Shared, caller: &Caller, bucket: &Bucket, wanted: u64) -> bool {
+pub(super) async fn is_only_reserved(shared: &Shared, principal: &Principal, bucket: &Bucket, wanted: u64) -> bool {
     let state = shared.state.load_full();
     let now = shared.clock.unix_micros();
     let spent = Spent {
@@ -23,7 +23,7 @@ pub(super) async fn is_only_reserved(shared: &Shared, caller: &Caller, bucket: &
     };
     let mut due = Budgets::default();
     let mut since = |other: &Arc<Bucket>, period: Period| (other.key == bucket.key).then_some(period.start);
-    due.add(caller.counted_as(), &caller.resolve(&state.owners), &spent, now, &mut since);
+    due.add(principal.counted_as(), &principal.resolve(&state.owners), &spent, now, &mut since);
     // Totals that cannot be read now only make the line wait, and ask again.
     if let Some(totals) = shared.stored_totals() {
         let mesh = MeshRegion { totals, region: &shared.region, shares_counters: shared.config.quota.is_shared(), waits_for_flux: false };

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, watch};
 use super::budget;
 use super::output::Response;
 use super::record::{Batch, Progress, Stop};
-use crate::active_config::auth::{Account, AuthFailure, Caller};
+use crate::active_config::auth::{Account, AuthFailure, Principal};
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::net::body::Kind;
@@ -40,17 +40,17 @@ pub(super) enum Tried {
 }
 
 /// The batch's key as it is now. `None` while the edge cannot tell.
-pub(super) fn caller(shared: &Shared, batch: &Batch) -> Result<Option<Arc<Caller>>, Stop> {
+pub(super) fn principal(shared: &Shared, batch: &Batch) -> Result<Option<Arc<Principal>>, Stop> {
     let now = shared.clock.micros();
     let found = shared.keys.load().usable(&batch.key, shared.clock.unix_seconds());
-    let caller = match found.map(|caller| shared.contact.covers(&caller, now).map(|()| caller)) {
-        Ok(Ok(caller)) => caller,
+    let principal = match found.map(|principal| shared.contact.covers(&principal, now).map(|()| principal)) {
+        Ok(Ok(principal)) => principal,
         Ok(Err(_)) => return Ok(None),
         Err(AuthFailure::Unknown) if shared.contact.unknown(now) == AuthFailure::Undecided => return Ok(None),
         Err(_) => return Err(Stop::Revoked),
     };
-    let account = caller.charged(&shared.state.load().owners).map_err(|_| Stop::Revoked)?;
-    rejection(shared, &account).map_or(Ok(Some(caller)), |_| Err(Stop::Policy))
+    let account = principal.charged(&shared.state.load().owners).map_err(|_| Stop::Revoked)?;
+    rejection(shared, &account).map_or(Ok(Some(principal)), |_| Err(Stop::Policy))
 }
 
 /// Why an account's data may not be in this edge's store of files.
@@ -78,13 +78,13 @@ pub(crate) fn rejection(shared: &Shared, account: &Account) -> Option<RequestErr
 }
 
 pub(super) async fn send(worker: &Arc<Worker>, batch: &Batch, body: Bytes, progress: watch::Receiver<Progress>) -> Tried {
-    let caller = match caller(&worker.shared, batch) {
-        Ok(Some(caller)) => caller,
+    let principal = match principal(&worker.shared, batch) {
+        Ok(Some(principal)) => principal,
         Ok(None) => return Tried::Wait(UNDECIDED_WAIT),
         Err(stop) => return Tried::Stop(stop),
     };
     let runner = Arc::clone(worker);
-    let key = Arc::clone(&caller);
+    let key = Arc::clone(&principal);
     let id_of_key = batch.key.clone();
     let state = worker.shared.state.load_full();
     let is_outdated = move || {
@@ -93,7 +93,7 @@ pub(super) async fn send(worker: &Arc<Worker>, batch: &Batch, body: Bytes, progr
         let has_same_policy = has_same_key && Arc::ptr_eq(&runner.shared.state.load(), &state);
         !has_same_policy || progress.borrow().stop.is_some() || runner.draining.is_announced()
     };
-    let (line, mut generation) = line_of(caller, is_outdated);
+    let (line, mut generation) = line_of(principal, is_outdated);
     let (arrived, request) = request_of(worker, batch, body);
     let api = arrived.api;
     let mut id = Arc::clone(&arrived.id);
@@ -105,7 +105,7 @@ pub(super) async fn send(worker: &Arc<Worker>, batch: &Batch, body: Bytes, progr
         Some(Setback::Busy) => Tried::Wait(wait.unwrap_or(BUSY_WAIT)),
         Some(Setback::Outage) => Tried::Unavailable(response),
         Some(Setback::Billed) => Tried::Wasted(response),
-        Some(Setback::OverBudget(bucket, wanted)) if budget::is_only_reserved(&worker.shared, &line.caller, &bucket, wanted).await => {
+        Some(Setback::OverBudget(bucket, wanted)) if budget::is_only_reserved(&worker.shared, &line.principal, &bucket, wanted).await => {
             Tried::Wait(BUSY_WAIT)
         }
         Some(Setback::OverBudget(..)) => Tried::Stop(Stop::Budget),
@@ -115,7 +115,7 @@ pub(super) async fn send(worker: &Arc<Worker>, batch: &Batch, body: Bytes, progr
 /// The line as a vendor's own batch would get it. `None` if it is to be sent like any other, which also reports what is wrong with it.
 pub(super) async fn encode(worker: &Arc<Worker>, batch: &Batch, body: &Bytes) -> Option<Encoded> {
     for _ in 0..MOST_ENCODING_TRIES {
-        let (line, _) = line_of(caller(&worker.shared, batch).ok()??, || false);
+        let (line, _) = line_of(principal(&worker.shared, batch).ok()??, || false);
         match Box::pin(native::encode(worker, &line, request_of(worker, batch, body.clone()))).await {
             Err(error) if matches!(error.plain_fault(false).status, 429 | 503) => tokio::time::sleep(Duration::from_secs(1)).await,
             encoded => return encoded.ok()?,
@@ -148,18 +148,18 @@ pub(super) async fn collect(worker: &Arc<Worker>, batch: &Batch, body: Bytes, ag
 }
 
 /// Who is charged for what a vendor has done, whatever has become of the key.
-pub(super) fn payer(shared: &Shared, batch: &Batch) -> Arc<Caller> {
-    let former = |workspace| Arc::new(Caller::former(&batch.key, &batch.key_name, workspace));
+pub(super) fn payer(shared: &Shared, batch: &Batch) -> Arc<Principal> {
+    let former = |workspace| Arc::new(Principal::former(&batch.key, &batch.key_name, workspace));
     let key = shared.keys.load().by_id(&batch.key).cloned();
     let owners = Arc::clone(&shared.state.load().owners);
     let in_workspace = std::iter::once_with(|| former(batch.workspace.as_deref()));
-    key.into_iter().chain(in_workspace).find(|caller| caller.charged(&owners).is_ok()).unwrap_or_else(|| former(None))
+    key.into_iter().chain(in_workspace).find(|principal| principal.charged(&owners).is_ok()).unwrap_or_else(|| former(None))
 }
 
-fn line_of(caller: Arc<Caller>, is_outdated: impl Fn() -> bool + Send + Sync + 'static) -> (BatchLine, mpsc::Receiver<Uncharged>) {
+fn line_of(principal: Arc<Principal>, is_outdated: impl Fn() -> bool + Send + Sync + 'static) -> (BatchLine, mpsc::Receiver<Uncharged>) {
     let (uncharged, generation) = mpsc::channel(1);
     let deferral = Arc::new(Deferral { uncharged, is_outdated: Box::new(is_outdated), setback: OnceLock::new() });
-    (BatchLine { caller, deferral, as_sent: None }, generation)
+    (BatchLine { principal, deferral, as_sent: None }, generation)
 }
 
 fn request_of(worker: &Worker, batch: &Batch, body: Bytes) -> (Arrived, Request) {

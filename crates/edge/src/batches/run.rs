@@ -129,7 +129,7 @@ async fn write(
 }
 
 async fn reason_to_stop(worker: &Worker, files: &Files, batch: &Batch) -> Option<Stop> {
-    if let Err(stop) = line::caller(&worker.shared, batch) {
+    if let Err(stop) = line::principal(&worker.shared, batch) {
         return Some(stop);
     }
     if worker.shared.clock.unix_seconds() >= batch.expires_at {

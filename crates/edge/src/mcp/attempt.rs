@@ -51,7 +51,7 @@ impl Attempt {
         let request = RelayedRequest {
             worker: &client.worker,
             state: &client.state,
-            caller: &client.caller,
+            principal: &client.principal,
             account: &client.account,
             arrived,
             headers: &client.head.fields,
@@ -92,7 +92,7 @@ impl Attempt {
     /// The client gets this response.
     pub(super) fn delivered(&mut self, client: &Client, message: &Object) {
         if let Self::Recorded(relayed) = self
-            && client.shared().archives(&client.caller)
+            && client.shared().archives(&client.principal)
         {
             relayed.delivered(message.to_json().as_bytes());
         }

@@ -10,7 +10,7 @@ use tidegate_wire::{ErrorType, Task};
 
 use super::access::Access;
 use super::failure::{Failure, Result};
-use crate::active_config::auth::{Account, Caller, key_of};
+use crate::active_config::auth::{Account, Principal, key_of};
 use crate::active_config::state::{RoutingState, Target};
 use crate::pipeline::intake::InFlight;
 use crate::shared::Shared;
@@ -21,7 +21,7 @@ use crate::worker::Worker;
 pub(super) struct Client {
     pub(super) worker: Arc<Worker>,
     pub(super) state: Arc<RoutingState>,
-    pub(super) caller: Arc<Caller>,
+    pub(super) principal: Arc<Principal>,
     pub(super) account: Arc<Account>,
     pub(super) head: Box<Head>,
     /// `gen-…`.
@@ -66,7 +66,7 @@ impl Client {
 
     /// The caller's JWT. An API key is none, and never leaves the edge.
     pub(super) fn token(&self) -> Option<&[u8]> {
-        key_of(&self.head.fields).filter(|_| self.caller.is_person() && !self.caller.is_personal_key)
+        key_of(&self.head.fields).filter(|_| self.principal.is_person() && !self.principal.is_personal_key)
     }
 
     /// Whether a generation counts and logs this request.
@@ -81,7 +81,7 @@ impl Client {
 
     /// A key or a name in the storage that belongs to this caller alone.
     pub(super) fn derive(&self, parts: &[&str]) -> Name {
-        let own = ["mcp", self.account.organisation.as_deref().unwrap_or_default(), self.caller.counted_as()];
+        let own = ["mcp", self.account.organisation.as_deref().unwrap_or_default(), self.principal.counted_as()];
         self.shared().storage.derive(&own.iter().chain(parts).map(|part| part.as_bytes()).collect::<Vec<_>>())
     }
 

@@ -251,7 +251,7 @@ impl fmt::Display for Rejection {
 }
 
 fn storage_owner(client: &Client) -> Owner {
-    client.shared().storage.owner(Kind::McpSession, client.account.workspace.as_deref(), client.caller.counted_as())
+    client.shared().storage.owner(Kind::McpSession, client.account.workspace.as_deref(), client.principal.counted_as())
 }
 
 fn name(client: &Client, server: &Server, session: Option<&Session>) -> Name {

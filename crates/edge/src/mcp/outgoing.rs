@@ -101,9 +101,9 @@ impl Admissible for Outgoing<'_> {
     }
 
     fn subject(&self) -> Subject<'_> {
-        let Client { worker, state, caller, id, .. } = self.client;
+        let Client { worker, state, principal, id, .. } = self.client;
         let model = Some(&self.server.target.model);
-        Subject { worker, state, caller, account: &self.account, id, model, user: None, is_handshake: self.kind == Kind::Protocol }
+        Subject { worker, state, principal, account: &self.account, id, model, user: None, is_handshake: self.kind == Kind::Protocol }
     }
 
     fn charge_to(&mut self, account: Arc<Account>) {
@@ -137,7 +137,7 @@ impl Admissible for Outgoing<'_> {
     }
 
     async fn reserve(&mut self) -> Result<ReservationGuard> {
-        let Client { state, caller, id, timeout, .. } = self.client;
+        let Client { state, principal, id, timeout, .. } = self.client;
         let quotas = &self.client.shared().quotas;
         if self.kind != Kind::Call {
             return Ok(ReservationGuard::nothing(quotas));
@@ -146,7 +146,7 @@ impl Admissible for Outgoing<'_> {
         let provider = Some(self.server.name());
         let price = Money::from_picodollars(model.ceiling.request.into());
         let demand = FixedDemand { model, provider, price, tokens: (0, 0), id, timeout: *timeout };
-        Ok(quotas.reserve_fixed(caller, &self.account, demand).await.map_err(EdgeError::from)?)
+        Ok(quotas.reserve_fixed(principal, &self.account, demand).await.map_err(EdgeError::from)?)
     }
 
     fn route(&mut self) -> Result<Box<Plan>> {

@@ -29,15 +29,15 @@ pub(crate) async fn run(shared: Arc<Shared>, stop: Shutdown) {
 /// Totals that cannot be read are unknown, and raise nothing.
 async fn check(shared: &Shared, spender: Spender) -> Option<()> {
     let rule = spender.rule()?;
-    let caller = &spender.caller;
-    let mut rows = shared.totals.hours(shared.stored_totals(), caller, &[spender.hour]).await.ok()?;
+    let principal = &spender.principal;
+    let mut rows = shared.totals.hours(shared.stored_totals(), principal, &[spender.hour]).await.ok()?;
     if Row::sum(&rows).charged < rule.minimum {
         return None;
     }
-    rows.extend(shared.totals.hours(shared.stored_totals(), caller, &spender.earlier_hours()).await.ok()?);
+    rows.extend(shared.totals.hours(shared.stored_totals(), principal, &spender.earlier_hours()).await.ok()?);
     let growth = Growth::find(rule, spender.hour, &rows)?;
-    let account = caller.account();
-    let key_name = (!caller.is_person()).then(|| Arc::clone(&caller.name));
+    let account = principal.account();
+    let key_name = (!principal.is_person()).then(|| Arc::clone(&principal.name));
     let spend = UnusualSpend { id: Arc::clone(&spender.id), key_name, workspace: account.workspace.clone(), growth };
     shared.quotas.alerts.raise_spend(spend, account.rules.as_ref()?.alerts.iter().map(|(_, webhook)| webhook));
     Some(())

@@ -110,7 +110,7 @@ impl ChunkStream for Relay {
         while let Some(body) = &mut self.body {
             let generation = &self.relayed.generation;
             let is_cut =
-                generation.worker.shared.revoked_keys.includes(|| &generation.context.caller.public_id, &mut self.revocations_seen)
+                generation.worker.shared.revoked_keys.includes(|| &generation.context.principal.public_id, &mut self.revocations_seen)
                     || self.deadline.as_mut().poll(context).is_ready();
             match if is_cut { None } else { Some(ready!(body.poll_data(context))) } {
                 Some(Some(Ok(chunk))) if chunk.is_empty() => {}

@@ -23,7 +23,7 @@ pub(crate) fn generation(line: &mut Vec<u8>, generation: &Generation, end: End, 
     fields.number(key!("ts_ms"), context.arrived.created_ms);
     fields.text(key!("id"), &context.arrived.id);
     fields.plain(key!("trace_id"), &generation.trace().context.trace_id_hex());
-    fields.text(key!("key"), &generation.context.caller.name);
+    fields.text(key!("key"), &generation.context.principal.name);
     fields.plain(key!("api"), context.arrived.api.as_str().as_bytes());
     fields.text(key!("model"), &generation.context.state.model(context.model).slug);
     fields.number(key!("status"), u64::from(end.status));

@@ -17,7 +17,7 @@ use tidegate_wire::Texts;
 
 use super::guarding::Guard;
 use super::user::own_account;
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::spend::quota::ReservationGuard;
@@ -54,7 +54,7 @@ pub(crate) trait Admissible {
 pub(crate) struct Subject<'a> {
     pub(crate) worker: &'a Arc<Worker>,
     pub(crate) state: &'a Arc<RoutingState>,
-    pub(crate) caller: &'a Arc<Caller>,
+    pub(crate) principal: &'a Arc<Principal>,
     pub(crate) account: &'a Arc<Account>,
     pub(crate) id: &'a Arc<str>,
     pub(crate) model: Option<&'a Arc<str>>,
@@ -77,8 +77,8 @@ pub(crate) struct Admitted<Route> {
 #[inline]
 pub(crate) async fn admit<R: Admissible>(request: &mut R) -> Result<Admitted<R::Route>, R::Error> {
     request.apply_policy()?;
-    let Subject { caller, account, .. } = request.subject();
-    let scanned = if account.rules.is_some() || caller.is_person() { Box::pin(before_limits(request)).await? } else { None };
+    let Subject { principal, account, .. } = request.subject();
+    let scanned = if account.rules.is_some() || principal.is_person() { Box::pin(before_limits(request)).await? } else { None };
     let mut held = request.reserve().await?;
     let route = request.route()?;
     let guard = match scanned {
@@ -92,12 +92,12 @@ pub(crate) async fn admit<R: Admissible>(request: &mut R) -> Result<Admitted<R::
 type Scanned = (Box<Guard>, Box<Texts>);
 
 async fn before_limits<R: Admissible>(request: &mut R) -> Result<Option<Scanned>, R::Error> {
-    let Subject { worker, state, caller, account, user, .. } = request.subject();
-    if let Some(own) = own_account(&worker.shared, state, caller, account, user).await? {
+    let Subject { worker, state, principal, account, user, .. } = request.subject();
+    if let Some(own) = own_account(&worker.shared, state, principal, account, user).await? {
         request.charge_to(own);
     }
-    let Subject { worker, state, caller, account, id, model, .. } = request.subject();
-    let Some(mut guard) = Guard::of(worker, state, caller, account, id, &model.cloned().unwrap_or_default()) else { return Ok(None) };
+    let Subject { worker, state, principal, account, id, model, .. } = request.subject();
+    let Some(mut guard) = Guard::of(worker, state, principal, account, id, &model.cloned().unwrap_or_default()) else { return Ok(None) };
     let mut texts = request.texts().await?;
     guard.scan_request(&mut texts).await?;
     Ok(Some((guard, Box::new(texts))))

@@ -392,7 +392,7 @@ async fn read_whole(
 ) -> Result<Found, Box<AttemptFailure>> {
     let target = prepared.target();
     let limit = shared.config.limits.response_bytes;
-    let empty_room = || shared.room(prepared.context.caller.membership.workspace.as_deref(), Urgency::Foreground);
+    let empty_room = || shared.room(prepared.context.principal.membership.workspace.as_deref(), Urgency::Foreground);
     let (bytes, room) = match collect(body, limit, empty_room).await {
         Ok(collected) => collected,
         Err(Collect::TooLarge) => {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidegate_http::Fields;
 use tidegate_routing::Timestamp;
 
-use crate::active_config::auth::{AuthFailure, Caller, key_of};
+use crate::active_config::auth::{AuthFailure, Principal, key_of};
 use crate::error::EdgeError;
 use crate::net::request::ConnectionInfo;
 use crate::shared::Shared;
@@ -16,16 +16,16 @@ pub(crate) fn authenticate(
     connection: &ConnectionInfo,
     fields: &Fields,
     now: Timestamp,
-) -> Result<Arc<Caller>, EdgeError> {
+) -> Result<Arc<Principal>, EdgeError> {
     let found = match shared.keys.load().authenticate(fields, shared.clock.unix_seconds()) {
         Err(AuthFailure::Unknown) => by_token(shared, fields),
-        Ok(caller) if caller.is_personal_key => with_access(shared, caller),
+        Ok(principal) if principal.is_personal_key => with_access(shared, principal),
         found => found,
     };
     let now = now.micros();
     let failure = match found {
-        Ok(caller) => match shared.contact.covers(&caller, now) {
-            Ok(()) => return Ok(caller),
+        Ok(principal) => match shared.contact.covers(&principal, now) {
+            Ok(()) => return Ok(principal),
             Err(failure) => failure,
         },
         Err(AuthFailure::Unknown) => shared.contact.unknown(now),
@@ -45,7 +45,7 @@ pub(crate) fn authenticate(
 
 /// The holder of a JWT, if that is what the request has in place of a key.
 #[cold]
-fn by_token(shared: &Shared, fields: &Fields) -> Result<Arc<Caller>, AuthFailure> {
+fn by_token(shared: &Shared, fields: &Fields) -> Result<Arc<Principal>, AuthFailure> {
     let state = shared.state.load();
     let (issuers, token) = state.issuers.as_ref().zip(key_of(fields)).ok_or(AuthFailure::Unknown)?;
     issuers.authenticate(token, shared.keys.load().people(), shared.clock.unix_seconds())
@@ -53,8 +53,8 @@ fn by_token(shared: &Shared, fields: &Fields) -> Result<Arc<Caller>, AuthFailure
 
 /// A personal key works on no route while its person has no access.
 #[cold]
-fn with_access(shared: &Shared, caller: Arc<Caller>) -> Result<Arc<Caller>, AuthFailure> {
-    caller.charged(&shared.state.load().owners).map(|_| caller)
+fn with_access(shared: &Shared, principal: Arc<Principal>) -> Result<Arc<Principal>, AuthFailure> {
+    principal.charged(&shared.state.load().owners).map(|_| principal)
 }
 
 /// [`authenticate`], for requests that call models.
@@ -63,7 +63,7 @@ pub(crate) fn authenticate_for_models(
     connection: &ConnectionInfo,
     fields: &Fields,
     now: Timestamp,
-) -> Result<Arc<Caller>, EdgeError> {
-    let caller = authenticate(shared, connection, fields, now)?;
-    if caller.management { Err(EdgeError::Auth(AuthFailure::Management)) } else { Ok(caller) }
+) -> Result<Arc<Principal>, EdgeError> {
+    let principal = authenticate(shared, connection, fields, now)?;
+    if principal.management { Err(EdgeError::Auth(AuthFailure::Management)) } else { Ok(principal) }
 }

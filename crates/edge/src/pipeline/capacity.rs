@@ -149,7 +149,7 @@ fn max_wait(generation: &mut Generation, limit: &Limit) -> Duration {
 fn take_pass(generation: &mut Generation, load: Load, attempt: &AttemptPlan, limit: &Limit, earned: Option<Pass>) -> bool {
     let claim = generation.claim(limit, load.max_output);
     // An endpoint that is down would stay so without its probes.
-    let is_probe = attempt.probe || (generation.context.is_internal && *generation.context.caller.name == *tidegate_ledger::PROBES_KEY);
+    let is_probe = attempt.probe || (generation.context.is_internal && *generation.context.principal.name == *tidegate_ledger::PROBES_KEY);
     let earned = earned.filter(|pass| Arc::ptr_eq(pass.gate(), &limit.gate));
     let pass = earned.or_else(|| if is_probe { Some(limit.gate.pass(claim)) } else { limit.gate.try_pass(claim) });
     pass.map(|pass| generation.hold(attempt, pass)).is_some()
@@ -215,8 +215,8 @@ async fn wait_at_most(generation: &mut Generation, load: Load, limit: &Limit, ma
     let began = generation.now();
     let deferral = generation.deferral();
     let shared = Arc::clone(&generation.worker.shared);
-    let caller = Arc::clone(&generation.context.caller);
-    let key_failure = || shared.keys.load().usable(&caller.public_id, shared.clock.unix_seconds()).err();
+    let principal = Arc::clone(&generation.context.principal);
+    let key_failure = || shared.keys.load().usable(&principal.public_id, shared.clock.unix_seconds()).err();
     // The holder of a token is not among the keys.
     let has_key = key_failure().is_none();
     let is_outdated = || deferral.as_ref().map_or_else(|| has_key && key_failure().is_some(), |line| (line.is_outdated)());

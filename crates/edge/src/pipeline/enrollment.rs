@@ -8,7 +8,7 @@ use tidegate_quality::{Assignment, Tally, Variant};
 use tidegate_routing::{EndpointIndex, ModelIndex};
 use ulid::Ulid;
 
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::active_config::hash;
 use crate::active_config::state::{ActiveExperiment, RoutingState};
 use crate::shared::Shared;
@@ -43,7 +43,7 @@ impl Enrollment {
     }
 
     /// The id with variant, group and a check value in place of 38 of its random bits. The check value binds it to experiment and owner.
-    pub(crate) fn stamp(&self, id: &str, state: &RoutingState, owner: &Caller) -> Option<String> {
+    pub(crate) fn stamp(&self, id: &str, state: &RoutingState, owner: &Principal) -> Option<String> {
         let place = u128::from(self.assignment.variant == Variant::Candidate) << 5 | u128::from(self.assignment.group());
         let id = parse(id)? & !(0x3f << PLACE_SHIFT) & !CHECK_BITS | place << PLACE_SHIFT;
         Some(format!("gen-{}", Ulid(id | check(id, self.experiment(state), state, owner))))
@@ -57,7 +57,7 @@ pub(crate) fn tally(shared: &Shared, experiment: &ActiveExperiment, workspace: O
 }
 
 /// The split, variant and group of a generation, if its id was stamped for this owner.
-pub(crate) fn stamped<'a>(id: &str, state: &'a RoutingState, owner: &Caller) -> Option<(&'a ActiveExperiment, Variant, u8)> {
+pub(crate) fn stamped<'a>(id: &str, state: &'a RoutingState, owner: &Principal) -> Option<(&'a ActiveExperiment, Variant, u8)> {
     let id = parse(id)?;
     let workspace = owner.account().workspace.clone();
     let mut splits = state.experiments.iter().filter(|one| !one.is_shadow() && one.config.includes(workspace.as_deref()));
@@ -72,7 +72,7 @@ pub(crate) fn parse(id: &str) -> Option<u128> {
     Ulid::from_string(digits).ok().filter(|ulid| ulid.to_string() == digits).map(|ulid| ulid.0)
 }
 
-fn check(id: u128, experiment: &ActiveExperiment, state: &RoutingState, owner: &Caller) -> u128 {
+fn check(id: u128, experiment: &ActiveExperiment, state: &RoutingState, owner: &Principal) -> u128 {
     let pepper = state.config.keys_pepper.as_ref().map_or("", |pepper| pepper.expose_secret());
     let hash = hash::of(&[b"feedback", pepper.as_bytes(), &experiment.id.to_le_bytes(), owner.counted_as().as_bytes(), &id.to_le_bytes()]);
     u128::from(hash as u32) << CHECK_SHIFT

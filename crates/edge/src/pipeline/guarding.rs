@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use tidegate_guardrails::{Action, Direction, Finding, Redactor, Scanner, StreamFilter};
 use tidegate_wire::{ErrorType, Texts};
 
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::rules::Guardrails;
 use crate::active_config::state::RoutingState;
 use crate::context::Retention;
@@ -21,7 +21,7 @@ use crate::worker::Worker;
 pub(crate) struct Guard {
     worker: Arc<Worker>,
     state: Arc<RoutingState>,
-    caller: Arc<Caller>,
+    principal: Arc<Principal>,
     id: Arc<str>,
     model: Arc<str>,
     guardrails: Arc<Guardrails>,
@@ -35,18 +35,18 @@ impl Guard {
     pub(crate) fn of(
         worker: &Arc<Worker>,
         state: &Arc<RoutingState>,
-        caller: &Arc<Caller>,
+        principal: &Arc<Principal>,
         account: &Account,
         id: &Arc<str>,
         model: &Arc<str>,
     ) -> Option<Box<Self>> {
         let guardrails = account.rules.as_ref()?.guardrails.clone()?;
-        let (kind, owner) = account.workspace.as_ref().map_or(("key", caller.counted_as()), |workspace| ("workspace", workspace));
+        let (kind, owner) = account.workspace.as_ref().map_or(("key", principal.counted_as()), |workspace| ("workspace", workspace));
         let redactor = Redactor::new(worker.shared.storage.derive(&[b"placeholders", kind.as_bytes(), owner.as_bytes()]));
         let worker = Arc::clone(worker);
         let state = Arc::clone(state);
-        let caller = Arc::clone(caller);
-        Some(Box::new(Self { worker, state, caller, id: Arc::clone(id), model: Arc::clone(model), guardrails, redactor, reason: None }))
+        let principal = Arc::clone(principal);
+        Some(Box::new(Self { worker, state, principal, id: Arc::clone(id), model: Arc::clone(model), guardrails, redactor, reason: None }))
     }
 
     /// Applies the built-in rules to a request. Services come after this, so that they see placeholders.
@@ -167,8 +167,13 @@ impl Guard {
     /// Counts the error with which the response was withheld.
     pub(crate) fn count_failure(&self, error: &EdgeError, fault: &Fault) {
         // No provider has written its message.
-        let request =
-            Failed { id: &self.id, caller: Some(&self.caller), model: &self.model, retention: Retention::Anywhere, is_impatient: false };
+        let request = Failed {
+            id: &self.id,
+            principal: Some(&self.principal),
+            model: &self.model,
+            retention: Retention::Anywhere,
+            is_impatient: false,
+        };
         self.worker.shared.count_failure(&request, error, fault);
     }
 

@@ -92,12 +92,12 @@ impl Case {
         }
         // Findings keep kinds and examples.
         let is_finalized = shared.may_store(FeatureLevel::V5);
-        let workspace = context.caller.account().workspace.clone();
+        let workspace = context.principal.account().workspace.clone();
         shared.quality.add_sample(Sample {
             endpoint: target.id,
             model: hash::of(&[target.model.as_bytes()]),
             is_workspace: workspace.is_some(),
-            tenant: workspace.as_ref().unwrap_or(context.caller.counted_as()).to_string(),
+            tenant: workspace.as_ref().unwrap_or(context.principal.counted_as()).to_string(),
             is_pinned: sampled.is_pinned,
             conversation: context.conversation as u32,
             kind: if is_finalized { TurnKind::of(call) } else { TurnKind::default() },

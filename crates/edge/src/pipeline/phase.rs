@@ -24,7 +24,7 @@ use tidegate_runtime::telemetry::TraceEnd;
 use tidegate_wire::{Call, RequestError, Task};
 
 use self::filter::ResponseFilter;
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::{NameKind, RoutingState};
 use crate::context::{Arrived, Live, RequestContext, Retention};
 use crate::error::EdgeError;
@@ -53,7 +53,7 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) worker: &'a Arc<Worker>,
     /// The configuration that this request uses from start to end.
     pub(super) state: Arc<RoutingState>,
-    pub(super) caller: Arc<Caller>,
+    pub(super) principal: Arc<Principal>,
     /// Who pays. `user` replaces it by the account of an end user.
     pub(super) account: Arc<Account>,
     pub(super) arrived: Arrived,
@@ -111,7 +111,7 @@ impl ModelRequest<'_> {
     #[cold]
     pub(super) fn rejected(&self, error: EdgeError, id: &mut Arc<str>) -> EdgeError {
         id.clone_from(&self.arrived.id);
-        self.worker.shared.rejected(&self.arrived, Some(&self.caller), self.call.model(), &error);
+        self.worker.shared.rejected(&self.arrived, Some(&self.principal), self.call.model(), &error);
         error
     }
 
@@ -159,13 +159,13 @@ impl ModelRequest<'_> {
 
     /// Finds out which conversation this is, and sets the affinity key: account, conversation, and the `class` or else the first model.
     fn identify_conversation(&mut self, class: Option<&str>) {
-        let Self { worker, state, caller, call, hints, models, received, .. } = self;
-        let identity = worker.shared.quality.conversations.identify(caller.salt, call, hints.session.as_deref(), *received);
+        let Self { worker, state, principal, call, hints, models, received, .. } = self;
+        let identity = worker.shared.quality.conversations.identify(principal.salt, call, hints.session.as_deref(), *received);
         let variant = call.model().and_then(|name| ModelName::parse(name).sort).map_or(0u8, |sort| sort as u8 + 1);
         let model = class.unwrap_or_else(|| &state.model(models[0]).slug);
         let is_sticky = class.is_some() || state.config.defaults.sticky;
-        self.conversation = is_sticky.then(|| identity.hash([&caller.salt.to_le_bytes(), model.as_bytes(), &[variant]]));
-        self.conversation_id = identity.id(caller.salt);
+        self.conversation = is_sticky.then(|| identity.hash([&principal.salt.to_le_bytes(), model.as_bytes(), &[variant]]));
+        self.conversation_id = identity.id(principal.salt);
         self.session_named = matches!(identity, Identity::Session(_));
     }
 
@@ -187,7 +187,7 @@ impl ModelRequest<'_> {
             trace: RequestTrace::begin(&shared.telemetry, &self.head.fields),
             place: self.place,
             held,
-            captured: shared.archives(&self.caller).then(|| Box::new(Captured::of(call.body().clone()))),
+            captured: shared.archives(&self.principal).then(|| Box::new(Captured::of(call.body().clone()))),
         };
         let retention = Retention::of(self.policy.preferences());
         let whose_text = if let Some(Part::Copy { on_behalf_of, .. }) = self.part.as_deref() { on_behalf_of } else { &self.account };
@@ -214,11 +214,11 @@ impl ModelRequest<'_> {
             route_price: None,
             live: Live::default(),
             state: self.state,
-            caller: self.caller,
+            principal: self.principal,
             arrived: self.arrived,
             hints: self.hints,
         };
-        let user = call.user().map(|user| context.caller.hashed_user(user));
+        let user = call.user().map(|user| context.principal.hashed_user(user));
         let input = Arc::new(AttemptInput { permit, call, policy: self.policy, user, anthropic_beta, without_reasoning: false.into() });
         let times = Times::of(self.received, self.complete);
         let mut generation = Generation::begin(Arc::clone(self.worker), context, plan, times, admission);

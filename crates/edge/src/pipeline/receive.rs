@@ -11,7 +11,7 @@ use tidegate_wire::{Api, Media, RequestError};
 
 use super::authentication::authenticate_for_models;
 use super::intake::{InFlight, is_large, read_body, read_large};
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::active_config::tags::CostTags;
 use crate::error::EdgeError;
@@ -29,7 +29,7 @@ pub(crate) enum Sender<'a> {
 
 /// What a line of a batch has in place of a connection.
 pub(crate) struct BatchLine {
-    pub(crate) caller: Arc<Caller>,
+    pub(crate) principal: Arc<Principal>,
     pub(crate) deferral: Arc<Deferral>,
     /// Set for a line that a vendor's own batch has served.
     pub(crate) as_sent: Option<AsSent>,
@@ -54,7 +54,7 @@ impl<'a> Sender<'a> {
 pub(crate) struct Received {
     /// The configuration that this request uses from start to end.
     pub(crate) state: Arc<RoutingState>,
-    pub(crate) caller: Arc<Caller>,
+    pub(crate) principal: Arc<Principal>,
     pub(crate) account: Arc<Account>,
     pub(crate) head: Box<Head>,
     pub(crate) hints: Hints,
@@ -71,7 +71,7 @@ pub(crate) struct Received {
 }
 
 /// Why a request was not received, and whose it was if that is known.
-pub(crate) type NotReceived = Box<(EdgeError, Option<Arc<Caller>>)>;
+pub(crate) type NotReceived = Box<(EdgeError, Option<Arc<Principal>>)>;
 
 /// No byte of the body is read without a valid key, or while the edge is overloaded.
 #[inline]
@@ -80,17 +80,17 @@ pub(crate) async fn receive(worker: &Worker, sender: Sender<'_>, api: Api, http:
     let shared = &worker.shared;
     let limits = &shared.config.limits;
     let received = Timestamp(shared.clock.micros());
-    let (caller, places) = match sender {
+    let (principal, places) = match sender {
         Sender::Client(connection) => {
-            let caller = authenticate_for_models(shared, connection, &head.fields, received);
-            (caller.map_err(|error| Box::new((error, None)))?, limits.requests_in_flight)
+            let principal = authenticate_for_models(shared, connection, &head.fields, received);
+            (principal.map_err(|error| Box::new((error, None)))?, limits.requests_in_flight)
         }
         // Clients keep half of the places.
-        Sender::Batch(line) => (Arc::clone(&line.caller), limits.requests_in_flight.div_ceil(2)),
+        Sender::Batch(line) => (Arc::clone(&line.principal), limits.requests_in_flight.div_ceil(2)),
     };
-    let rejected = |error: EdgeError| Box::new((error, Some(Arc::clone(&caller))));
+    let rejected = |error: EdgeError| Box::new((error, Some(Arc::clone(&principal))));
     let state = sender.as_sent().map_or_else(|| shared.state.load_full(), |as_sent| Arc::clone(&as_sent.state));
-    let account = caller.charged(&state.owners).map_err(|failure| rejected(EdgeError::Auth(failure)))?;
+    let account = principal.charged(&state.owners).map_err(|failure| rejected(EdgeError::Auth(failure)))?;
     let place = InFlight::take(&shared.in_flight, places, &shared.memory).map_err(rejected)?;
     let came_whole = matches!(body, RequestBody::Whole(_));
     let mut hints = hints_of(&head.fields, &account).map_err(rejected)?;
@@ -113,7 +113,7 @@ pub(crate) async fn receive(worker: &Worker, sender: Sender<'_>, api: Api, http:
         None => body,
     };
     let timeout = hints.timeout(state.config.defaults.deadline);
-    Ok(Received { state, caller, account, head, hints, body, request_bytes, received, complete, timeout, place })
+    Ok(Received { state, principal, account, head, hints, body, request_bytes, received, complete, timeout, place })
 }
 
 /// What the headers of a request ask for, with the cost tags and the priority of its account.

@@ -278,7 +278,8 @@ impl Relaying {
     }
 
     fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Step> {
-        if self.generation.worker.shared.revoked_keys.includes(|| &self.generation.context.caller.public_id, &mut self.revocations_seen) {
+        if self.generation.worker.shared.revoked_keys.includes(|| &self.generation.context.principal.public_id, &mut self.revocations_seen)
+        {
             // Nobody's fault, so it does not count for health.
             let details = self.details();
             self.generation.end_attempt(AttemptEnd::Cancelled, details);

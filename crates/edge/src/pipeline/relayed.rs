@@ -19,7 +19,7 @@ use super::generation::{Admission, Generation};
 use super::intake::InFlight;
 use super::phase::settle::reject;
 use super::trace::RequestTrace;
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::inquiry::{Inquiry, OnSent};
 use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, RequestContext, Retention, RoutePrice};
@@ -36,7 +36,7 @@ use crate::worker::Worker;
 pub(crate) struct RelayedRequest<'a> {
     pub(crate) worker: &'a Arc<Worker>,
     pub(crate) state: &'a Arc<RoutingState>,
-    pub(crate) caller: &'a Arc<Caller>,
+    pub(crate) principal: &'a Arc<Principal>,
     pub(crate) account: &'a Account,
     pub(crate) arrived: Arrived,
     pub(crate) headers: &'a Fields,
@@ -68,12 +68,12 @@ impl Relayed {
             request_bytes: request.body.len(),
             retention: Retention::of(&request.account.restrictions.preferences),
             route_price: request.route_price,
-            ..RequestContext::plain(request.state, request.caller, request.arrived, request.model)
+            ..RequestContext::plain(request.state, request.principal, request.arrived, request.model)
         };
         let trace = RequestTrace::begin(&shared.telemetry, request.headers);
         let admission = Admission {
             prompt_tokens: request.prompt_tokens,
-            captured: shared.archives(request.caller).then(|| Box::new(Captured::of(request.body.clone()))),
+            captured: shared.archives(request.principal).then(|| Box::new(Captured::of(request.body.clone()))),
             ..Admission::plain(request.deadline, trace, request.place, admitted.held)
         };
         let generation = Generation::begin(Arc::clone(request.worker), context, Some(admitted.route), request.times, admission);

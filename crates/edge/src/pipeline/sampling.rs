@@ -36,7 +36,7 @@ impl Sampling {
             let conversation = mix(context.conversation ^ (context.model.get() as u64) << 8 ^ Check::of(call) as u64);
             sampling.keys = Keys::of(conversation, call.turn().follows_result, call.turn().messages, target.id);
             sampling.wanted =
-                sampler.choose(sampling.keys, target.id, || context.caller.account().tenant, now).filter(|_| is_readable(call));
+                sampler.choose(sampling.keys, target.id, || context.principal.account().tenant, now).filter(|_| is_readable(call));
         }
         sampling
     }

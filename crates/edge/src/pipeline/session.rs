@@ -14,7 +14,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::authentication::authenticate_for_models;
-use crate::active_config::auth::{AuthFailure, Caller};
+use crate::active_config::auth::{AuthFailure, Principal};
 use crate::error::EdgeError;
 use crate::net::memory::Room;
 use crate::net::request::ConnectionInfo;
@@ -37,34 +37,34 @@ impl Credential {
     }
 
     /// Its holder, if they may still call models.
-    pub(crate) fn caller(&self, shared: &Shared) -> Result<Arc<Caller>, EdgeError> {
+    pub(crate) fn principal(&self, shared: &Shared) -> Result<Arc<Principal>, EdgeError> {
         let now = shared.clock.micros();
-        let caller = match self {
+        let principal = match self {
             Self::Sent(fields, connection) => authenticate_for_models(shared, connection, fields, Timestamp(now))?,
             Self::Key(id, fingerprint) => {
                 let seconds = shared.clock.unix_seconds();
-                let found = shared.keys.load().usable(id, seconds).and_then(|caller| match fingerprint {
-                    Some(fingerprint) if !caller.has_secret(*fingerprint, seconds) => Err(AuthFailure::Revoked),
-                    _ => Ok(caller),
+                let found = shared.keys.load().usable(id, seconds).and_then(|principal| match fingerprint {
+                    Some(fingerprint) if !principal.has_secret(*fingerprint, seconds) => Err(AuthFailure::Revoked),
+                    _ => Ok(principal),
                 });
-                found.and_then(|caller| shared.contact.covers(&caller, now).map(|()| caller)).map_err(EdgeError::Auth)?
+                found.and_then(|principal| shared.contact.covers(&principal, now).map(|()| principal)).map_err(EdgeError::Auth)?
             }
         };
-        caller.charged(&shared.state.load().owners).map_err(EdgeError::Auth)?;
-        Ok(caller)
+        principal.charged(&shared.state.load().owners).map_err(EdgeError::Auth)?;
+        Ok(principal)
     }
 
-    /// [`Credential::caller`] for the request that opens a session.
-    pub(crate) fn admit(&self, worker: &Worker, head: &Head) -> Result<Arc<Caller>, EdgeError> {
-        let caller = self.caller(&worker.shared)?;
+    /// [`Credential::principal`] for the request that opens a session.
+    pub(crate) fn admit(&self, worker: &Worker, head: &Head) -> Result<Arc<Principal>, EdgeError> {
+        let principal = self.principal(&worker.shared)?;
         // Browsers let any web page open a WebSocket to any host.
-        if caller.public_id.is_empty() && head.fields.get("origin").is_some() {
+        if principal.public_id.is_empty() && head.fields.get("origin").is_some() {
             return Err(RequestError::of(ErrorType::PermissionDenied, "A web page needs an API key or a client secret.").into());
         }
         if worker.draining.is_announced() || worker.shared.memory.is_short() {
             return Err(EdgeError::Saturated { retry_after: TICK });
         }
-        Ok(caller)
+        Ok(principal)
     }
 }
 
@@ -153,7 +153,7 @@ impl Session {
     async fn check(&mut self) -> Result<(), Closing> {
         let shared = &self.worker.shared;
         let now = Instant::now();
-        self.credential.caller(shared).map_err(|error| match error {
+        self.credential.principal(shared).map_err(|error| match error {
             EdgeError::Auth(AuthFailure::Unknown) | EdgeError::Guessing => Closing::Failed(EdgeError::Auth(AuthFailure::Revoked)),
             error => Closing::Failed(error),
         })?;

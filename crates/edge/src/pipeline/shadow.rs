@@ -85,7 +85,7 @@ impl Shadow {
             call,
             model,
             provider: experiment.config.provider.as_deref().filter(|_| enrollment.is_some()),
-            part: Part::Copy { enrollment, on_behalf_of: self.context.caller.account(), ended: sender },
+            part: Part::Copy { enrollment, on_behalf_of: self.context.principal.account(), ended: sender },
         };
         let sent = Box::pin(internal::run(&self.worker, internal)).await;
         // One large request does not end it. While other copies run, their reservations may be all that fills the budget.
@@ -106,7 +106,7 @@ impl Shadow {
     /// The variant that wins in both orders, or `Some(None)` for a tie. `None` without a verdict.
     async fn judge(&self, copy: Arc<Recording>) -> Option<Option<Variant>> {
         let state = &self.context.state;
-        let account = self.context.caller.account();
+        let account = self.context.principal.account();
         let judge = self.experiment().judge.filter(|judge| self.input().policy.allows(state, *judge))?;
         let shared = Arc::clone(&self.worker.shared);
         let original = Arc::clone(&self.original);

@@ -23,7 +23,7 @@ use serde_json::value::RawValue;
 use tidegate_proto::FeatureLevel;
 use tidegate_wire::{Api, Call, ClientApi, ErrorType, Framing, InPath, RequestError};
 
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::error::EdgeError;
 use crate::net::offload::offload_if_large;
 use crate::net::reply::CHANGED;
@@ -110,11 +110,11 @@ struct Head<'a> {
 }
 
 impl<'a> Conversations<'a> {
-    pub(crate) fn of(shared: &'a Shared, caller: &Caller, account: &Account) -> Self {
+    pub(crate) fn of(shared: &'a Shared, principal: &Principal, account: &Account) -> Self {
         let [organisation, workspace] =
             [&account.organisation, &account.workspace].map(|name| name.as_deref().unwrap_or_default().as_bytes());
-        let tenant = shared.storage.derive(&[b"tenant", organisation, workspace, caller.counted_as().as_bytes()]);
-        let owner = shared.storage.owner(Kind::Response, account.workspace.as_deref(), caller.counted_as());
+        let tenant = shared.storage.derive(&[b"tenant", organisation, workspace, principal.counted_as().as_bytes()]);
+        let owner = shared.storage.owner(Kind::Response, account.workspace.as_deref(), principal.counted_as());
         Self { shared, tenant, owner }
     }
 

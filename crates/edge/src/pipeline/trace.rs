@@ -27,20 +27,20 @@ use crate::spend::bill::Bill;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestTrace {
     pub(crate) context: TraceContext,
-    caller: Option<TraceContext>,
+    principal: Option<TraceContext>,
 }
 
 impl RequestTrace {
     /// For another record of the same request.
     pub(crate) fn child(&self) -> Self {
-        Self { context: self.attempt(), caller: Some(self.context) }
+        Self { context: self.attempt(), principal: Some(self.context) }
     }
 
     /// Continues the caller's trace, or begins one.
     pub(crate) fn begin(telemetry: &Telemetry, fields: &Fields) -> Self {
-        let caller = fields.text("traceparent").and_then(parse_traceparent);
+        let principal = fields.text("traceparent").and_then(parse_traceparent);
         let mut random = fastrand::Rng::with_seed(fastrand::u64(..));
-        Self { context: telemetry.begin(caller, &mut random), caller }
+        Self { context: telemetry.begin(principal, &mut random), principal }
     }
 
     /// The place of a new attempt in the trace.
@@ -149,7 +149,7 @@ fn server_span(
         KeyValue::new("gen_ai.usage.output_tokens", count(bill.usage.completion_tokens)),
         KeyValue::new("http.request.method", "POST"),
         KeyValue::new("http.response.status_code", i64::from(end.status)),
-        KeyValue::new("tidegate.key", generation.context.caller.name.to_string()),
+        KeyValue::new("tidegate.key", generation.context.principal.name.to_string()),
         KeyValue::new("tidegate.attempts", count(generation.attempts().len() as u64)),
         KeyValue::new("tidegate.cost_usd", bill.charge.total.to_string()),
         KeyValue::new("tidegate.stream", generation.context.streamed),
@@ -164,8 +164,8 @@ fn server_span(
     }
     FinishedSpan {
         context: trace.context,
-        parent_span_id: trace.caller.map(|caller| caller.span_id()),
-        parent_is_remote: trace.caller.is_some(),
+        parent_span_id: trace.principal.map(|principal| principal.span_id()),
+        parent_is_remote: trace.principal.is_some(),
         name: format!("{} {asked}", operation(generation.context.arrived.api)).into(),
         kind: SpanKind::Server,
         start_unix_micros: started,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tidegate_quota::LimitSet;
 use tidegate_wire::{ErrorType, RequestError};
 
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::shared::Shared;
@@ -17,13 +17,13 @@ use crate::spend::quota::{Bound, Budgets, MeshRegion, Spent, restore};
 pub(crate) async fn own_account(
     shared: &Shared,
     state: &RoutingState,
-    caller: &Arc<Caller>,
+    principal: &Arc<Principal>,
     account: &Arc<Account>,
     named: Option<&str>,
 ) -> Result<Option<Arc<Account>>, EdgeError> {
     let is_per_user = account.limits.as_deref().is_some_and(LimitSet::has_user_limits);
     let (name, most) = match account.rules.as_ref().and_then(|rules| rules.trusted_users) {
-        _ if caller.is_person() && account.limits.is_some() => (None, 1),
+        _ if principal.is_person() && account.limits.is_some() => (None, 1),
         Some(most) if is_per_user => (Some(named.filter(|user| !user.is_empty()).unwrap_or(NO_USER)), most),
         _ => return Ok(None),
     };
@@ -31,12 +31,12 @@ pub(crate) async fn own_account(
         return Err(RequestError::invalid("user", format!("`user` is longer than {MAX_NAME} bytes")).into());
     }
     let users = &shared.quotas.users;
-    let key = caller.counted_as();
+    let key = principal.counted_as();
     let now = shared.clock.unix_seconds();
     let user = match users.get(key, name.unwrap_or_default(), account, now) {
         Some(known) => known,
         None => {
-            let own = name.map(|name| caller.account_of_user(&state.owners, name)).transpose().map_err(EdgeError::Auth)?;
+            let own = name.map(|name| principal.account_of_user(&state.owners, name)).transpose().map_err(EdgeError::Auth)?;
             let accounts = [Arc::clone(account), own.map_or_else(|| Arc::clone(account), Arc::new)];
             users.add(key, name.unwrap_or_default(), accounts, most, now).ok_or_else(|| EdgeError::Policy {
                 error_type: ErrorType::RateLimitExceeded,
@@ -45,19 +45,19 @@ pub(crate) async fn own_account(
             })?
         }
     };
-    user.restored.get_or_init(|| restore_spend(shared, state, caller, &user.account)).await;
+    user.restored.get_or_init(|| restore_spend(shared, state, principal, &user.account)).await;
     Ok(Some(Arc::clone(&user.account)))
 }
 
 /// Raises the account's budgets to what the ledger says. What cannot be read now is left to the task that restores all budgets.
-async fn restore_spend(shared: &Shared, state: &RoutingState, caller: &Caller, account: &Account) {
+async fn restore_spend(shared: &Shared, state: &RoutingState, principal: &Principal, account: &Account) {
     let mut due = Budgets::default();
     let own = shared.ledger.shared_totals();
     let retention = shared.config.ledger.retention();
     let now = shared.clock.unix_micros();
     let spent =
         Spent { own: &own, region: shared.totals.region(), retention, state, probing: None, users: Vec::new(), bound: Bound::Upper };
-    due.add(caller.counted_as(), account, &spent, now, &mut |_, period| Some(period.start));
+    due.add(principal.counted_as(), account, &spent, now, &mut |_, period| Some(period.start));
     let mut is_complete = true;
     if let Some(totals) = shared.stored_totals() {
         let shares_counters = shared.config.quota.is_shared();

@@ -112,7 +112,7 @@ impl ContentSink {
         let stored = Stored {
             captured,
             id: context.arrived.id.clone(),
-            key: context.caller.counted_as().clone(),
+            key: context.principal.counted_as().clone(),
             model: context.state.model(context.model).slug.clone(),
             created_ms: context.arrived.created_ms,
             ending: finished.end.ending.as_str(),

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tidegate_admin::read::{Failure, FailureKind, FailureList, FailureQuery, Minute, ModelOutcomes};
 use tidegate_ledger::Facets;
 
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::metrics::RequestCounts;
 
 #[derive(Default)]
@@ -71,12 +71,12 @@ impl ModelTally {
 }
 
 impl Client {
-    pub(crate) fn of(caller: &Caller) -> Self {
-        let account = caller.account();
+    pub(crate) fn of(principal: &Principal) -> Self {
+        let account = principal.account();
         Self {
             organisation: account.organisation.clone(),
             workspace: account.workspace.clone(),
-            key: Some(Arc::clone(caller.counted_as())),
+            key: Some(Arc::clone(principal.counted_as())),
         }
     }
 

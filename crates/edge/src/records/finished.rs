@@ -83,7 +83,7 @@ impl<'a> Finished<'a> {
                 model: target.map_or_else(|| &context.state.model(context.model).slug, |target| &target.model),
                 provider: target.map_or_else(|| if self.decision.is_none() { &*CACHE } else { &*NOBODY }, |target| &target.provider.name),
                 endpoint: target.map_or(&*NOBODY, |target| &target.name),
-                key: context.caller.counted_as(),
+                key: context.principal.counted_as(),
                 organisation: self.account.organisation.as_ref(),
                 workspace: self.account.workspace.as_ref(),
                 app: context.hints.title.as_deref().or(context.hints.referer.as_deref()).unwrap_or_default(),

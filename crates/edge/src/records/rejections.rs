@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tidegate_admin::read::{FailureCause, RequestKind, RequestOutcome, RequestSummary};
 
 use super::finished::api_type;
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::context::Arrived;
 use crate::error::{Fault, QUOTE};
 
@@ -26,14 +26,21 @@ pub(crate) struct Rejection {
 
 impl Rejections {
     /// Keeps a rejection in place of the oldest.
-    pub(crate) fn keep(&self, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, fault: &Fault, cause: Option<FailureCause>) {
-        let account = caller.map(Caller::account);
+    pub(crate) fn keep(
+        &self,
+        arrived: &Arrived,
+        principal: Option<&Principal>,
+        model: Option<&str>,
+        fault: &Fault,
+        cause: Option<FailureCause>,
+    ) {
+        let account = principal.map(Principal::account);
         let request = RequestSummary {
             id: arrived.id.to_string(),
             created_ms: arrived.created_ms,
             region: arrived.region.to_string(),
             model: RequestSummary::shortened(model.unwrap_or_default()),
-            key: caller.map(|caller| caller.counted_as().to_string()).unwrap_or_default(),
+            key: principal.map(|principal| principal.counted_as().to_string()).unwrap_or_default(),
             organisation: account.as_ref().and_then(|account| account.organisation.as_deref().map(str::to_owned)),
             workspace: account.as_ref().and_then(|account| account.workspace.as_deref().map(str::to_owned)),
             kind: Some(RequestKind::of(arrived.api.as_str(), api_type(arrived.api).as_str())),

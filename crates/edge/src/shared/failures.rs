@@ -11,7 +11,7 @@ use tidegate_routing::{BlockReason, EndpointIndex, Outage, OutageReason, Timesta
 use tidegate_runtime::Shutdown;
 
 use super::Shared;
-use crate::active_config::auth::{AuthFailure, Caller};
+use crate::active_config::auth::{AuthFailure, Principal};
 use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Retention};
 use crate::error::{EdgeError, Fault};
@@ -22,7 +22,7 @@ use crate::records::failures::{Client, MINUTE_MS, Unserved};
 /// A request that ends with an error.
 pub(crate) struct Failed<'a> {
     pub(crate) id: &'a Arc<str>,
-    pub(crate) caller: Option<&'a Caller>,
+    pub(crate) principal: Option<&'a Principal>,
     /// As the client may have written it.
     pub(crate) model: &'a str,
     pub(crate) retention: Retention,
@@ -33,24 +33,24 @@ pub(crate) struct Failed<'a> {
 impl Shared {
     /// Records a request that was rejected. `caller` and `model` are absent if that happened before they were known.
     #[cold]
-    pub(crate) fn rejected(&self, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, error: &EdgeError) {
+    pub(crate) fn rejected(&self, arrived: &Arrived, principal: Option<&Principal>, model: Option<&str>, error: &EdgeError) {
         let fault = error.plain_fault(false);
         let cause = self.cause_of(error, &fault);
-        self.rejections.keep(arrived, caller, model, &fault, cause);
-        super::spans::export_rejection(self, arrived, caller, model, &fault);
+        self.rejections.keep(arrived, principal, model, &fault, cause);
+        super::spans::export_rejection(self, arrived, principal, model, &fault);
         if matches!(error, EdgeError::Auth(AuthFailure::Unknown)) {
             self.problems.unknown_key.holds(self.clock.unix_seconds());
         }
         let Some(cause) = cause else { return };
         // The request's own policy may not be known yet.
         let request =
-            Failed { id: &arrived.id, caller, model: model.unwrap_or_default(), retention: Retention::Nowhere, is_impatient: false };
+            Failed { id: &arrived.id, principal, model: model.unwrap_or_default(), retention: Retention::Nowhere, is_impatient: false };
         self.count_failure(&request, error, &fault);
         if fault.status >= 500 || cause == FailureCause::NoEndpoint {
             let mut facets =
                 Facets { model: self.known_model(request.model, error).into(), region: Arc::clone(&self.region), ..Facets::default() };
-            if let Some((caller, account)) = caller.map(|caller| (caller, caller.account())) {
-                facets.key = Arc::clone(caller.counted_as());
+            if let Some((principal, account)) = principal.map(|principal| (principal, principal.account())) {
+                facets.key = Arc::clone(principal.counted_as());
                 facets.organisation = account.organisation.clone().unwrap_or_default();
                 facets.workspace = account.workspace.clone().unwrap_or_default();
             }
@@ -77,7 +77,7 @@ impl Shared {
         if !kind.model.is_empty() && !error.is_own_limit(cause) {
             self.failures.add_to_model(kind.model.as_str().into(), Unserved::Failed, now_ms);
         }
-        self.failures.add(kind, request.caller.map(Client::of).unwrap_or_default(), request.id, now_ms);
+        self.failures.add(kind, request.principal.map(Client::of).unwrap_or_default(), request.id, now_ms);
     }
 
     fn cause_of(&self, error: &EdgeError, fault: &Fault) -> Option<FailureCause> {

@@ -6,7 +6,7 @@ use tidegate_runtime::telemetry::{FinishedSpan, KeyValue, SpanKind, TraceEnd};
 use tidegate_wire::Api;
 
 use super::Shared;
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::context::Arrived;
 use crate::error::Fault;
 
@@ -24,7 +24,7 @@ pub(crate) fn operation(api: Api) -> &'static str {
 }
 
 /// Exports the span of a request that has ended before it was admitted, if anybody wants it.
-pub(super) fn export_rejection(shared: &Shared, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, fault: &Fault) {
+pub(super) fn export_rejection(shared: &Shared, arrived: &Arrived, principal: Option<&Principal>, model: Option<&str>, fault: &Fault) {
     let context = shared.telemetry.begin(arrived.traceparent, &mut fastrand::Rng::with_seed(fastrand::u64(..)));
     if !shared.telemetry.wants(context, TraceEnd::Failed) {
         return;
@@ -36,7 +36,7 @@ pub(super) fn export_rejection(shared: &Shared, arrived: &Arrived, caller: Optio
         KeyValue::new("http.response.status_code", i64::from(fault.status)),
         KeyValue::new("tidegate.attempts", 0),
     ];
-    attributes.extend(caller.map(|caller| KeyValue::new("tidegate.key", caller.name.to_string())));
+    attributes.extend(principal.map(|principal| KeyValue::new("tidegate.key", principal.name.to_string())));
     // A name that no model has may be any text of the client's.
     let state = shared.state.load();
     let model = model.and_then(|name| state.snapshot.model(name)).map(|model| &state.model(model).slug);

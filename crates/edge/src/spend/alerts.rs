@@ -9,7 +9,7 @@ use tidegate_quota::{Bucket, LimitSet, Period, Scope};
 use tokio::sync::mpsc;
 
 use super::unusual::{Spenders, UnusualSpend};
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 
 /// The queue.
 pub(crate) struct Alerts {
@@ -65,9 +65,9 @@ impl Default for Alerts {
 impl Alerts {
     /// Queues an alert for the webhooks of the limit's owner and of the levels above it.
     #[cold]
-    pub(crate) fn raise(&self, level: Level, bucket: &Arc<Bucket>, remaining: i64, limits: &LimitSet, caller: &Caller, now_us: u64) {
+    pub(crate) fn raise(&self, level: Level, bucket: &Arc<Bucket>, remaining: i64, limits: &LimitSet, principal: &Principal, now_us: u64) {
         let limit = &bucket.limit;
-        let account = caller.account();
+        let account = principal.account();
         let subject = limits.subject();
         let (Some(rules), Some(window)) = (&account.rules, limit.dimension.window().filter(|_| limit.dimension.is_spend())) else { return };
         let period = limit.period(now_us, window);
@@ -76,10 +76,10 @@ impl Alerts {
             if !self.raised.entry_by_ref(&name).or_insert(()).is_fresh() {
                 continue;
             }
-            let spender = limits.person().unwrap_or(&caller.name);
+            let spender = limits.person().unwrap_or(&principal.name);
             let owner = match limit.scope {
                 Scope::Key if limit.of_person => Arc::clone(spender),
-                Scope::Key => Arc::clone(&caller.name),
+                Scope::Key => Arc::clone(&principal.name),
                 Scope::Workspace => subject.workspace.clone().unwrap_or_default(),
                 Scope::Organisation => Arc::clone(&subject.organisation),
             };

@@ -3,7 +3,7 @@
 pub(crate) mod media;
 
 use tidegate_ledger::{
-    Billable, CallerCharge, Charge, Ending, Invoice, Itemization, Metered, Money, PriceOptions, PriceTable, PriceTime, Rate, Usage,
+    Billable, Charge, ClientCharge, Ending, Invoice, Itemization, Metered, Money, PriceOptions, PriceTable, PriceTime, Rate, Usage,
 };
 use tidegate_wire::{Change, Extras, Facts, Task};
 
@@ -20,7 +20,7 @@ pub(crate) struct Bill {
     pub(crate) charge: Charge,
     pub(crate) itemization: Itemization,
     /// What the caller is charged, and the part of it that is a fee.
-    pub(crate) toll: CallerCharge,
+    pub(crate) toll: ClientCharge,
     /// What the provider says that it charges, where it says so; else the list price.
     pub(crate) upstream: Money,
     pub(crate) estimated: bool,
@@ -148,7 +148,7 @@ impl Bill {
         }
         delivered.extras.iter().flat_map(|extras| &extras.steps).for_each(|step| usage.add(&step.usage));
         let Invoice { charge, itemization } = invoice;
-        let toll = context.caller.account().fee.on(&charge, own_key);
+        let toll = context.principal.account().fee.on(&charge, own_key);
         Self { usage, charge, itemization, toll, upstream: reported.unwrap_or(charge.total), estimated, is_priced: is_charged, own_key }
     }
 }

@@ -75,7 +75,7 @@ impl MeshTotals {
     }
 
     /// The rows for each question of a caller, with what this edge has served since its last report.
-    pub(crate) async fn for_caller(&self, questions: &[UsageQuestion]) -> Result<Vec<Vec<Row>>, Status> {
+    pub(crate) async fn for_principal(&self, questions: &[UsageQuestion]) -> Result<Vec<Vec<Row>>, Status> {
         let lookup = UsageLookup { source: self.unsent.source().clone(), questions: questions.to_vec(), ..UsageLookup::default() };
         let key = lookup.encode_to_vec();
         let found = async {
@@ -87,7 +87,7 @@ impl MeshTotals {
             self.recent.insert(key, Arc::clone(&found));
             Ok::<_, Status>(found)
         };
-        let found = timeout(CALLER_TIMEOUT, found).await.map_err(|_| self.timed_out())??;
+        let found = timeout(CLIENT_TIMEOUT, found).await.map_err(|_| self.timed_out())??;
         let included = found.included.clone().unwrap_or_default();
         let mut results = rows_of(&found);
         for (rows, question) in results.iter_mut().zip(questions) {
@@ -124,6 +124,6 @@ const CACHED_FOR: Duration = Duration::from_secs(1);
 const CACHED_BYTES: u64 = 4 << 20;
 const LOOKUPS_AT_ONCE: usize = 16;
 /// After this time the caller gets the region's totals.
-const CALLER_TIMEOUT: Duration = Duration::from_secs(2);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 const BUDGETS_TIMEOUT: Duration = Duration::from_secs(10);
 const LARGEST_RESPONSE: usize = 64 << 20;

@@ -21,7 +21,7 @@ use tidegate_routing::ModelIndex;
 use tidegate_wire::Call;
 use ulid::Ulid;
 
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::{ModelFacts, RoutingState};
 use crate::spend::alerts::{Alerts, Level};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
@@ -48,7 +48,7 @@ pub(crate) struct Quotas {
 /// What a request wants.
 pub(crate) struct Demand<'a> {
     pub(crate) state: &'a RoutingState,
-    pub(crate) caller: &'a Arc<Caller>,
+    pub(crate) principal: &'a Arc<Principal>,
     pub(crate) account: &'a Account,
     pub(crate) call: &'a Call,
     /// Accepted models, the first one asked for first.
@@ -122,34 +122,34 @@ impl Quotas {
         let is_free = demand.models.iter().all(|model| demand.state.model(*model).ceiling.free);
         let asked = ForModel { is_free, ..demand.state.model(demand.models[0]).as_limited() };
         let selection = limits.select(asked, None);
-        let may_pay_twice = demand.caller.policy.own.hedge || demand.timeout < demand.state.config.defaults.deadline;
+        let may_pay_twice = demand.principal.policy.own.hedge || demand.timeout < demand.state.config.defaults.deadline;
         let by_attempt = limits.names_providers() || may_pay_twice || demand.models.len() > 1 && limits.tells_models_apart();
         if selection.is_empty() && !by_attempt {
             return Ok(ReservationGuard::nothing(self));
         }
-        let expected = self.outputs.expected(demand.caller.salt, demand.models[0]);
+        let expected = self.outputs.expected(demand.principal.salt, demand.models[0]);
         let estimate = Estimate::of(demand, expected);
         let by_attempt = by_attempt.then(|| ByAttempt::boxed(limits, asked, estimate, demand));
         if selection.is_empty() {
             return Ok(ReservationGuard::nothing(self).with(by_attempt));
         }
-        let near_end = demand.caller.near_end.load(Ordering::Relaxed);
+        let near_end = demand.principal.near_end.load(Ordering::Relaxed);
         let length = if near_end { OutputLength::Longest } else { OutputLength::Usual };
         let id = demand.reservation_id();
         let lifetime = demand.timeout + RESERVATION_GRACE;
         let mut request = ReserveRequest { id, limits, selection, estimate: estimate.usage(length), lifetime };
-        let mut held = self.decide(&request, demand.caller).await?;
+        let mut held = self.decide(&request, demand.principal).await?;
         if length == OutputLength::Usual && held.runs_low() {
             // The end of a budget is near: from here on the most that a response can cost is reserved, so that the budget cannot be overspent.
-            demand.caller.near_end.store(true, Ordering::Relaxed);
+            demand.principal.near_end.store(true, Ordering::Relaxed);
             let longest = estimate.usage(OutputLength::Longest);
             if longest != request.estimate {
                 held.give_back();
                 request = ReserveRequest { id: another_id(id), estimate: longest, ..request };
-                held = self.decide(&request, demand.caller).await?;
+                held = self.decide(&request, demand.principal).await?;
             }
         } else if near_end && !held.runs_low() {
-            demand.caller.near_end.store(false, Ordering::Relaxed);
+            demand.principal.near_end.store(false, Ordering::Relaxed);
         }
         Ok(held.with(by_attempt))
     }
@@ -157,7 +157,7 @@ impl Quotas {
     /// Reserves a request that uses no tokens and costs nothing, or refuses it.
     pub(crate) async fn reserve_request(
         self: &Arc<Self>,
-        caller: &Caller,
+        principal: &Principal,
         account: &Account,
         model: ForModel<'_>,
         id: &str,
@@ -168,13 +168,13 @@ impl Quotas {
         };
         // If it is refused, the request may still try the usual rounds.
         let id = id_of_round(id, u8::MAX);
-        self.decide(&ReserveRequest { id, limits, selection, estimate: ONE_REQUEST, lifetime: RESERVATION_GRACE }, caller).await
+        self.decide(&ReserveRequest { id, limits, selection, estimate: ONE_REQUEST, lifetime: RESERVATION_GRACE }, principal).await
     }
 
     /// Reserves one request whose estimate is known, or refuses it.
     pub(crate) async fn reserve_fixed(
         self: &Arc<Self>,
-        caller: &Caller,
+        principal: &Principal,
         account: &Account,
         FixedDemand { model, provider, price, tokens: (input_tokens, output_tokens), id, timeout }: FixedDemand<'_>,
     ) -> Result<ReservationGuard, Box<Rejected>> {
@@ -183,7 +183,7 @@ impl Quotas {
             return Ok(ReservationGuard::nothing(self));
         };
         let estimate = Usage { requests: 1, input_tokens, output_tokens, micro_dollars: micro_dollars(account.fee.most(price)) };
-        self.decide(&ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE }, caller)
+        self.decide(&ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE }, principal)
             .await
     }
 
@@ -195,7 +195,7 @@ impl Quotas {
     /// Reserves money alone, for work that rate limits do not apply to: a vendor's own batch, or the transcription in a voice session.
     pub(crate) async fn reserve_spend(
         self: &Arc<Self>,
-        caller: &Caller,
+        principal: &Principal,
         account: &Account,
         (model, provider): (ForModel<'_>, &str),
         id: Ulid,
@@ -209,19 +209,19 @@ impl Quotas {
         let estimate = Usage { micro_dollars, ..Usage::default() };
         let request = ReserveRequest { id, limits, selection, estimate, lifetime: lifetime + RESERVATION_GRACE };
         if micro_dollars == 0 {
-            return self.decide(&request, caller).await;
+            return self.decide(&request, principal).await;
         }
         // The edge that takes the batch over must be able to release it.
-        self.guard(self.gate.reserve_in_store(&request).await, &request, caller)
+        self.guard(self.gate.reserve_in_store(&request).await, &request, principal)
     }
 
-    async fn decide(self: &Arc<Self>, request: &ReserveRequest<'_>, caller: &Caller) -> Result<ReservationGuard, Box<Rejected>> {
+    async fn decide(self: &Arc<Self>, request: &ReserveRequest<'_>, principal: &Principal) -> Result<ReservationGuard, Box<Rejected>> {
         let decision = match self.gate.reserve_now(request) {
             Some(decision) => decision,
             // Boxed: most requests never come here, and every request's future would carry its state.
-            None => Box::pin(self.ask(request, caller)).await,
+            None => Box::pin(self.ask(request, principal)).await,
         };
-        self.guard(decision, request, caller)
+        self.guard(decision, request, principal)
     }
 
     #[inline]
@@ -229,21 +229,21 @@ impl Quotas {
         self: &Arc<Self>,
         decision: Decision,
         request: &ReserveRequest<'_>,
-        caller: &Caller,
+        principal: &Principal,
     ) -> Result<ReservationGuard, Box<Rejected>> {
         match decision {
             Decision::Allowed(reservation) => {
-                self.notice(&reservation, request, caller);
+                self.notice(&reservation, request, principal);
                 Ok(ReservationGuard::of(self, reservation))
             }
             Decision::Rejected(rejection) => {
                 let is_spent = rejection.kind == RejectionKind::Funds && !rejection.too_big && rejection.mode != Mode::Local;
                 if let Some(bucket) = rejection.bucket.as_ref().filter(|_| is_spent) {
-                    self.alerts.raise(Level::Exhausted, bucket, rejection.remaining, request.limits, caller, micros_of(request.id));
+                    self.alerts.raise(Level::Exhausted, bucket, rejection.remaining, request.limits, principal, micros_of(request.id));
                 }
                 let budget = rejection.bucket.as_ref().filter(|_| rejection.kind == RejectionKind::Funds);
                 let about_budget =
-                    budget.map(|bucket| limit_response::about_budget(&bucket.limit, request.limits, caller, micros_of(request.id)));
+                    budget.map(|bucket| limit_response::about_budget(&bucket.limit, request.limits, principal, micros_of(request.id)));
                 Err(Box::new(Rejected {
                     about_budget: about_budget.unwrap_or_default(),
                     rejection,
@@ -256,11 +256,11 @@ impl Quotas {
 
     /// Asks a remote store. A slot may still look taken because the end of the caller's last request is on its way to the store: then this waits
     /// a moment and retries, because a caller who sends one request after the other must never be refused by a limit of one.
-    async fn ask(&self, request: &ReserveRequest<'_>, caller: &Caller) -> Decision {
+    async fn ask(&self, request: &ReserveRequest<'_>, principal: &Principal) -> Decision {
         let mut decision = self.gate.reserve(request).await;
         for pause in SLOT_PAUSES {
             let full = matches!(&decision, Decision::Rejected(rejection) if rejection.bucket.as_ref().is_some_and(|bucket| bucket.limit.dimension == Dimension::Concurrent));
-            let since_end = micros_of(request.id).saturating_sub(caller.ended_at.load(Ordering::Relaxed));
+            let since_end = micros_of(request.id).saturating_sub(principal.ended_at.load(Ordering::Relaxed));
             if !full || since_end > JUST_ENDED {
                 break;
             }
@@ -271,20 +271,20 @@ impl Quotas {
     }
 
     /// Shadow limits that would have refused, and soft thresholds that are reached: counted each time, logged once in a while.
-    fn notice(&self, reservation: &Reservation, request: &ReserveRequest<'_>, caller: &Caller) {
+    fn notice(&self, reservation: &Reservation, request: &ReserveRequest<'_>, principal: &Principal) {
         for bucket in reservation.shadowed() {
             self.metrics.noticed("shadow", bucket.limit.dimension.as_str());
             if self.metrics.may_say(&bucket.key) {
                 let limit = &bucket.limit;
-                tracing::warn!(key = %caller.name, scope = %limit.scope, limit = %limit.dimension, "a shadow limit would have rejected this request");
+                tracing::warn!(key = %principal.name, scope = %limit.scope, limit = %limit.dimension, "a shadow limit would have rejected this request");
             }
         }
         for entry in reservation.warnings() {
             let limit = &entry.bucket.limit;
-            self.alerts.raise(Level::Warning, &entry.bucket, entry.remaining, request.limits, caller, micros_of(request.id));
+            self.alerts.raise(Level::Warning, &entry.bucket, entry.remaining, request.limits, principal, micros_of(request.id));
             self.metrics.noticed("warning", limit.dimension.as_str());
             if self.metrics.may_say(&entry.bucket.key) {
-                tracing::warn!(key = %caller.name, scope = %limit.scope, limit = %limit.dimension, remaining = entry.remaining, amount = limit.amount, "a limit's warning threshold is reached");
+                tracing::warn!(key = %principal.name, scope = %limit.scope, limit = %limit.dimension, remaining = entry.remaining, amount = limit.amount, "a limit's warning threshold is reached");
             }
         }
     }

@@ -9,7 +9,7 @@ use tidegate_ledger::{Facet, Facets, Filter, Generation, Period, Row};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 use tidegate_quota::StoreError;
 
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::spend::ledger::Ledger;
 use crate::spend::mesh_totals::MeshTotals;
 
@@ -47,12 +47,12 @@ impl TotalsSource {
     pub(crate) async fn read(
         &self,
         mesh: Option<&MeshTotals>,
-        caller: &Caller,
+        principal: &Principal,
         questions: &[UsageQuestion],
     ) -> Result<Totals, TotalsUnavailable> {
         // Until an import is done, Redis has more than control nodes.
         if let Some(mesh) = mesh.filter(|mesh| mesh.unsent().import() != Import::Due) {
-            match mesh.for_caller(questions).await {
+            match mesh.for_principal(questions).await {
                 Ok(rows) => return Ok(Totals { rows, scope: UsageScope::Mesh }),
                 Err(status) => tracing::debug!(error = status.message(), "the usage totals of the mesh cannot be read"),
             }
@@ -65,8 +65,8 @@ impl TotalsSource {
             rows.push(match self {
                 Self::Local(ledger) if is_total => total(ledger.rollups().total(&filter)),
                 Self::Local(ledger) => ledger.rollups().days(&filter),
-                Self::Region(region) if is_total => total(region.total(&owner(caller), &filter).await.map_err(unavailable)?),
-                Self::Region(region) => region.days(&owner(caller), &filter).await.map_err(unavailable)?,
+                Self::Region(region) if is_total => total(region.total(&owner(principal), &filter).await.map_err(unavailable)?),
+                Self::Region(region) => region.days(&owner(principal), &filter).await.map_err(unavailable)?,
             });
         }
         Ok(Totals { rows, scope: if self.region().is_some() { UsageScope::Region } else { UsageScope::Edge } })
@@ -74,9 +74,14 @@ impl TotalsSource {
 
     /// What the caller has used in these hours, by model; for a person, with all their keys and tokens. It is never less than the whole mesh
     /// where control nodes have the totals.
-    pub(crate) async fn hours(&self, mesh: Option<&MeshTotals>, caller: &Caller, hours: &[u32]) -> Result<Vec<Row>, TotalsUnavailable> {
-        let account = caller.account();
-        let own = [(account.organisation.clone(), Arc::clone(caller.counted_as()))];
+    pub(crate) async fn hours(
+        &self,
+        mesh: Option<&MeshTotals>,
+        principal: &Principal,
+        hours: &[u32],
+    ) -> Result<Vec<Row>, TotalsUnavailable> {
+        let account = principal.account();
+        let own = [(account.organisation.clone(), Arc::clone(principal.counted_as()))];
         let spenders = account.person.as_ref().map_or(&own[..], |person| &person.spenders);
         let filter = |key: &str, hour: u32| Filter { key: Some(key.to_owned()), from: hour, until: hour + 1, ..Filter::default() };
         let wanted: Vec<_> =
@@ -84,7 +89,7 @@ impl TotalsSource {
         if let Some(mesh) = mesh {
             let questions: Vec<_> =
                 wanted.iter().map(|(.., filter)| UsageQuestion::new(RollupPeriod::Hour, filter, &[Facet::Model])).collect();
-            return mesh.for_caller(&questions).await.map(|rows| rows.concat()).map_err(|_| TotalsUnavailable);
+            return mesh.for_principal(&questions).await.map(|rows| rows.concat()).map_err(|_| TotalsUnavailable);
         }
         let mut rows = Vec::new();
         for (organisation, key, filter) in wanted {
@@ -107,8 +112,8 @@ impl TotalsSource {
     }
 }
 
-fn owner(caller: &Caller) -> String {
-    owner_of(caller.account().organisation.as_ref(), caller.counted_as())
+fn owner(principal: &Principal) -> String {
+    owner_of(principal.account().organisation.as_ref(), principal.counted_as())
 }
 
 fn unavailable(error: StoreError) -> TotalsUnavailable {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tidegate_ledger::{Money, Period, Row, UsageTotals};
 
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::rules::SpendAlert;
 
 /// Those who have spent on this edge lately, by the id of their key or person.
@@ -16,7 +16,7 @@ pub(crate) struct Spenders(Mutex<HashMap<Arc<str>, Spender>>);
 #[derive(Clone)]
 pub(crate) struct Spender {
     pub(crate) id: Arc<str>,
-    pub(crate) caller: Arc<Caller>,
+    pub(crate) principal: Arc<Principal>,
     pub(crate) hour: u32,
     /// In that hour, on this edge.
     spent: Money,
@@ -49,15 +49,18 @@ pub(crate) struct Growth {
 }
 
 impl Spenders {
-    pub(crate) fn add(&self, caller: &Arc<Caller>, account: &Account, charged: Money, created_ms: u64) {
+    pub(crate) fn add(&self, principal: &Arc<Principal>, account: &Account, charged: Money, created_ms: u64) {
         let person = account.person.as_ref().and_then(|person| person.spenders.first());
-        let id = person.map_or(caller.counted_as(), |(_, id)| id);
+        let id = person.map_or(principal.counted_as(), |(_, id)| id);
         let hour = Period::hour_of(created_ms).number();
         let mut all = self.0.lock();
         if all.len() < MOST_SPENDERS || all.contains_key(id) {
             let spent = all.get(id).filter(|known| known.hour == hour).map_or(charged, |known| known.spent + charged);
             let checked_ms = all.get(id).map_or(0, |known| known.checked_ms);
-            all.insert(Arc::clone(id), Spender { id: Arc::clone(id), caller: Arc::clone(caller), hour, spent, rounds: 2, checked_ms });
+            all.insert(
+                Arc::clone(id),
+                Spender { id: Arc::clone(id), principal: Arc::clone(principal), hour, spent, rounds: 2, checked_ms },
+            );
         }
     }
 
@@ -87,7 +90,7 @@ impl Spenders {
 
 impl Spender {
     pub(crate) fn rule(&self) -> Option<SpendAlert> {
-        self.caller.account().rules.as_ref()?.spend_alert
+        self.principal.account().rules.as_ref()?.spend_alert
     }
 
     /// The same hour on the days before.
@@ -178,7 +181,7 @@ mod tests {
     fn a_small_spender_gets_its_turn_beside_many_large_ones() {
         use crate::active_config::auth::{Membership, Policy};
         let policy = Policy::new(Default::default(), bytes::Bytes::new());
-        let caller = Arc::new(Caller::of_token("a", None, policy, Arc::new(Membership { organisation: None, workspace: None })));
+        let principal = Arc::new(Principal::of_token("a", None, policy, Arc::new(Membership { organisation: None, workspace: None })));
         let spenders = Spenders::default();
         for number in 0..3 * MOST_IN_A_ROUND {
             let id: Arc<str> = number.to_string().into();
@@ -186,7 +189,7 @@ mod tests {
             spenders
                 .0
                 .lock()
-                .insert(Arc::clone(&id), Spender { id, caller: Arc::clone(&caller), hour: 0, spent, rounds: 9, checked_ms: 0 });
+                .insert(Arc::clone(&id), Spender { id, principal: Arc::clone(&principal), hour: 0, spent, rounds: 9, checked_ms: 0 });
         }
         let seen: std::collections::BTreeSet<_> =
             (1..=3).flat_map(|now_ms| spenders.due_among(now_ms, |_| true)).map(|one| one.id).collect();

@@ -9,7 +9,7 @@ use tidegate_routing::{EndpointIndex, Intent, ModelIndex, Needs, Plan, Timestamp
 use tidegate_wire::voice::VoiceApi;
 use tidegate_wire::{Api, Dialect, ErrorType, RequestError, Task, Texts};
 
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::{RoutingState, Target};
 use crate::context::Arrived;
 use crate::error::EdgeError;
@@ -53,7 +53,7 @@ pub(super) struct Demand {
 
 /// What was admitted, and for whom.
 pub(super) struct Granted {
-    pub(super) caller: Arc<Caller>,
+    pub(super) principal: Arc<Principal>,
     pub(super) account: Arc<Account>,
     pub(super) model: ModelIndex,
     pub(super) admitted: Admitted<Box<Plan>>,
@@ -61,10 +61,10 @@ pub(super) struct Granted {
 
 impl Client {
     /// The holder of the credential as they are now.
-    pub(super) fn holder(&self) -> Result<(Arc<Caller>, Arc<Account>), EdgeError> {
-        let caller = self.credential.caller(&self.worker.shared)?;
-        let account = caller.charged(&self.worker.shared.state.load().owners).map_err(EdgeError::Auth)?;
-        Ok((caller, account))
+    pub(super) fn holder(&self) -> Result<(Arc<Principal>, Arc<Account>), EdgeError> {
+        let principal = self.credential.principal(&self.worker.shared)?;
+        let account = principal.charged(&self.worker.shared.state.load().owners).map_err(EdgeError::Auth)?;
+        Ok((principal, account))
     }
 
     /// For its large frames.
@@ -74,32 +74,32 @@ impl Client {
 
     /// Reserves one turn under the ID `id`.
     pub(super) async fn admit(&self, demand: Demand, id: &Arc<str>) -> Result<Granted, EdgeError> {
-        let (caller, account) = self.holder()?;
-        let mut turn = Turn { client: self, caller, account, demand, id };
+        let (principal, account) = self.holder()?;
+        let mut turn = Turn { client: self, principal, account, demand, id };
         let admitted = admit(&mut turn).await?;
-        Ok(Granted { caller: turn.caller, account: turn.account, model: demand.model, admitted })
+        Ok(Granted { principal: turn.principal, account: turn.account, model: demand.model, admitted })
     }
 
     /// Applies the key's present policy, and reserves nothing.
     pub(super) fn check_policy(&self, demand: Demand) -> Result<(), EdgeError> {
-        let (caller, account) = self.holder()?;
-        let mut turn = Turn { client: self, caller, account, demand, id: &Arc::default() };
+        let (principal, account) = self.holder()?;
+        let mut turn = Turn { client: self, principal, account, demand, id: &Arc::default() };
         turn.apply_policy()?;
         turn.route().map(drop)
     }
 
     /// Where a turn may go under the policy of `account`.
-    pub(super) fn plan(&self, caller: &Arc<Caller>, account: &Arc<Account>, demand: Demand) -> Result<Box<Plan>, EdgeError> {
-        Turn { client: self, caller: Arc::clone(caller), account: Arc::clone(account), demand, id: &Arc::default() }.route()
+    pub(super) fn plan(&self, principal: &Arc<Principal>, account: &Arc<Account>, demand: Demand) -> Result<Box<Plan>, EdgeError> {
+        Turn { client: self, principal: Arc::clone(principal), account: Arc::clone(account), demand, id: &Arc::default() }.route()
     }
 
     /// For a turn that the provider has begun by itself. Nothing more is sent for it, so no policy applies, and budgets only count it.
-    pub(super) async fn grant_for_record(&self, caller: &Arc<Caller>, demand: Demand) -> Option<Granted> {
+    pub(super) async fn grant_for_record(&self, principal: &Arc<Principal>, demand: Demand) -> Option<Granted> {
         let shared = &self.worker.shared;
-        let account = caller.account();
+        let account = principal.account();
         let place = (self.state.model(demand.model).as_limited(), &*self.state.target(demand.endpoint?).provider.info.slug);
         let id = request_id(&arrive(shared, Api::Realtime).id);
-        let held = shared.quotas.reserve_spend(caller, &account, place, id, LIFETIME, 0).await;
+        let held = shared.quotas.reserve_spend(principal, &account, place, id, LIFETIME, 0).await;
         let deadline = Timestamp(shared.clock.micros()) + self.state.config.defaults.deadline;
         let admitted = Admitted {
             permit: Permit::WITHOUT_CLIENT_DATA,
@@ -107,7 +107,7 @@ impl Client {
             held: held.unwrap_or_else(|_| ReservationGuard::nothing(&shared.quotas)),
             guard: None,
         };
-        Some(Granted { caller: Arc::clone(caller), account, model: demand.model, admitted })
+        Some(Granted { principal: Arc::clone(principal), account, model: demand.model, admitted })
     }
 
     /// Opens the record of a session or a turn.
@@ -116,7 +116,7 @@ impl Client {
         let request = RelayedRequest {
             worker: &self.worker,
             state: &self.state,
-            caller: &granted.caller,
+            principal: &granted.principal,
             account: &granted.account,
             arrived,
             headers: &self.head.fields,
@@ -170,7 +170,7 @@ pub(super) fn named(state: &RoutingState, name: &str) -> Result<ModelIndex, Edge
 
 struct Turn<'a> {
     client: &'a Client,
-    caller: Arc<Caller>,
+    principal: Arc<Principal>,
     account: Arc<Account>,
     demand: Demand,
     id: &'a Arc<str>,
@@ -231,7 +231,7 @@ impl Admissible for Turn<'_> {
         if self.account.rules.as_ref().is_some_and(|rules| rules.guardrails.is_some()) {
             return Err(unreadable());
         }
-        if self.client.worker.shared.archives(&self.caller) {
+        if self.client.worker.shared.archives(&self.principal) {
             let message = "This API key has `store_content`, and speech cannot be archived. Use a key without it for voice.".to_owned();
             return Err(EdgeError::Policy { error_type: ErrorType::PermissionDenied, reason: "archive_unsupported", message });
         }
@@ -250,8 +250,17 @@ impl Admissible for Turn<'_> {
 
     fn subject(&self) -> Subject<'_> {
         let Client { worker, state, .. } = self.client;
-        let Self { caller, account, id, .. } = self;
-        Subject { worker, state, caller, account, id, model: Some(&state.model(self.demand.model).slug), user: None, is_handshake: false }
+        let Self { principal, account, id, .. } = self;
+        Subject {
+            worker,
+            state,
+            principal,
+            account,
+            id,
+            model: Some(&state.model(self.demand.model).slug),
+            user: None,
+            is_handshake: false,
+        }
     }
 
     fn charge_to(&mut self, account: Arc<Account>) {
@@ -275,10 +284,14 @@ impl Admissible for Turn<'_> {
         if let Some(provider) = provider.filter(|_| self.is_transcription()) {
             let most = micro_dollars(self.account.fee.most(price));
             let place = (model.as_limited(), provider);
-            return Ok(worker.shared.quotas.reserve_spend(&self.caller, &self.account, place, request_id(self.id), LIFETIME, most).await?);
+            return Ok(worker
+                .shared
+                .quotas
+                .reserve_spend(&self.principal, &self.account, place, request_id(self.id), LIFETIME, most)
+                .await?);
         }
         let demand = FixedDemand { model, provider, price, tokens, id: self.id, timeout: LIFETIME };
-        Ok(worker.shared.quotas.reserve_fixed(&self.caller, &self.account, demand).await?)
+        Ok(worker.shared.quotas.reserve_fixed(&self.principal, &self.account, demand).await?)
     }
 
     fn route(&mut self) -> Result<Box<Plan>, EdgeError> {
@@ -288,7 +301,7 @@ impl Admissible for Turn<'_> {
             preferences: Arc::clone(&self.account.restrictions.preferences),
             needs: Needs { buffered: true, ..Needs::default() },
             rejecting: self.endpoints().filter(|endpoint| !self.may_use(*endpoint)).map(|endpoint| (endpoint, "model")).collect(),
-            mode: self.caller.mode().unwrap_or(state.config.defaults.mode),
+            mode: self.principal.mode().unwrap_or(state.config.defaults.mode),
             tenant: self.account.tenant,
             max_attempts: state.config.defaults.max_attempts,
             ..Intent::new(self.demand.model, now + state.config.defaults.deadline, fastrand::u64(..))

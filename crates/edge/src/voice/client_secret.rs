@@ -50,7 +50,7 @@ pub(crate) async fn create(shared: &Shared, connection: &ConnectionInfo, Request
     struct ExpiresAfter {
         seconds: Option<u64>,
     }
-    let caller = authenticate_for_models(shared, connection, &head.fields, Timestamp(shared.clock.micros()))?;
+    let principal = authenticate_for_models(shared, connection, &head.fields, Timestamp(shared.clock.micros()))?;
     let body = read_small_body(body, &head.fields, MAX_BODY, shared).await?;
     let asked = if body.is_empty() { Ok(Asked::default()) } else { tidegate_json::from_slice(&body) };
     let Asked { expires_after, session } =
@@ -62,14 +62,14 @@ pub(crate) async fn create(shared: &Shared, connection: &ConnectionInfo, Request
         let mut settings = Configuration::new(VoiceApi::Realtime, json!({ "session": session }))?;
         if let Some(name) = settings.model() {
             let state = shared.state.load();
-            if !caller.resolve(&state.owners).restrictions.allows(&state.snapshot, named(&state, name)?) {
+            if !principal.resolve(&state.owners).restrictions.allows(&state.snapshot, named(&state, name)?) {
                 return Err(EdgeError::ModelNotAllowed { model: name.clone() });
             }
         }
     }
-    let issuer = match key_of(&head.fields).filter(|_| caller.is_person() && !caller.is_personal_key) {
+    let issuer = match key_of(&head.fields).filter(|_| principal.is_person() && !principal.is_personal_key) {
         Some(token) => Issuer::Token(String::from_utf8_lossy(token).into_owned()),
-        None => Issuer::Key(caller.public_id.to_string()),
+        None => Issuer::Key(principal.public_id.to_string()),
     };
     let fingerprint = shared.keys.load().fingerprint(&head.fields);
     let secret = Secret { issuer, fingerprint, expires_at: shared.clock.unix_seconds() + seconds, session };

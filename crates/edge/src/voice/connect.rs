@@ -54,8 +54,8 @@ pub(super) async fn connect(client: &Arc<Client>, arrived: Arrived, mut asked: A
     let shared = &client.worker.shared;
     let admitted = async {
         let model = client.model(&asked.model)?;
-        let (caller, account) = client.holder()?;
-        let resumed = asked.settings.as_mut().map(|settings| Resumption::take(client, &caller, settings)).transpose()?.flatten();
+        let (principal, account) = client.holder()?;
+        let resumed = asked.settings.as_mut().map(|settings| Resumption::take(client, &principal, settings)).transpose()?.flatten();
         let gone = || RequestError::invalid("setup.sessionResumption.handle", "the provider of that session is gone. Begin a new one");
         let endpoint = resumed.as_ref().map(|resumed| state.endpoint_by_id(resumed.endpoint).ok_or_else(gone)).transpose()?;
         let place = InFlight::take(&shared.in_flight, shared.config.limits.requests_in_flight, &shared.memory)?;
@@ -63,10 +63,10 @@ pub(super) async fn connect(client: &Arc<Client>, arrived: Arrived, mut asked: A
         Ok::<_, EdgeError>((resumed, place, hints_of(&client.head.fields, &account)?, granted))
     };
     let (resumed, place, hints, granted) = admitted.await.map_err(|error| {
-        shared.rejected(&arrived, client.credential.caller(shared).ok().as_deref(), Some(&asked.model), &error);
+        shared.rejected(&arrived, client.credential.principal(shared).ok().as_deref(), Some(&asked.model), &error);
         Rejected::Before(error)
     })?;
-    let caller = Arc::clone(&granted.caller);
+    let principal = Arc::clone(&granted.principal);
     let account = Arc::clone(&granted.account);
     let permit = granted.admitted.permit;
     let mut relayed = client.begin(granted, arrived, hints, 0, place);
@@ -89,15 +89,15 @@ pub(super) async fn connect(client: &Arc<Client>, arrived: Arrived, mut asked: A
             |_| Err(AttemptFailure::of(AttemptEnd::FirstTokenTimeout, seen(FailureKind::Timeout, "the session did not begin in time")));
         match tokio::time::timeout(attempt.first_token_timeout.min(TIMEOUT), opening).await.unwrap_or_else(timed_out) {
             Ok((socket, first)) => {
-                let mut meter = Meter::new(Arc::clone(client), Arc::clone(&caller), attempt, &relayed);
+                let mut meter = Meter::new(Arc::clone(client), Arc::clone(&principal), attempt, &relayed);
                 transcription.into_iter().for_each(|change| meter.transcriber.request(None, change));
                 meter.count_text(settings_bytes);
                 // The first turn takes the session's reservation, unless that lacks the limits of its provider.
                 if !account.limits.as_ref().is_some_and(|limits| limits.names_providers())
-                    && let Ok(route) = client.plan(&caller, &account, meter.demand())
+                    && let Ok(route) = client.plan(&principal, &account, meter.demand())
                 {
                     let admitted = Admitted { permit, route, held: relayed.generation.take_reservation(), guard: None };
-                    meter.take_over(Granted { caller, account, model: attempt.model, admitted });
+                    meter.take_over(Granted { principal, account, model: attempt.model, admitted });
                 }
                 relayed.responded();
                 relayed.end_attempt(AttemptEnd::Success, AttemptDetails { status: Some(101), ..AttemptDetails::default() });

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::admission::{Client, Demand, Granted, NEW_INPUT, NEW_SECONDS};
 use super::transcriber::Transcriber;
 use super::turn::Turn;
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::error::EdgeError;
 use crate::pipeline::arrive;
 use crate::pipeline::relayed::Relayed;
@@ -24,7 +24,7 @@ use crate::pipeline::relayed::Relayed;
 pub(super) struct Meter {
     pub(super) client: Arc<Client>,
     /// Who was admitted last. They pay for a turn that ends after their key is gone.
-    pub(super) caller: Arc<Caller>,
+    pub(super) principal: Arc<Principal>,
     /// The one that has opened the session.
     pub(super) attempt: AttemptPlan,
     _slot: Option<SessionSlot>,
@@ -58,11 +58,11 @@ struct Input {
 
 impl Meter {
     /// `session` is still in its `attempt`.
-    pub(super) fn new(client: Arc<Client>, caller: Arc<Caller>, attempt: AttemptPlan, session: &Relayed) -> Self {
+    pub(super) fn new(client: Arc<Client>, principal: Arc<Principal>, attempt: AttemptPlan, session: &Relayed) -> Self {
         Self {
             _slot: SessionSlot::keep(&client.state.health, &attempt),
             client,
-            caller,
+            principal,
             attempt,
             session_id: Arc::clone(&session.generation.context.arrived.id),
             transcriber: Transcriber::default(),
@@ -151,7 +151,7 @@ impl Meter {
         }
         while self.reserved.len() < self.wanted() {
             let granted = self.client.admit(demand, &new_id()).await?;
-            self.caller = Arc::clone(&granted.caller);
+            self.principal = Arc::clone(&granted.principal);
             self.reserved.push(granted);
         }
         if let Some(demand) = self.transcriber.active.filter(|_| self.transcriber.reserved.is_none()) {
@@ -274,7 +274,7 @@ impl Meter {
         if let Ok(granted) = self.client.admit(demand, &arrive(shared, Api::Realtime).id).await {
             return Some(granted);
         }
-        self.client.grant_for_record(&self.caller, demand).await
+        self.client.grant_for_record(&self.principal, demand).await
     }
 }
 

@@ -120,12 +120,12 @@ impl Opened {
     }
 
     async fn forward_to_client(&mut self, mut message: Message, session: &mut Session) -> Result<(), Closing> {
-        let Meter { client, attempt, caller, .. } = &self.meter;
+        let Meter { client, attempt, principal, .. } = &self.meter;
         let mut frame = client.api.read_provider(message.clone().into_data());
         if let Some(handle) = frame.handle.take() {
             let resumption = Resumption { endpoint: client.state.target(attempt.endpoint).id, credential: self.credential.clone(), handle };
             let mut update = tidegate_json::tree(&message.into_data(), MAX_VALUES).map_err(|_| lost())?;
-            update["sessionResumptionUpdate"]["newHandle"] = resumption.seal(client, caller).into();
+            update["sessionResumptionUpdate"]["newHandle"] = resumption.seal(client, principal).into();
             message = Message::binary(update.to_string());
         }
         self.meter.observe(frame).await;

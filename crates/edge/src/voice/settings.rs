@@ -8,7 +8,7 @@ use tidegate_wire::{ReadLimits, RequestError};
 
 use super::admission::Client;
 use super::sealed;
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::error::EdgeError;
 use crate::net::offload::offload_if_large;
 
@@ -51,14 +51,14 @@ pub(super) struct Resumption {
 }
 
 impl Resumption {
-    pub(super) fn seal(&self, client: &Client, caller: &Caller) -> Option<String> {
-        sealed::seal(&client.worker.shared, &[PURPOSE, caller.counted_as().as_bytes()], self)
+    pub(super) fn seal(&self, client: &Client, principal: &Principal) -> Option<String> {
+        sealed::seal(&client.worker.shared, &[PURPOSE, principal.counted_as().as_bytes()], self)
     }
 
     /// Replaces the client's handle in `settings` by the provider's.
-    pub(super) fn take(client: &Client, caller: &Caller, settings: &mut Configuration) -> Result<Option<Self>, RequestError> {
+    pub(super) fn take(client: &Client, principal: &Principal, settings: &mut Configuration) -> Result<Option<Self>, RequestError> {
         let Some(handle) = settings.handle() else { return Ok(None) };
-        let opened: Option<Self> = sealed::open(&client.worker.shared, &[PURPOSE, caller.counted_as().as_bytes()], handle.as_bytes());
+        let opened: Option<Self> = sealed::open(&client.worker.shared, &[PURPOSE, principal.counted_as().as_bytes()], handle.as_bytes());
         let opened =
             opened.ok_or_else(|| RequestError::invalid("setup.sessionResumption.handle", "this API key did not get that handle here"))?;
         handle.clone_from(&opened.handle);

@@ -16,7 +16,7 @@ pub(super) fn board() -> Dashboard {
         title: "Tidegate: Overview",
         about: "Start here to tell gateway problems from provider problems.",
         variables: &[Variable::Region],
-        rows: vec![now(), callers(), routing()],
+        rows: vec![now(), clients(), routing()],
     }
 }
 
@@ -62,7 +62,7 @@ fn now() -> Row {
     }
 }
 
-fn callers() -> Row {
+fn clients() -> Row {
     let quantile = |of: &str, share: &str| {
         format!("histogram_quantile({share}, sum by (le) (rate({of}_bucket{{region=~\"$region\"}}[$__rate_interval])))")
     };

@@ -14,14 +14,14 @@ pub(super) fn groups() -> Vec<Group> {
     // In the same group: an alert then sees a value of this moment.
     about_providers.rules.splice(..0, [record("tidegate:provider_up", PROVIDER_UP), record("tidegate:provider_reason", PROVIDER_REASON)]);
     vec![
-        group("tidegate-alerts-callers", callers()),
+        group("tidegate-alerts-callers", clients()),
         about_providers,
         group("tidegate-alerts-control", control()),
         group("tidegate-alerts-stores", stores()),
     ]
 }
 
-fn callers() -> Vec<Alert> {
+fn clients() -> Vec<Alert> {
     vec![
         requests_fail(&[("14.4", "1h", "5m"), ("6", "6h", "30m")], Severity::Critical),
         requests_fail(&[("1", "3d", "6h")], Severity::Warning),

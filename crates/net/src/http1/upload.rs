@@ -177,16 +177,16 @@ mod tests {
 
     /// What becomes of an upload whose caller sends `parts` and leaves.
     async fn collected(rest: Rest, first: &[u8], parts: &[&[u8]], most: usize) -> (Result<Vec<u8>, Unread>, bool) {
-        let (mut caller, mut stream) = tokio::io::duplex(7);
+        let (mut client, mut stream) = tokio::io::duplex(7);
         let upload = Upload::new(rest, first.to_vec());
         assert!(!upload.is_wanted(), "nothing is read before it is wanted");
         upload.want(most, 0, &Arc::default());
         let sending = async {
             for part in parts {
                 // Nobody may be there to take it.
-                let _ = caller.write_all(part).await;
+                let _ = client.write_all(part).await;
             }
-            drop(caller);
+            drop(client);
         };
         let reading = async {
             std::future::poll_fn(|context| upload.poll_read(&mut stream, context)).await;

@@ -56,12 +56,12 @@ fn localhost() -> ServerName<'static> {
 }
 
 /// A caller that reads its socket once at a time, so that it sees which bytes came together.
-struct Caller {
+struct Client {
     socket: std::net::TcpStream,
     session: ClientConnection,
 }
 
-impl Caller {
+impl Client {
     fn handshake(config: Arc<ClientConfig>, socket: TcpStream) -> Self {
         let mut socket = socket.into_std().unwrap();
         socket.set_nonblocking(false).unwrap();
@@ -94,13 +94,13 @@ async fn a_ticket_comes_with_the_first_response() {
     let server = Listener::new().await;
     let config = server.client(&TLS13);
     let socket = server.connect().await;
-    let caller = tokio::task::spawn_blocking(move || {
-        let mut caller = Caller::handshake(config, socket);
-        caller.say(b"ask");
-        let state = caller.take();
+    let client = tokio::task::spawn_blocking(move || {
+        let mut client = Client::handshake(config, socket);
+        client.say(b"ask");
+        let state = client.take();
         let mut response = vec![0; state.plaintext_bytes_to_read()];
-        caller.session.reader().read_exact(&mut response).unwrap();
-        (response, caller.session.tls13_tickets_received())
+        client.session.reader().read_exact(&mut response).unwrap();
+        (response, client.session.tls13_tickets_received())
     });
     let mut stream = server.accept().await.unwrap();
     let mut asked = [0; 3];
@@ -108,25 +108,25 @@ async fn a_ticket_comes_with_the_first_response() {
     // Nothing is owed, so that there is nothing to flush.
     stream.flush().await.unwrap();
     stream.write_all(b"answer").await.unwrap();
-    assert_eq!(caller.await.unwrap(), (b"answer".to_vec(), 1));
+    assert_eq!(client.await.unwrap(), (b"answer".to_vec(), 1));
 }
 
 #[tokio::test]
-async fn a_caller_that_asks_nothing_gets_all_that_is_left_at_once() {
+async fn a_client_that_asks_nothing_gets_all_that_is_left_at_once() {
     let server = Listener::new().await;
     let config = server.client(&TLS13);
     let socket = server.connect().await;
-    let caller = tokio::task::spawn_blocking(move || {
-        let mut caller = Caller::handshake(config, socket);
-        caller.session.send_close_notify();
-        caller.send();
-        let ended = caller.take().peer_has_closed();
-        (ended, caller.session.tls13_tickets_received(), caller.socket.read(&mut [0; 1]).unwrap())
+    let client = tokio::task::spawn_blocking(move || {
+        let mut client = Client::handshake(config, socket);
+        client.session.send_close_notify();
+        client.send();
+        let ended = client.take().peer_has_closed();
+        (ended, client.session.tls13_tickets_received(), client.socket.read(&mut [0; 1]).unwrap())
     });
     let mut stream = server.accept().await.unwrap();
     assert_eq!(stream.read(&mut [0; 1]).await.unwrap(), 0);
     stream.shutdown().await.unwrap();
-    assert_eq!(caller.await.unwrap(), (true, 1, 0), "the end of the session, a ticket, and the end of the connection");
+    assert_eq!(client.await.unwrap(), (true, 1, 0), "the end of the session, a ticket, and the end of the connection");
 }
 
 #[tokio::test]
@@ -249,21 +249,21 @@ async fn a_record_that_comes_in_parts_is_taken_in_parts() {
     let config = server.client(&TLS13);
     let socket = server.connect().await;
     let said: Vec<u8> = (0..40_000_u32).map(|position| (position % 251) as u8).collect();
-    let caller = tokio::task::spawn_blocking({
+    let client = tokio::task::spawn_blocking({
         let said = said.clone();
         move || {
-            let mut caller = Caller::handshake(config, socket);
-            caller.session.writer().write_all(&said).unwrap();
+            let mut client = Client::handshake(config, socket);
+            client.session.writer().write_all(&said).unwrap();
             let mut records = Vec::new();
-            while caller.session.wants_write() {
-                caller.session.write_tls(&mut records).unwrap();
+            while client.session.wants_write() {
+                client.session.write_tls(&mut records).unwrap();
             }
             // Parts that end within records, and one of a single byte.
             for part in [&records[..1], &records[1..10_000], &records[10_000..17_000], &records[17_000..]] {
-                caller.socket.write_all(part).unwrap();
+                client.socket.write_all(part).unwrap();
                 std::thread::yield_now();
             }
-            caller
+            client
         }
     });
     let mut stream = server.accept().await.unwrap();
@@ -277,11 +277,11 @@ async fn a_record_that_comes_in_parts_is_taken_in_parts() {
         }
     }
     assert!(heard == said);
-    drop(caller.await.unwrap());
+    drop(client.await.unwrap());
 }
 
 #[tokio::test]
-async fn a_caller_that_does_not_speak_tls_is_told_so() {
+async fn a_client_that_does_not_speak_tls_is_told_so() {
     let server = Listener::new().await;
     let mut socket = server.connect().await;
     socket.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
@@ -298,12 +298,12 @@ async fn a_connection_that_breaks_off_is_not_one_that_ends() {
     assert_eq!(server.accept().await.err().unwrap().kind(), io::ErrorKind::UnexpectedEof);
     let config = server.client(&TLS13);
     let socket = server.connect().await;
-    let caller = tokio::task::spawn_blocking(move || {
-        let caller = Caller::handshake(config, socket);
-        caller.socket.shutdown(Shutdown::Write).unwrap();
-        caller
+    let client = tokio::task::spawn_blocking(move || {
+        let client = Client::handshake(config, socket);
+        client.socket.shutdown(Shutdown::Write).unwrap();
+        client
     });
     let mut stream = server.accept().await.unwrap();
     assert_eq!(stream.read(&mut [0; 1]).await.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
-    drop(caller.await.unwrap());
+    drop(client.await.unwrap());
 }

@@ -120,7 +120,7 @@ async fn bad_calls_are_bad_in_the_way_that_was_asked_for() {
 }
 
 #[tokio::test]
-async fn a_caller_who_leaves_a_silent_stream_is_noticed() {
+async fn a_client_who_leaves_a_silent_stream_is_noticed() {
     let sim = regular();
     sim.push_script(Script::fault(Fault::Stall { after: 2 }));
     let (response, client) = send(&sim, request(PATH, &[], &stream())).await.unwrap();
@@ -138,7 +138,7 @@ async fn a_caller_who_leaves_a_silent_stream_is_noticed() {
 }
 
 #[tokio::test]
-async fn a_caller_who_leaves_a_pending_request_is_noticed() {
+async fn a_client_who_leaves_a_pending_request_is_noticed() {
     let sim = regular();
     sim.set_fault(Some(Fault::Hang));
     let stream = TcpStream::connect(sim.addr()).await.unwrap();

@@ -223,7 +223,7 @@ async fn a_paused_server_costs_a_few_time_outs_and_nothing_afterwards() {
 }
 
 #[tokio::test]
-async fn a_caller_who_leaves_while_the_store_thinks_holds_nothing() {
+async fn a_client_who_leaves_while_the_store_thinks_holds_nothing() {
     let server = Server::start(&[]);
     let store = Arc::new(RedisStore::new(options(server.address())).unwrap());
     let limits = set("acme", &[Limit::new(Scope::Key, Dimension::Spend(Window::Day), DOLLAR)], StoreDown::Local);
@@ -638,7 +638,7 @@ async fn rounds_of_kills_and_pauses_lose_and_double_nothing() {
     let edges = join_all(stores.iter().map(|store| {
         with_gate(store.clone(), true, async |gate| {
             gate.set_live_edges(4);
-            let callers = join_all((0..4).map(|_| async {
+            let clients = join_all((0..4).map(|_| async {
                 while running.load(Ordering::SeqCst) {
                     if let Decision::Allowed(reservation) = gate.reserve(&request(&limits, 100)).await {
                         tokio::time::sleep(Duration::from_millis(fastrand::u64(0..8))).await;
@@ -649,7 +649,7 @@ async fn rounds_of_kills_and_pauses_lose_and_double_nothing() {
                     tokio::time::sleep(Duration::from_millis(2)).await;
                 }
             }));
-            callers.await;
+            clients.await;
             // Its settlements may take a while: the journal of an edge that ends earlier is tested elsewhere.
             while !counted.load(Ordering::SeqCst) {
                 tokio::time::sleep(Duration::from_millis(20)).await;

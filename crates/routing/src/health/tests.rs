@@ -28,7 +28,7 @@ fn the_posterior_starts_at_the_prior_and_follows_the_window() {
 }
 
 #[test]
-fn a_callers_fault_or_departure_changes_nothing() {
+fn a_clients_fault_or_departure_changes_nothing() {
     let world = World::new(vec![endpoint("a", 1)]);
     world.observe("a", AttemptEnd::Success, 3);
     let before = view(&world, "a");

@@ -509,7 +509,7 @@ fn a_reset_is_not_retried_at_a_provider_that_has_worked_on_the_request() {
 }
 
 #[test]
-fn callers_who_give_up_on_an_overdue_endpoint_open_its_breaker() {
+fn clients_who_give_up_on_an_overdue_endpoint_open_its_breaker() {
     for (waited, opens) in [(1, false), (121, true)] {
         let mut world = World::new(vec![endpoint("a", 1_000_000)]);
         let started: Vec<_> = (0..10)

@@ -203,7 +203,7 @@ pub(super) struct Trust {
     /// All of them, for servers that we dial.
     pub(super) roots: RootCertStore,
     /// All of them, for callers.
-    pub(super) callers: Arc<dyn ClientCertVerifier>,
+    pub(super) clients: Arc<dyn ClientCertVerifier>,
 }
 
 impl Trust {
@@ -212,10 +212,10 @@ impl Trust {
         for ca in listed.iter().chain(retired.keys()) {
             roots.add(ca.clone()).map_err(|error| TlsError::Config(format!("an authority of the mesh: {error}")))?;
         }
-        let callers = WebPkiClientVerifier::builder_with_provider(Arc::new(roots.clone()), provider())
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots.clone()), provider())
             .build()
             .map_err(|error| TlsError::Config(error.to_string()))?;
-        Ok(Self { listed, retired, roots, callers })
+        Ok(Self { listed, retired, roots, clients })
     }
 
     /// Whether the chain (leaf first) ends in one of the authorities and its leaf is good for serving.
@@ -252,7 +252,7 @@ impl Leaf {
         let now = UnixTime::since_unix_epoch(Duration::from_secs(unix_now));
         let chained = trust
             .verify_server(leaf, intermediates, now)
-            .and_then(|()| trust.callers.verify_client_cert(leaf, intermediates, now).map(|_| ()));
+            .and_then(|()| trust.clients.verify_client_cert(leaf, intermediates, now).map(|_| ()));
         if let Err(error) = chained {
             let problem = format!(
                 "would not be believed by the mesh ({error}); it must come from one of our own authorities and be good for both server and client authentication"

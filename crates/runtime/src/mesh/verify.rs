@@ -37,14 +37,14 @@ impl Admit {
     }
 
     /// Judges a caller of our own trust domain `trust`.
-    pub(super) fn judge(&self, trust: &str, caller: &MeshName) -> Result<(), Rejection> {
-        same_trust(trust, caller)?;
-        if !self.roles.contains(&caller.role()) {
+    pub(super) fn judge(&self, trust: &str, client: &MeshName) -> Result<(), Rejection> {
+        same_trust(trust, client)?;
+        if !self.roles.contains(&client.role()) {
             let roles: Vec<&str> = self.roles.iter().map(|role| role.as_str()).collect();
-            let text = format!("{caller} has role {}; this listener admits {}", caller.role(), roles.join(", "));
+            let text = format!("{client} has role {}; this listener admits {}", client.role(), roles.join(", "));
             return Err(Rejection::new(Reason::Role, text));
         }
-        same_region(self.region.as_deref(), caller, "this listener admits")
+        same_region(self.region.as_deref(), client, "this listener admits")
     }
 }
 
@@ -142,7 +142,7 @@ impl ServerCertVerifier for PeerVerifier {
         c: &CertificateDer<'_>,
         d: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.state.trust.callers.verify_tls12_signature(m, c, d)
+        self.state.trust.clients.verify_tls12_signature(m, c, d)
     }
 
     fn verify_tls13_signature(
@@ -151,11 +151,11 @@ impl ServerCertVerifier for PeerVerifier {
         c: &CertificateDer<'_>,
         d: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.state.trust.callers.verify_tls13_signature(m, c, d)
+        self.state.trust.clients.verify_tls13_signature(m, c, d)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.state.trust.callers.supported_verify_schemes()
+        self.state.trust.clients.supported_verify_schemes()
     }
 }
 
@@ -172,7 +172,7 @@ impl ClientCertVerifier for PeerVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         self.remember(leaf);
-        self.state.trust.callers.verify_client_cert(leaf, intermediates, now)
+        self.state.trust.clients.verify_client_cert(leaf, intermediates, now)
     }
 
     fn verify_tls12_signature(
@@ -181,7 +181,7 @@ impl ClientCertVerifier for PeerVerifier {
         c: &CertificateDer<'_>,
         d: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.state.trust.callers.verify_tls12_signature(m, c, d)
+        self.state.trust.clients.verify_tls12_signature(m, c, d)
     }
 
     fn verify_tls13_signature(
@@ -190,11 +190,11 @@ impl ClientCertVerifier for PeerVerifier {
         c: &CertificateDer<'_>,
         d: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.state.trust.callers.verify_tls13_signature(m, c, d)
+        self.state.trust.clients.verify_tls13_signature(m, c, d)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.state.trust.callers.supported_verify_schemes()
+        self.state.trust.clients.supported_verify_schemes()
     }
 }
 

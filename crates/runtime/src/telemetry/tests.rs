@@ -162,9 +162,9 @@ async fn bad_settings_are_rejected() {
 fn without_a_collector_contexts_still_flow() {
     let telemetry = Telemetry::off();
     let mut random = fastrand::Rng::with_seed(5);
-    let caller = parse_traceparent("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01").unwrap();
-    let context = telemetry.begin(Some(caller), &mut random);
-    assert_eq!(context.trace_id(), caller.trace_id());
+    let client = parse_traceparent("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01").unwrap();
+    let context = telemetry.begin(Some(client), &mut random);
+    assert_eq!(context.trace_id(), client.trace_id());
     assert!(context.is_sampled() && !telemetry.wants(context, TraceEnd::Failed));
     assert!(telemetry.layer().is_none());
 }

@@ -14,7 +14,7 @@ use tidegate_runtime::clock::{Clock, Forward};
 use tidegate_runtime::mesh::PlainDialer;
 
 use super::{Body, ControlNode, compile, read_policy, until};
-use crate::caller::Caller;
+use crate::client::TestClient;
 use crate::health::Shared;
 use crate::topology::{KEY, Parts, Topology, metric_of};
 
@@ -39,7 +39,7 @@ pub struct Following {
 pub struct FollowingEdge {
     /// The edge itself.
     pub edge: Edge,
-    caller: Caller,
+    client: TestClient,
 }
 
 impl Topology {
@@ -116,8 +116,8 @@ impl Following {
             ..tidegate_edge::Services::default()
         };
         let edge = Box::pin(Edge::start(config, nothing(), services)).await.expect("the edge starts");
-        let caller = Caller::new(edge.bound().listeners[0].1).with_key(KEY);
-        FollowingEdge { edge, caller }
+        let client = TestClient::new(edge.bound().listeners[0].1).with_key(KEY);
+        FollowingEdge { edge, client }
     }
 
     /// Starts an edge and waits until it routes by what is agreed.
@@ -150,8 +150,8 @@ impl Following {
 impl FollowingEdge {
     /// A caller with the first key, to be changed.
     #[must_use]
-    pub fn caller(&self) -> Caller {
-        self.caller.clone()
+    pub fn client(&self) -> TestClient {
+        self.client.clone()
     }
 
     /// Number of the revision that it routes by.
@@ -173,9 +173,9 @@ impl FollowingEdge {
 }
 
 impl std::ops::Deref for FollowingEdge {
-    type Target = Caller;
+    type Target = TestClient;
 
-    fn deref(&self) -> &Caller {
-        &self.caller
+    fn deref(&self) -> &TestClient {
+        &self.client
     }
 }

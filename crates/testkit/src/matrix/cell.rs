@@ -7,7 +7,7 @@ use super::charge::Charge;
 use super::feature::{Expectation, Feature};
 use super::fleet::{CatalogEndpoint, Fleet};
 use super::reply::Reply;
-use crate::caller::Caller;
+use crate::client::TestClient;
 
 /// What became of a wish at one provider's model.
 #[derive(Debug, Clone)]
@@ -61,7 +61,7 @@ impl CellOutcome {
 
 impl Cell {
     /// Asks, and looks at the response and at what the provider got and billed. The provider begins with an empty cache.
-    pub async fn fill(edge: &Caller, fleet: &Fleet, served: &CatalogEndpoint, ask: &Feature, stream: bool) -> Self {
+    pub async fn fill(edge: &TestClient, fleet: &Fleet, served: &CatalogEndpoint, ask: &Feature, stream: bool) -> Self {
         let sim = fleet.sim(&served.provider);
         let before = sim.stats().requests;
         sim.clear_cache();

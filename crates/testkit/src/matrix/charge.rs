@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tidegate_provider_sim::Invoice;
 
-use crate::caller::{Caller, TestResponse};
+use crate::client::{TestClient, TestResponse};
 
 /// What the edge told a client about the cost of one response.
 #[derive(Debug, Clone, Default)]
@@ -24,7 +24,7 @@ impl Charge {
     }
 
     /// The first difference between charges and the invoices for the same requests, in order.
-    pub async fn difference(edge: &Caller, provider: &str, charges: &[Self], invoices: &[Invoice]) -> Option<String> {
+    pub async fn difference(edge: &TestClient, provider: &str, charges: &[Self], invoices: &[Invoice]) -> Option<String> {
         if charges.len() != invoices.len() {
             return Some(format!("{} responses, {} invoices; is the model in provider-sim/rates?", charges.len(), invoices.len()));
         }
@@ -38,7 +38,7 @@ impl Charge {
     }
 
     /// The ledger has the record shortly after the response has ended.
-    async fn record(&self, edge: &Caller) -> Value {
+    async fn record(&self, edge: &TestClient) -> Value {
         let path = format!("/v1/generation?id={}", self.generation);
         let deadline = Instant::now() + RECORD_TIMEOUT;
         let mut polls = tokio::time::interval(Duration::from_millis(1));

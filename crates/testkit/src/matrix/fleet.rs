@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tidegate_provider_sim::{RateCard, Sim, SimHandle, SimSpec, Vendor};
 use tidegate_wire::ProviderCatalog;
 
-use crate::caller::Caller;
+use crate::client::TestClient;
 
 /// The providers, running.
 pub struct Fleet {
@@ -83,7 +83,7 @@ impl Fleet {
     }
 
     /// The endpoints of these models that have one kind of output, such as `text`. It does not read `/v1/models`, which changes with the date.
-    pub async fn served(&self, edge: &Caller, slugs: BTreeSet<&str>, output: &str) -> Vec<CatalogEndpoint> {
+    pub async fn served(&self, edge: &TestClient, slugs: BTreeSet<&str>, output: &str) -> Vec<CatalogEndpoint> {
         let mut served = Vec::new();
         for slug in slugs {
             let endpoints = edge.get(&format!("/v1/models/{slug}/endpoints")).await.json();

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::api::cost_in;
 use super::charge::{Charge, GENERATION};
-use crate::caller::{Caller, Event};
+use crate::client::{Event, TestClient};
 
 /// A response, put together.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub(super) struct Reply {
 }
 
 impl Reply {
-    pub(super) async fn to(edge: &Caller, path: &str, body: &Value, streamed: bool) -> Self {
+    pub(super) async fn to(edge: &TestClient, path: &str, body: &Value, streamed: bool) -> Self {
         let stream = edge.stream(path, body).await;
         let status = stream.status;
         let header = |name: &str| stream.headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);

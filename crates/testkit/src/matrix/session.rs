@@ -8,7 +8,7 @@ use tidegate_provider_sim::{Invoice, SimHandle};
 use super::api::Api;
 use super::charge::Charge;
 use super::fleet::{CatalogEndpoint, Fleet};
-use crate::caller::{Caller, TestResponse};
+use crate::client::{TestClient, TestResponse};
 
 /// What the provider saw of one session.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub struct Session {
 
 impl Session {
     /// The session of a client of `api` through an edge. Every turn must be charged as the provider bills it.
-    pub async fn through_edge(edge: &Caller, fleet: &Fleet, served: &CatalogEndpoint, api: Api) -> Self {
+    pub async fn through_edge(edge: &TestClient, fleet: &Fleet, served: &CatalogEndpoint, api: Api) -> Self {
         let sim = fleet.sim(&served.provider);
         let mut agent = Agent::new(api, api != Api::Gemini);
         agent.body["provider"] = served.pinned();
@@ -33,7 +33,7 @@ impl Session {
 
     /// The same session without an edge, in the provider's own API. Reminders are user text, which every model accepts.
     pub async fn native(sim: &SimHandle, model: &str, api: Api) -> Self {
-        let (_, invoices) = Agent::new(api, false).run(&Caller::new(sim.addr()), sim, model).await;
+        let (_, invoices) = Agent::new(api, false).run(&TestClient::new(sim.addr()), sim, model).await;
         Self::seen_by(sim, &invoices)
     }
 
@@ -91,7 +91,7 @@ impl Agent {
     }
 
     /// Runs all turns, beginning with an empty cache.
-    async fn run(mut self, server: &Caller, sim: &SimHandle, model: &str) -> (Vec<TestResponse>, Vec<Invoice>) {
+    async fn run(mut self, server: &TestClient, sim: &SimHandle, model: &str) -> (Vec<TestResponse>, Vec<Invoice>) {
         let server = server.clone().with_header("anthropic-version", "2023-06-01");
         let before = sim.stats().requests;
         let mut responses = Vec::new();

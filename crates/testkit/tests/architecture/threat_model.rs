@@ -7,11 +7,11 @@ use super::{TestResult, root, rust_files};
 
 /// How each claim begins, in the order of the table, and the tests that prove it.
 const PROOFS: [(&str, &[&str]); 19] = [
-    ("Call models", &["callers_without_a_good_key_are_told_what_is_wrong_with_it"]),
+    ("Call models", &["clients_without_a_good_key_are_told_what_is_wrong_with_it"]),
     ("Read another key's usage", &["one_key_does_not_see_anothers_generations", "a_key_describes_itself_without_showing_itself"]),
     ("loosen the key's routing policy", &["a_request_narrows_a_policy_and_never_widens_it"]),
     ("choose an upstream address", &["a_request_cannot_choose_an_upstream_address", "redirects_of_a_provider_are_not_followed"]),
-    ("Change the configuration", &["the_certificate_of_an_edge_has_no_role", "what_a_caller_may_not_do_is_said_on_both_sides"]),
+    ("Change the configuration", &["the_certificate_of_an_edge_has_no_role", "what_a_client_may_not_do_is_said_on_both_sides"]),
     ("eject an endpoint alone", &["faulty_reporters_never_reach_the_quorum"]),
     ("Change anything", &["operations_have_names_of_their_own_and_changes_need_a_role", "roles_are_needed_and_so_is_a_reason"]),
     ("learn about the files of a control node", &["a_control_node_reads_no_file"]),

@@ -75,7 +75,7 @@ async fn rejected_requests_are_listed_with_their_reason() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     serve(&mesh, &["m"]).await;
     let unknown_model = mesh.post("/v1/chat/completions", &chat("absent", "hello")).await;
-    let unknown_key = mesh.caller().with_key("guess").post("/v1/chat/completions", &chat("m", "hello")).await;
+    let unknown_key = mesh.client().with_key("guess").post("/v1/chat/completions", &chat("m", "hello")).await;
     let list = read(&mesh, "requests?outcome=rejected").await;
     let fields = |request: &Value| json!([request["status"], request["key"], request["model"]]);
     let listed: Vec<Value> = list["requests"].as_array().expect("a list").iter().map(fields).collect();
@@ -108,7 +108,7 @@ async fn failures_are_listed_by_cause_and_those_of_clients_are_not() {
             mesh.post("/v1/chat/completions", &stream("m", "hello")).await;
         }
         mesh.post("/v1/chat/completions", &chat("absent", "hello")).await;
-        mesh.caller().with_key("guess").post("/v1/chat/completions", &chat("m", "hello")).await;
+        mesh.client().with_key("guess").post("/v1/chat/completions", &chat("m", "hello")).await;
         let list = read(&mesh, "failures?key=test").await;
         let failures = list["failures"].as_array().expect("a list");
         assert!(

@@ -87,14 +87,14 @@ async fn both_prefixes_and_unknown_query_parameters_are_served() {
     assert_eq!((elsewhere.status, elsewhere.error_type().as_str()), (404, "not_found"));
     let wrong = mesh.get(CHAT).await;
     assert_eq!((wrong.status, wrong.header("allow")), (405, "POST, OPTIONS"));
-    let socket = mesh.caller().with_header("upgrade", "websocket").get("/v1/responses").await;
+    let socket = mesh.client().with_header("upgrade", "websocket").get("/v1/responses").await;
     assert_eq!(socket.status, 426, "the handshake is not complete");
 }
 
 #[tokio::test]
 async fn a_sign_of_life_needs_no_key() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let stranger = mesh.caller().without_key();
+    let stranger = mesh.client().without_key();
     assert_eq!(stranger.get("/").await.status, 200);
     let head = stranger.send(Method::HEAD, "/", Default::default()).await;
     assert_eq!((head.status, head.body.len()), (200, 0));
@@ -109,7 +109,7 @@ async fn a_sign_of_life_needs_no_key() {
 #[tokio::test]
 async fn a_key_is_taken_from_either_header() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let keyless = mesh.caller().without_key();
+    let keyless = mesh.client().without_key();
     assert_eq!(keyless.post(CHAT, &chat("m", "hello")).await.status, 401);
     for (name, value) in [("x-api-key", KEY.to_owned()), ("authorization", format!("bearer {KEY}"))] {
         let response = keyless.clone().with_header(name, &value).post(CHAT, &chat("m", "hello")).await;
@@ -327,7 +327,7 @@ async fn finish_reasons_are_normalised_and_the_native_word_is_kept() {
 }
 
 #[tokio::test]
-async fn reasoning_is_shown_unless_the_caller_does_not_want_them() {
+async fn reasoning_is_shown_unless_the_client_does_not_want_them() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     for (reasoning, shown) in [(json!({ "effort": "low" }), true), (json!({ "effort": "low", "exclude": true }), false)] {
         let mut request = chat("m", "why is the tide late?");
@@ -373,12 +373,12 @@ async fn a_preset_is_named_in_three_ways_and_the_request_wins() {
 #[tokio::test]
 async fn an_end_user_goes_upstream_as_a_hash_that_belongs_to_the_key() {
     let mesh = Topology::new().provider("a", |_| {}).with(|t| t.more_keys.push(key("other", "tg_other_key_of_the_test"))).start().await;
-    let other = mesh.caller().with_key("tg_other_key_of_the_test");
+    let other = mesh.client().with_key("tg_other_key_of_the_test");
     let mut seen = Vec::new();
-    for (caller, user) in [(&*mesh, "alice"), (&*mesh, "alice"), (&*mesh, "bob"), (&other, "alice")] {
+    for (client, user) in [(&*mesh, "alice"), (&*mesh, "alice"), (&*mesh, "bob"), (&other, "alice")] {
         let mut request = chat("m", "hello");
         request["user"] = json!(user);
-        assert_eq!(caller.post(CHAT, &request).await.status, 200);
+        assert_eq!(client.post(CHAT, &request).await.status, 200);
         let body = upstream_body(&mesh, "a");
         assert!(!body.to_string().contains(user), "{body}");
         seen.push(body["user"].as_str().expect("a hash").to_owned());
@@ -487,7 +487,7 @@ async fn one_model_is_found_under_every_address_that_sdks_use() {
         .start()
         .await;
     for path in ["/v1/models/house%2Flarge", "/v1/models/house/large", "/v1/models/~house%2Flatest", "/v1/models/house%2Flarge:nitro"] {
-        let model = mesh.caller().without_key().get(path).await;
+        let model = mesh.client().without_key().get(path).await;
         assert_eq!((model.status, &model.json()["id"]), (200, &json!("house/large")), "{path}");
     }
     assert_eq!(mesh.get("/v1/models/m").await.json()["object"], "model");
@@ -513,12 +513,12 @@ async fn a_key_sees_what_it_can_use_and_anybody_what_retains_nothing() {
         })
         .start()
         .await;
-    let anybody = mesh.caller().without_key();
+    let anybody = mesh.client().without_key();
     assert_eq!(ids(&mesh.get("/v1/models").await), ["m"]);
     assert_eq!(anybody.get("/v1/models/count").await.json()["data"]["count"], 3);
     assert_eq!(anybody.get("/v1/models/count?q=house").await.json()["data"]["count"], 2);
     assert_eq!(ids(&mesh.get("/v1/models/user").await), ["m"]);
-    assert_eq!(mesh.caller().without_key().get("/v1/models/user").await.status, 401);
+    assert_eq!(mesh.client().without_key().get("/v1/models/user").await.status, 401);
     let endpoints = mesh.get("/v1/endpoints/zdr").await.json();
     let tags: Vec<&Value> = endpoints["data"].as_array().expect("a list").iter().map(|endpoint| &endpoint["tag"]).collect();
     assert_eq!(tags, ["forgets", "forgets"]);
@@ -527,7 +527,7 @@ async fn a_key_sees_what_it_can_use_and_anybody_what_retains_nothing() {
 #[tokio::test]
 async fn scripts_of_a_page_may_call_and_read_responses() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let page = mesh.caller().with_header("origin", "https://page.example");
+    let page = mesh.client().with_header("origin", "https://page.example");
     let asked = "authorization, content-type, x-stainless-lang";
     let preflight = page.clone().without_key().with_header("access-control-request-headers", asked);
     let preflight = preflight.send(Method::OPTIONS, CHAT, Default::default()).await;
@@ -541,7 +541,7 @@ async fn scripts_of_a_page_may_call_and_read_responses() {
     assert!(mesh.post(CHAT, &chat("m", "hello")).await.headers.get("access-control-allow-origin").is_none(), "no page asked");
 
     let open = Topology::new().provider("a", |_| {}).with(|t| t.defaults.anonymous = true).start().await;
-    let response = open.caller().without_key().with_header("origin", "https://page.example").post(CHAT, &chat("m", "hello")).await;
+    let response = open.client().without_key().with_header("origin", "https://page.example").post(CHAT, &chat("m", "hello")).await;
     assert_eq!(response.status, 200);
     assert!(response.headers.get("access-control-allow-origin").is_none(), "a page without a key reads nothing");
 }
@@ -569,7 +569,7 @@ async fn endpoints_show_prices_to_everyone_and_speeds_to_those_with_a_key() {
         assert!(endpoint["latency_last_30m"][percentile].is_number(), "{endpoint}");
         assert!(endpoint["throughput_last_30m"][percentile].is_number(), "{endpoint}");
     }
-    let public = mesh.caller().without_key().get(path).await.json();
+    let public = mesh.client().without_key().get(path).await.json();
     let endpoint = &public["data"]["endpoints"][0];
     assert_eq!(endpoint["pricing"]["prompt"], "0.000002");
     assert!(endpoint["latency_last_30m"].is_null() && endpoint["throughput_last_30m"].is_null(), "{endpoint}");
@@ -598,7 +598,7 @@ async fn providers_are_listed_with_their_policies() {
 async fn a_generation_is_shown_to_its_own_key_only() {
     let mesh = Topology::new().provider("a", |_| {}).with(|t| t.more_keys.push(key("other", "tg_other_key_of_the_test"))).start().await;
     let response = mesh
-        .caller()
+        .client()
         .with_header("x-title", "Harbour")
         .with_header("http-referer", "https://app.example")
         .post(CHAT, &chat("m", "hello"))
@@ -615,7 +615,7 @@ async fn a_generation_is_shown_to_its_own_key_only() {
     assert_eq!(record["tokens_prompt"].as_u64().or(record["native_tokens_prompt"].as_u64()), usage["prompt_tokens"].as_u64());
 
     let path = format!("/v1/generation?id={id}");
-    let other = mesh.caller().with_key("tg_other_key_of_the_test").get(&path).await;
+    let other = mesh.client().with_key("tg_other_key_of_the_test").get(&path).await;
     assert_eq!((other.status, other.error_type().as_str()), (404, "not_found"));
     assert_eq!(mesh.get("/v1/generation?id=gen-unknown").await.status, 404);
     assert_eq!(mesh.get("/v1/generation").await.json()["error"]["param"], "id");
@@ -653,8 +653,8 @@ async fn the_document_describes_every_route_that_is_served() {
 }
 
 #[tokio::test]
-async fn http2_callers_get_the_same_responses() {
+async fn http2_clients_get_the_same_responses() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let response = mesh.caller().over_http2().post(CHAT, &chat("m", "hello")).await;
+    let response = mesh.client().over_http2().post(CHAT, &chat("m", "hello")).await;
     assert_eq!((response.status, &response.json()["provider"]), (200, &json!("A")));
 }

@@ -9,7 +9,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tidegate_edge::config::UpstreamHttp;
 use tidegate_provider_sim::{Disconnect, Script};
 use tidegate_testkit::raw::{RawUpstream, chunk};
-use tidegate_testkit::{Caller, Event, KEY, Mesh, TestCa, Topology, chat, stream};
+use tidegate_testkit::{Event, KEY, Mesh, TestCa, TestClient, Topology, chat, stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -56,20 +56,20 @@ fn request(body: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_caller_who_leaves_a_stream_ends_the_providers_work() {
+async fn a_client_who_leaves_a_stream_ends_the_providers_work() {
     let ca = TestCa::new();
     let tls = ca.listener(vec![ca.issue("edge", &["localhost"])]);
     for (what, http2, secure) in [("HTTP/1.1", false, false), ("HTTP/2", true, false), ("HTTP/1.1 over TLS", false, true)] {
         let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.tls = Some(tls.clone())).start().await;
-        let mut caller: Caller = mesh.caller();
+        let mut client: TestClient = mesh.client();
         if http2 {
-            caller = caller.over_http2();
+            client = client.over_http2();
         }
         if secure {
-            caller = caller.with_tls(mesh.https(), ca.client(&[], &["http/1.1"], None));
+            client = client.with_tls(mesh.https(), ca.client(&[], &["http/1.1"], None));
         }
         mesh.sim("a").push_script(slow());
-        let mut stream = caller.stream("/v1/chat/completions", &stream("m", "hello")).await;
+        let mut stream = client.stream("/v1/chat/completions", &stream("m", "hello")).await;
         assert!(matches!(stream.next().await, Some(Event::Data(_))));
         let left = Instant::now();
         drop(stream);
@@ -81,7 +81,7 @@ async fn a_caller_who_leaves_a_stream_ends_the_providers_work() {
 }
 
 #[tokio::test]
-async fn a_caller_who_leaves_before_the_first_token_ends_the_providers_work() {
+async fn a_client_who_leaves_before_the_first_token_ends_the_providers_work() {
     // Before the head was sent, after it (with comments), and while a whole response is being made.
     let comments = Duration::from_millis(10);
     let cases = [
@@ -190,7 +190,7 @@ async fn what_was_delivered_before_leaving_is_recorded_and_billed() {
 }
 
 #[tokio::test]
-async fn a_caller_who_does_not_read_holds_the_provider_back() {
+async fn a_client_who_does_not_read_holds_the_provider_back() {
     let upstream = RawUpstream::bind().await;
     let mesh = over_raw(&upstream, |_| {}).await;
     let body = stream("m", "hello").to_string();
@@ -223,7 +223,7 @@ async fn a_caller_who_does_not_read_holds_the_provider_back() {
 }
 
 #[tokio::test]
-async fn a_caller_who_takes_nothing_for_too_long_loses_the_stream() {
+async fn a_client_who_takes_nothing_for_too_long_loses_the_stream() {
     let stall = Duration::from_millis(100);
     let upstream = RawUpstream::bind().await;
     let mesh = over_raw(&upstream, |topology| topology.limits.write_stall = stall).await;
@@ -260,7 +260,7 @@ fn event_bytes(least: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn an_http2_caller_who_opens_no_window_loses_the_stream() {
+async fn an_http2_client_who_opens_no_window_loses_the_stream() {
     let stall = Duration::from_millis(100);
     let upstream = RawUpstream::bind().await;
     let mesh = over_raw(&upstream, |topology| topology.limits.write_stall = stall).await;

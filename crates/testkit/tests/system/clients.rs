@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
-use tidegate_testkit::{Caller, Mesh, Topology};
+use tidegate_testkit::{Mesh, TestClient, Topology};
 
 /// A recorded request.
 struct Recording {
@@ -37,10 +37,10 @@ impl Recording {
     }
 
     /// The client, with all its headers but the key, which is the mesh's.
-    fn caller(&self, mesh: &Mesh) -> Caller {
-        self.headers.iter().filter(|(name, _)| name != "authorization").fold(mesh.caller(), |caller, (name, value)| {
+    fn client(&self, mesh: &Mesh) -> TestClient {
+        self.headers.iter().filter(|(name, _)| name != "authorization").fold(mesh.client(), |client, (name, value)| {
             // A handful of names live as long as the test program.
-            caller.with_header(Box::leak(name.clone().into_boxed_str()), value)
+            client.with_header(Box::leak(name.clone().into_boxed_str()), value)
         })
     }
 
@@ -61,15 +61,15 @@ async fn every_client_is_served_and_its_fields_arrive_untouched() {
     for recording in recordings {
         let client = &recording.client;
         let mesh = Topology::new().provider("a", |_| {}).start().await;
-        let caller = recording.caller(&mesh);
+        let sender = recording.client(&mesh);
         if recording.streams() {
-            let stream = caller.stream(&recording.path, &recording.body).await;
+            let stream = sender.stream(&recording.path, &recording.body).await;
             assert_eq!(stream.status, 200, "{client}");
             let events = stream.collect().await;
             let last = events.iter().rev().find_map(|event| event.data()).expect("a chunk");
             assert!(last["usage"]["prompt_tokens"].is_u64(), "{client}: {last}");
         } else {
-            let response = caller.post(&recording.path, &recording.body).await;
+            let response = sender.post(&recording.path, &recording.body).await;
             assert_eq!(response.status, 200, "{client}: {}", response.text());
             assert!(response.json()["usage"]["cost"].is_number(), "{client}: {}", response.text());
         }
@@ -91,14 +91,14 @@ async fn what_clients_say_about_themselves_is_in_their_records() {
     let of = |name: &str| Recording::all().into_iter().find(|recording| recording.client == name).expect("a recording");
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let openrouter = of("openrouter-python");
-    let response = openrouter.caller(&mesh).post(&openrouter.path, &openrouter.body).await;
+    let response = openrouter.client(&mesh).post(&openrouter.path, &openrouter.body).await;
     let record = mesh.generation(response.header("x-generation-id")).await;
     assert_eq!(record["session_id"], json!("session-7"), "{record}");
     assert_eq!(record["http_referer"], json!("https://harbour.example"), "{record}");
     assert!(response.json().get("openrouter_metadata").is_some(), "the header that asks for it was sent");
 
     let opencode = of("opencode");
-    let stream = opencode.caller(&mesh).stream(&opencode.path, &opencode.body).await;
+    let stream = opencode.client(&mesh).stream(&opencode.path, &opencode.body).await;
     let id = stream.headers["x-generation-id"].to_str().expect("an id").to_owned();
     stream.collect().await;
     assert_eq!(mesh.generation(&id).await["session_id"], json!("ses_5f2c"));

@@ -12,7 +12,7 @@ use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_provider_sim::Script;
 use tidegate_quota::{RedisOptions, RedisTopology};
 use tidegate_testkit::control::{Body, ControlNode, Following, FollowingEdge, damage, key_of, until};
-use tidegate_testkit::{Caller, Topology, chat, stream};
+use tidegate_testkit::{TestClient, Topology, chat, stream};
 
 const AN_HOUR: Duration = Duration::from_secs(3600);
 
@@ -26,7 +26,7 @@ async fn ask(edge: &FollowingEdge) -> u16 {
 
 /// The status that a caller with another key gets.
 async fn ask_with(edge: &FollowingEdge, key: &str) -> u16 {
-    edge.caller().with_key(key).post("/v1/chat/completions", &chat("m", "hello")).await.status
+    edge.client().with_key(key).post("/v1/chat/completions", &chat("m", "hello")).await.status
 }
 
 fn drained() -> Body {
@@ -139,8 +139,8 @@ async fn an_organisations_limit_and_fee_hold_for_its_keys_and_change_while_they_
     let index = following.node.create_member("k3", "stranger", "other");
     following.node.until_applied("e", index).await;
     let asking = |key| {
-        let caller = edge.caller().with_key(key);
-        async move { caller.post("/v1/chat/completions", &chat("m", "hello")).await }
+        let client = edge.client().with_key(key);
+        async move { client.post("/v1/chat/completions", &chat("m", "hello")).await }
     };
     let charged = |response: &tidegate_testkit::TestResponse| {
         let usage = response.json()["usage"].clone();
@@ -204,7 +204,7 @@ async fn a_revocation_can_cut_what_is_running() {
     following.node.create_key("k", "a-key-of-this-test");
     let index = following.node.index();
     following.node.until_applied("e", index).await;
-    let mut cut = edge.caller().with_key("a-key-of-this-test").stream("/v1/chat/completions", &stream("m", "mine is cut")).await;
+    let mut cut = edge.client().with_key("a-key-of-this-test").stream("/v1/chat/completions", &stream("m", "mine is cut")).await;
     assert!(cut.next().await.is_some() && kept.next().await.is_some());
     following.node.revoke("k", true);
     let said: Vec<String> = cut.collect().await.iter().map(|event| format!("{event:?}")).collect();
@@ -259,7 +259,7 @@ async fn an_hour(following: Following) {
             assert_eq!(edge.edge.readiness(), Ok(()), "ready from what was kept");
         }
     }
-    let unknown = edge.caller().with_key("a-key-that-nobody-made").post("/v1/chat/completions", &chat("m", "hello")).await;
+    let unknown = edge.client().with_key("a-key-that-nobody-made").post("/v1/chat/completions", &chat("m", "hello")).await;
     assert_eq!(unknown.status, 503);
     assert!(!unknown.header("retry-after").is_empty());
     assert_eq!(ask_with(&edge, "a-key-with-no-grace").await, 503, "it asked not to be trusted for long");
@@ -406,7 +406,7 @@ impl Edge {
 
     async fn ask(&self) -> u16 {
         let address = until(|| std::fs::read_to_string(self.directory.join("address")).ok()?.parse().ok()).await;
-        Caller::new(address).with_key(tidegate_testkit::KEY).post("/v1/chat/completions", &chat("m", "hello")).await.status
+        TestClient::new(address).with_key(tidegate_testkit::KEY).post("/v1/chat/completions", &chat("m", "hello")).await.status
     }
 }
 

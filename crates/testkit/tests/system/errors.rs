@@ -40,7 +40,7 @@ async fn with_provider(body: &Value, mesh: &Mesh) -> TestResponse {
 }
 
 #[tokio::test]
-async fn callers_without_a_good_key_are_told_what_is_wrong_with_it() {
+async fn clients_without_a_good_key_are_told_what_is_wrong_with_it() {
     let mesh = Topology::new()
         .provider("a", |_| {})
         .with(|t| {
@@ -55,9 +55,9 @@ async fn callers_without_a_good_key_are_told_what_is_wrong_with_it() {
     for (given, word) in
         [(None, "No API key"), (Some("tg_wrong"), "not known"), (Some("tg_disabled"), "disabled"), (Some("tg_expired"), "expired")]
     {
-        let keyless = mesh.caller().without_key();
-        let caller = given.map_or(keyless.clone(), |key| keyless.with_key(key));
-        let response = caller.post(CHAT, &chat("m", "hello")).await;
+        let keyless = mesh.client().without_key();
+        let client = given.map_or(keyless.clone(), |key| keyless.with_key(key));
+        let response = client.post(CHAT, &chat("m", "hello")).await;
         let error = error_of(&response);
         assert_eq!((response.status, response.error_type().as_str()), (401, "authentication"));
         assert!(error["message"].as_str().is_some_and(|message| message.contains(word)), "{error}");
@@ -67,9 +67,9 @@ async fn callers_without_a_good_key_are_told_what_is_wrong_with_it() {
 }
 
 #[tokio::test]
-async fn a_guesser_is_told_to_wait_and_a_good_caller_elsewhere_is_not() {
+async fn a_guesser_is_told_to_wait_and_a_good_client_elsewhere_is_not() {
     let mesh = Topology::new().provider("a", |_| {}).with(|t| t.limits.auth_failures_per_minute = 3).start().await;
-    let guesser = mesh.caller().without_key();
+    let guesser = mesh.client().without_key();
     for at in 0..3 {
         assert_eq!(guesser.clone().with_key(&format!("tg_guess_{at}")).get("/v1/key").await.status, 401);
     }
@@ -155,7 +155,7 @@ async fn every_upstream_error_gets_its_type_and_status() {
 }
 
 #[tokio::test]
-async fn a_problem_with_our_own_account_is_not_the_callers() {
+async fn a_problem_with_our_own_account_is_not_the_clients() {
     for (status, body) in [
         ("401 Unauthorized", json!({ "error": { "message": "Incorrect API key provided: sk-live-123456", "code": "invalid_api_key" } })),
         ("402 Payment Required", json!({ "error": { "message": "Insufficient Balance", "code": "insufficient_balance" } })),
@@ -180,7 +180,7 @@ async fn an_unknown_model_is_named_with_its_neighbours() {
     assert_eq!((response.status, response.error_type().as_str()), (400, "invalid_request"));
     assert_eq!((&availability["code"], &availability["retryable"]), (&json!("model_not_found"), &json!(false)));
     assert_eq!(availability["requested_models"], json!(["house/lrge"]));
-    let docs = mesh.caller().without_key().get(availability["docs_url"].as_str().expect("a path")).await;
+    let docs = mesh.client().without_key().get(availability["docs_url"].as_str().expect("a path")).await;
     assert!(docs.status == 200 && docs.text().contains("model_not_found"), "the edge itself explains its errors");
     let close = mesh.post(CHAT, &chat("house/larg", "hello")).await;
     assert_eq!(close.json()["error"]["availability"]["fallback_models"], json!(["house/large"]));
@@ -374,7 +374,7 @@ async fn previous_errors_say_who_and_what_without_the_providers_words() {
 
     let mut request = chat("m", "hello");
     request["provider"] = json!({ "only": ["b"] });
-    let shown = mesh.caller().with_key("tg_curious").post(CHAT, &request).await;
+    let shown = mesh.client().with_key("tg_curious").post(CHAT, &request).await;
     let error = error_of(&shown);
     assert!(error["metadata"]["raw"].as_str().is_some_and(|raw| raw.contains("swordfish")), "{error}");
     assert!(!error["message"].as_str().is_some_and(|message| message.contains("swordfish")), "{error}");
@@ -399,7 +399,7 @@ async fn a_rejected_request_is_explained_in_the_providers_words() {
 async fn router_metadata_is_a_sibling_of_the_error_when_asked_for() {
     let mesh = with_long_timeouts(Topology::new().provider("a", |_| {}).with(|t| t.defaults.max_attempts = 1)).start().await;
     mesh.sim("a").push_script("status=500".parse().expect("a script"));
-    let curious = mesh.caller().with_header("x-openrouter-metadata", "Enabled");
+    let curious = mesh.client().with_header("x-openrouter-metadata", "Enabled");
     let failed = curious.post(CHAT, &chat("m", "hello")).await.json();
     assert_eq!((&failed["error"]["code"], &failed["openrouter_metadata"]["attempt"]), (&json!(503), &json!(0)));
     assert_eq!(failed["openrouter_metadata"]["attempts"][0]["status"], 500);

@@ -40,7 +40,7 @@ async fn a_failing_provider_is_not_noticed() {
     }
     let mut request = chat("m", "hello");
     request["models"] = json!(["m"]);
-    let response = mesh.caller().with_header("x-tidegate-metadata", "enabled").post("/v1/chat/completions", &request).await;
+    let response = mesh.client().with_header("x-tidegate-metadata", "enabled").post("/v1/chat/completions", &request).await;
     // Both were told to fail once: the first attempt and the second fail, the third succeeds.
     assert_eq!(response.status, 503, "two providers, each tried once: {}", response.text());
     let again = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;

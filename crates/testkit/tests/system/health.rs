@@ -11,7 +11,7 @@ use tidegate_control::fleet::HealthRow;
 use tidegate_provider_sim::{BadCall, Fault, Timing};
 use tidegate_routing::RegionVerdict;
 use tidegate_testkit::control::{Following, FollowingEdge, until};
-use tidegate_testkit::{Caller, Topology, chat};
+use tidegate_testkit::{TestClient, Topology, chat};
 
 const CHAT: &str = "/v1/chat/completions";
 const DOWN: Fault = Fault::Status { status: 500, retry_after: None };
@@ -81,7 +81,7 @@ async fn considered(edge: &FollowingEdge, endpoint: &str, elsewhere: &str) -> Va
     let response = edge.post(CHAT, &request).await;
     assert_eq!(response.status, 200, "{}", response.text());
     let id = response.json()["id"].as_str().expect("an id").to_owned();
-    let operations = Caller::new(edge.edge.bound().operations.expect("the operations port is on"));
+    let operations = TestClient::new(edge.edge.bound().operations.expect("the operations port is on"));
     let explained = loop {
         let explained = operations.get(&format!("/explain/{id}")).await;
         if explained.status == 200 {
@@ -99,21 +99,21 @@ struct SteadyLoad {
     stop: Arc<AtomicBool>,
     served: Arc<AtomicU64>,
     failed: Arc<AtomicU64>,
-    callers: tokio::task::JoinSet<()>,
+    clients: tokio::task::JoinSet<()>,
 }
 
 impl SteadyLoad {
     fn at(edges: &[FollowingEdge]) -> Self {
         let mut steady =
-            Self { stop: Arc::default(), served: Arc::default(), failed: Arc::default(), callers: tokio::task::JoinSet::new() };
+            Self { stop: Arc::default(), served: Arc::default(), failed: Arc::default(), clients: tokio::task::JoinSet::new() };
         for edge in edges {
-            let caller = edge.caller();
+            let client = edge.client();
             let stop = Arc::clone(&steady.stop);
             let served = Arc::clone(&steady.served);
             let failed = Arc::clone(&steady.failed);
-            steady.callers.spawn(async move {
+            steady.clients.spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
-                    let ended = if caller.post(CHAT, &chat("m", "hello")).await.status == 200 { &served } else { &failed };
+                    let ended = if client.post(CHAT, &chat("m", "hello")).await.status == 200 { &served } else { &failed };
                     ended.fetch_add(1, Ordering::Relaxed);
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
@@ -134,7 +134,7 @@ impl SteadyLoad {
     /// Served and failed in all.
     async fn end(self) -> (u64, u64) {
         self.stop.store(true, Ordering::Relaxed);
-        self.callers.join_all().await;
+        self.clients.join_all().await;
         (self.served.load(Ordering::Relaxed), self.failed.load(Ordering::Relaxed))
     }
 }

@@ -71,7 +71,7 @@ async fn the_first_attempt_can_still_win() {
 }
 
 #[tokio::test]
-async fn a_hedge_that_fails_costs_the_caller_nothing() {
+async fn a_hedge_that_fails_costs_the_client_nothing() {
     let mesh = mesh(true).await;
     slow(&mesh, "cheap", "first-token=400ms");
     slow(&mesh, "dear", "status=500");

@@ -32,7 +32,7 @@ async fn a_body_that_waits_for_a_word_is_asked_for_unless_it_is_rejected() {
 }
 
 #[tokio::test]
-async fn a_caller_who_sends_all_of_a_rejected_body_reads_why() {
+async fn a_client_who_sends_all_of_a_rejected_body_reads_why() {
     let mesh = mesh_with(|limits| limits.body_bytes = 10_000).await;
     // More than the sockets hold, so that it is still being sent when the response is there.
     let sent = head("content-length: 30000000\r\n") + &" ".repeat(30_000_000);
@@ -41,7 +41,7 @@ async fn a_caller_who_sends_all_of_a_rejected_body_reads_why() {
 }
 
 #[tokio::test]
-async fn old_callers_get_a_stream_without_chunks_and_heads_come_alone() {
+async fn old_clients_get_a_stream_without_chunks_and_heads_come_alone() {
     let mesh = mesh_with(|_| {}).await;
     let text = stream("m", "hello").to_string();
     let length = text.len();

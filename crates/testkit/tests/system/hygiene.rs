@@ -284,7 +284,7 @@ async fn more_requests_than_the_edge_can_carry_are_told_to_come_back() {
 #[tokio::test]
 async fn guessing_keys_is_slowed_down_and_right_keys_are_not() {
     let mesh = mesh_with(|limits| limits.auth_failures_per_minute = 3).await;
-    let guesser = mesh.caller().with_key("tg_test_0123456789_wrong");
+    let guesser = mesh.client().with_key("tg_test_0123456789_wrong");
     for _ in 0..3 {
         assert_eq!(guesser.get("/v1/key").await.status, 401);
     }
@@ -317,10 +317,10 @@ async fn unknown_routes_and_wrong_methods_say_so() {
 }
 
 #[tokio::test]
-async fn nothing_of_the_callers_head_reaches_the_provider() {
+async fn nothing_of_the_clients_head_reaches_the_provider() {
     let mesh = mesh_with(|_| {}).await;
-    let caller = mesh
-        .caller()
+    let client = mesh
+        .client()
         .with_header("cookie", "session=caller")
         .with_header("x-forwarded-for", "203.0.113.9")
         .with_header("x-real-ip", "203.0.113.9")
@@ -339,7 +339,7 @@ async fn nothing_of_the_callers_head_reaches_the_provider() {
         .with_header("tracestate", "vendor=caller")
         .with_header("baggage", "user=caller");
     for request in [chat("m", "hello"), stream("m", "hello")] {
-        assert_eq!(caller.post("/v1/chat/completions", &request).await.status, 200);
+        assert_eq!(client.post("/v1/chat/completions", &request).await.status, 200);
         let seen = mesh.sim("a").last_request().expect("a request");
         let names: BTreeSet<&str> = seen.headers.keys().map(http::HeaderName::as_str).collect();
         let expected = ["accept", "authorization", "content-length", "content-type", "host", "traceparent", "user-agent"];
@@ -352,7 +352,7 @@ async fn nothing_of_the_callers_head_reaches_the_provider() {
 }
 
 #[tokio::test]
-async fn nothing_of_the_providers_head_reaches_the_caller() {
+async fn nothing_of_the_providers_head_reaches_the_client() {
     let upstream = RawUpstream::bind().await;
     let mesh = Topology::new().raw("raw", &upstream).with(|t| t.defaults.max_attempts = 1).start().await;
     let theirs = "content-type: application/json\r\nset-cookie: session=provider\r\nserver: provider/1\r\nvia: 1.1 provider\r\n\

@@ -196,7 +196,7 @@ async fn content_is_stored_for_keys_that_opted_in_and_nowhere_else() {
     for text in ["canary-one", "canary-two"] {
         mesh.sim("a").push_script(Script::text(format!("answer-{text}")));
     }
-    let opted_in = mesh.caller().with_key("opted-in-key");
+    let opted_in = mesh.client().with_key("opted-in-key");
     assert_eq!(opted_in.post(CHAT, &chat("m", "prompt-canary")).await.status, 200);
     opted_in.stream(CHAT, &stream("m", "prompt-canary")).await.collect().await;
     mesh.sim("a").push_script(Script::text("answer-secret"));
@@ -240,7 +240,7 @@ async fn chunks_of_a_stream_that_go_out_together_are_stored_once() {
         .await;
     let words: Vec<_> = (0..40).map(|number| format!("word-{number:02}")).collect();
     mesh.sim("a").push_script(Script::text(words.join(" ")));
-    mesh.caller().with_key("opted-in-key").stream(CHAT, &stream("m", "hello")).await.collect().await;
+    mesh.client().with_key("opted-in-key").stream(CHAT, &stream("m", "hello")).await.collect().await;
     mesh.edge.shutdown().await;
     let mut stored = String::new();
     visit(&content, &mut |_, bytes| stored.push_str(&String::from_utf8_lossy(bytes)));
@@ -265,7 +265,7 @@ async fn a_key_sees_its_own_use_only() {
     let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.more_keys = vec![key("other", "other-key")]).start().await;
     let response = mesh.post(CHAT, &chat("m", "hello")).await.json();
     recorded(&mesh, 1).await;
-    let other = mesh.caller().with_key("other-key");
+    let other = mesh.client().with_key("other-key");
     assert_eq!(money(&other.get("/v1/key").await.json()["data"]["usage"]), Money::ZERO);
     let id = response["id"].as_str().expect("an id");
     assert_eq!(other.get(&format!("/v1/generation?id={id}")).await.status, 404);
@@ -274,7 +274,7 @@ async fn a_key_sees_its_own_use_only() {
         assert_eq!((rejected.status, rejected.error_type().as_str()), (400, "invalid_request"), "{path}");
     }
     for path in ["/v1/key", "/v1/credits", "/v1/activity", "/v1/generation?id=gen-1"] {
-        assert_eq!(mesh.caller().without_key().get(path).await.status, 401, "{path}");
+        assert_eq!(mesh.client().without_key().get(path).await.status, 401, "{path}");
     }
     mesh.edge.shutdown().await;
 }

@@ -28,8 +28,8 @@ async fn whoever_calls_is_served_whichever_worker_accepts() {
         assert_eq!(sockets_listening_on(port), if model == RuntimeModel::PerCore { 2 } else { 1 }, "one for each runtime");
         let mut calls = tokio::task::JoinSet::new();
         for _ in 0..32 {
-            let caller = mesh.caller();
-            calls.spawn(async move { caller.post("/v1/chat/completions", &chat("m", "hello")).await.status });
+            let client = mesh.client();
+            calls.spawn(async move { client.post("/v1/chat/completions", &chat("m", "hello")).await.status });
         }
         assert_eq!(calls.join_all().await, [200; 32]);
         mesh.edge.shutdown().await;

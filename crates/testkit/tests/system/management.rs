@@ -6,7 +6,7 @@ use tidegate_proto::Kind;
 use tidegate_proto::v1::sync_client::SyncClient;
 use tidegate_proto::v1::{CreateKey, KeyRole, ManageOperation, ManageRequest, command};
 use tidegate_testkit::control::{Body, Following, FollowingEdge, key_of};
-use tidegate_testkit::{Caller, TestResponse, Topology, chat};
+use tidegate_testkit::{TestClient, TestResponse, Topology, chat};
 
 const MANAGER: &str = "a-management-key-of-this-test";
 const KEYS: &str = "/api/v1/keys";
@@ -16,32 +16,32 @@ fn one() -> Following {
 }
 
 /// Makes a management key and waits until the edge knows it.
-async fn manager(following: &Following, edge: &FollowingEdge, id: &str, text: &str, organisation: &str) -> Caller {
+async fn manager(following: &Following, edge: &FollowingEdge, id: &str, text: &str, organisation: &str) -> TestClient {
     let mut key = key_of(id, text, "");
     key.set_role(KeyRole::Management);
     key.organisation = organisation.to_owned();
     let index = following.node.agree(command::Body::CreateKey(CreateKey { key: Some(key), ..CreateKey::default() }));
     following.node.until_applied("e", index).await;
-    edge.caller().with_key(text)
+    edge.client().with_key(text)
 }
 
-async fn change(caller: &Caller, method: Method, hash: &str, body: &Value) -> TestResponse {
-    caller.send(method, &format!("{KEYS}/{hash}"), body.to_string().into()).await
+async fn change(client: &TestClient, method: Method, hash: &str, body: &Value) -> TestResponse {
+    client.send(method, &format!("{KEYS}/{hash}"), body.to_string().into()).await
 }
 
 /// A good response to `PATCH`.
-async fn patch(caller: &Caller, hash: &str, body: Value) -> Value {
-    let response = change(caller, Method::PATCH, hash, &body).await;
+async fn patch(client: &TestClient, hash: &str, body: Value) -> Value {
+    let response = change(client, Method::PATCH, hash, &body).await;
     assert_eq!(response.status, 200, "{body}: {}", response.text());
     response.json()["data"].clone()
 }
 
-async fn ask(caller: &Caller) -> u16 {
-    caller.post("/v1/chat/completions", &chat("m", "hello")).await.status
+async fn ask(client: &TestClient) -> u16 {
+    client.post("/v1/chat/completions", &chat("m", "hello")).await.status
 }
 
-async fn hashes(caller: &Caller, query: &str) -> Vec<String> {
-    let response = caller.get(&format!("{KEYS}{query}")).await;
+async fn hashes(client: &TestClient, query: &str) -> Vec<String> {
+    let response = client.get(&format!("{KEYS}{query}")).await;
     assert_eq!(response.status, 200, "{}", response.text());
     let keys = response.json()["data"].as_array().expect("a list").clone();
     keys.iter().map(|key| key["hash"].as_str().expect("a hash").to_owned()).collect()
@@ -65,7 +65,7 @@ async fn a_key_lives_from_its_creation_to_its_end() {
     assert_eq!((&data["limit_remaining"], &data["usage"]), (&json!(5), &json!(0)));
 
     // The response came after this edge had taken it in.
-    let user = edge.caller().with_key(&text);
+    let user = edge.client().with_key(&text);
     assert_eq!(ask(&user).await, 200);
     // The ledger takes a response in a moment after its last byte.
     let itself = loop {
@@ -117,7 +117,7 @@ async fn a_key_lives_from_its_creation_to_its_end() {
     assert_eq!((gone.status, gone.json()), (200, json!({ "deleted": true })));
     assert_eq!(ask(&user).await, 401);
     assert_eq!(manager.get(&format!("{KEYS}/{hash}")).await.status, 404);
-    assert_eq!(ask(&edge.caller()).await, 200, "others are not concerned");
+    assert_eq!(ask(&edge.client()).await, 200, "others are not concerned");
 
     let state = following.node.published().load();
     let said: Vec<_> = state.audit().entries().filter(|entry| entry.actor == "key:manager").map(|entry| entry.action.clone()).collect();
@@ -150,7 +150,7 @@ async fn the_wrong_kind_of_key_and_wrong_requests_are_rejected() {
     assert_eq!((inference.status, inference.error_type().as_str()), (403, "permission_denied"), "{}", inference.text());
     assert_eq!(edge.post(KEYS, &json!({ "name": "x" })).await.status, 403);
     assert_eq!(ask(&manager).await, 403, "nor does a management key call models");
-    assert_eq!(edge.caller().without_key().get(KEYS).await.status, 401);
+    assert_eq!(edge.client().without_key().get(KEYS).await.status, 401);
     for body in [
         json!({}),
         json!([]),
@@ -226,8 +226,8 @@ async fn a_new_key_is_bound_by_the_policy_of_its_management_key() {
     key.set_role(KeyRole::Management);
     let index = following.node.agree(command::Body::CreateKey(CreateKey { key: Some(key), ..CreateKey::default() }));
     following.node.until_applied("e", index).await;
-    let made = edge.caller().with_key(MANAGER).post(KEYS, &json!({ "name": "child" })).await.json();
-    assert_eq!(ask(&edge.caller().with_key(made["key"].as_str().expect("a key"))).await, 403);
+    let made = edge.client().with_key(MANAGER).post(KEYS, &json!({ "name": "child" })).await.json();
+    assert_eq!(ask(&edge.client().with_key(made["key"].as_str().expect("a key"))).await, 403);
     edge.edge.shutdown().await;
 }
 
@@ -251,7 +251,7 @@ async fn without_a_control_plane_the_response_says_so() {
         }
     };
     assert_eq!(response.header("retry-after"), "5");
-    assert_eq!(ask(&edge.caller()).await, 200, "models are not concerned");
+    assert_eq!(ask(&edge.client()).await, 200, "models are not concerned");
     following.node.revive().await;
     let found = async {
         while manager.get(KEYS).await.status != 200 {

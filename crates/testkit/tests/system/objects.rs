@@ -257,7 +257,7 @@ const CANARY: &str = "canary-5d1f7c";
 async fn objects_hold_no_secret_and_no_text() {
     let store = Store::start(PutBehavior::Takes).await;
     let directory = tempfile::tempdir().expect("a directory");
-    let caller_key = format!("{CANARY}-caller-key");
+    let client_key = format!("{CANARY}-caller-key");
     let credential = format!("{CANARY}-credential");
     let ledger = config(directory.path(), &store, SMALL, MUCH);
     let mesh = Topology::new()
@@ -267,11 +267,11 @@ async fn objects_hold_no_secret_and_no_text() {
         })
         .with(|topology| {
             topology.ledger = ledger;
-            topology.more_keys = vec![key("named", &caller_key)];
+            topology.more_keys = vec![key("named", &client_key)];
         })
         .start()
         .await;
-    let caller = mesh.caller().with_key(&caller_key).with_header("cookie", &format!("{CANARY}-cookie")).with_header("x-anything", CANARY);
+    let client = mesh.client().with_key(&client_key).with_header("cookie", &format!("{CANARY}-cookie")).with_header("x-anything", CANARY);
     for script in ["", "cut=3", "status=401", "status=500", "malformed"] {
         for streamed in [false, true] {
             let response = tidegate_provider_sim::Script::text(format!("{CANARY}-answer"));
@@ -282,13 +282,13 @@ async fn objects_hold_no_secret_and_no_text() {
             request["stop"] = serde_json::json!([CANARY]);
             request["tools"] =
                 serde_json::json!([{ "type": "function", "function": { "name": "canary-5d1f7c", "parameters": { "type": "object" } } }]);
-            caller.post(CHAT, &request).await;
+            client.post(CHAT, &request).await;
         }
     }
     mesh.edge.shutdown().await;
     until("all objects", || store.ids().len() >= 10).await;
     // Nor the digest, by which the configuration knows the key.
-    let digest: String = tidegate_edge::auth::digest(&caller_key, None).iter().map(|byte| format!("{byte:02x}")).collect();
+    let digest: String = tidegate_edge::auth::digest(&client_key, None).iter().map(|byte| format!("{byte:02x}")).collect();
     let state = store.state.lock();
     let records: Vec<u8> = state.objects.values().flat_map(|object| zstd::decode_all(object.as_slice()).expect("zstd")).collect();
     let sent = String::from_utf8_lossy(&state.heard).into_owned() + &String::from_utf8_lossy(&records);

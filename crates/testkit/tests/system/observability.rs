@@ -46,7 +46,7 @@ async fn lively(change: impl FnOnce(&mut Topology)) -> (Mesh, TestCa) {
     assert_eq!(events.last(), Some(&Event::Done));
     mesh.sim("a").push_script(script("status=500"));
     assert_eq!(mesh.post("/v1/chat/completions", &prefer(chat("m", "failed over"))).await.status, 200);
-    let secure = mesh.caller().with_tls(mesh.https(), ca.client(&[], &["http/1.1"], None));
+    let secure = mesh.client().with_tls(mesh.https(), ca.client(&[], &["http/1.1"], None));
     assert_eq!(secure.post("/v1/chat/completions", &prefer(chat("m", "over TLS"))).await.status, 200);
     (mesh, ca)
 }
@@ -232,7 +232,7 @@ async fn spent_on_probes(mesh: &Mesh) -> (u64, f64) {
 }
 
 #[tokio::test]
-async fn with_money_for_it_a_provider_that_nobody_asks_for_is_taken_back_at_no_caller_s_cost() {
+async fn with_money_for_it_a_provider_that_nobody_asks_for_is_taken_back_at_no_client_s_cost() {
     let mesh = mended_in_silence(10_000.0).await;
     let requests = mesh.metric("tidegate_edge_requests_total", &[("model", "m")]);
     mesh.until_metric("tidegate_ledger_records_total", &[], |records| records >= requests).await;
@@ -266,25 +266,25 @@ async fn when_the_day_s_money_for_probes_is_spent_only_the_host_is_asked() {
 }
 
 #[tokio::test]
-async fn labels_never_hold_what_a_caller_sent() {
+async fn labels_never_hold_what_a_client_sent() {
     let (mesh, _ca) = lively(|_| {}).await;
     for provider in ["a", "b"] {
         mesh.until_metric("tidegate_provider_uptime_ratio", &[("provider", provider)], |ratio| ratio > 0.0).await;
     }
     let series = Scrape::of(&mesh).await.series.len();
-    let caller =
-        mesh.caller().with_header("x-title", "evil-title").with_header("user-agent", "evil-agent").with_header("origin", "evil-origin");
+    let client =
+        mesh.client().with_header("x-title", "evil-title").with_header("user-agent", "evil-agent").with_header("origin", "evil-origin");
     for number in 0..20 {
         let mut request = chat(&format!("evil-model-{number}"), "evil-prompt");
         request["user"] = json!("evil-user");
-        assert_eq!(caller.post("/v1/chat/completions", &request).await.status, 400);
+        assert_eq!(client.post("/v1/chat/completions", &request).await.status, 400);
         request["model"] = json!("m");
         request["provider"] = json!({ "only": [format!("evil-provider-{number}")] });
-        assert_eq!(caller.post("/v1/chat/completions", &request).await.status, 404);
-        assert_eq!(caller.get(&format!("/v1/evil-path-{number}")).await.status, 404);
-        assert_eq!(caller.clone().with_key(&format!("evil-key-{number}")).get("/v1/key").await.status, if number < 20 { 401 } else { 429 });
+        assert_eq!(client.post("/v1/chat/completions", &request).await.status, 404);
+        assert_eq!(client.get(&format!("/v1/evil-path-{number}")).await.status, 404);
+        assert_eq!(client.clone().with_key(&format!("evil-key-{number}")).get("/v1/key").await.status, if number < 20 { 401 } else { 429 });
         let method = Method::from_bytes(format!("EVIL{number}").as_bytes()).expect("a method");
-        assert_eq!(caller.send(method, "/v1/models", Bytes::new()).await.status, 405);
+        assert_eq!(client.send(method, "/v1/models", Bytes::new()).await.status, 405);
     }
     let scrape = Scrape::of(&mesh).await;
     for (name, labels) in &scrape.series {
@@ -310,7 +310,7 @@ async fn every_request_leaves_one_line() {
     let mut note = |response: tidegate_testkit::TestResponse| statuses.push(response.status);
     mesh.sim("a").push_script(script("status=400"));
     note(mesh.post("/v1/chat/completions", &chat("unknown", "x")).await);
-    note(mesh.caller().without_key().post("/v1/chat/completions", &chat("m", "x")).await);
+    note(mesh.client().without_key().post("/v1/chat/completions", &chat("m", "x")).await);
     note(mesh.send(Method::POST, "/v1/chat/completions", Bytes::from_static(b"{")).await);
     note(mesh.get("/v1/nothing").await);
     note(mesh.get("/v1/models").await);
@@ -382,16 +382,16 @@ async fn a_trace_goes_through() {
         parts
     };
     for flags in ["01", "00"] {
-        let caller = mesh.caller().with_header("traceparent", &format!("00-{trace}-{span}-{flags}"));
-        assert_eq!(caller.post("/v1/chat/completions", &chat("m", "x")).await.status, 200);
+        let client = mesh.client().with_header("traceparent", &format!("00-{trace}-{span}-{flags}"));
+        assert_eq!(client.post("/v1/chat/completions", &chat("m", "x")).await.status, 200);
         let parts = seen(&mesh);
         assert_eq!((parts[1].as_str(), parts[3].as_str()), (trace, flags), "the caller's trace and decision");
         assert_ne!(parts[2], span, "a place of our own in it");
     }
     let zeros = format!("00-{}-{span}-01", "0".repeat(32));
     for bad in ["00-xyz", zeros.as_str(), "ff-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"] {
-        let caller = mesh.caller().with_header("traceparent", bad);
-        assert_eq!(caller.post("/v1/chat/completions", &chat("m", "x")).await.status, 200);
+        let client = mesh.client().with_header("traceparent", bad);
+        assert_eq!(client.post("/v1/chat/completions", &chat("m", "x")).await.status, 200);
         let parts = seen(&mesh);
         assert!(parts[1] != trace && parts[1] != "0".repeat(32), "a trace of our own");
     }
@@ -472,8 +472,8 @@ async fn spans_reach_a_collector() {
     let mut request = chat("m", "prompt-of-the-caller");
     request["provider"] = json!({ "order": ["a", "b"] });
     let trace = [0x4b, 0xf9, 0x2f, 0x35, 0x77, 0xb3, 0x4d, 0xa6, 0xa3, 0xce, 0x92, 0x9d, 0x0e, 0x0e, 0x47, 0x36];
-    let caller = mesh.caller().with_header("traceparent", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");
-    let response = caller.post("/v1/chat/completions", &request).await;
+    let client = mesh.client().with_header("traceparent", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");
+    let response = client.post("/v1/chat/completions", &request).await;
     assert_eq!(response.status, 200);
     mesh.until_metric("tidegate_trace_spans_total", &[("result", "exported")], |count| count == 3.0).await;
     let message = received.lock().clone();

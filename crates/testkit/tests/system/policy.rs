@@ -27,7 +27,7 @@ use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
 use tidegate_runtime::Tasks;
 use tidegate_runtime::api_key::format_digest;
 use tidegate_runtime::telemetry::Telemetry;
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 
 const CHAT: &str = "/v1/chat/completions";
 
@@ -108,12 +108,12 @@ impl World {
 }
 
 impl Gateway {
-    fn key(&self, name: &str) -> Caller {
-        Caller::new(self.0.bound().listeners[0].1).with_key(name)
+    fn key(&self, name: &str) -> TestClient {
+        TestClient::new(self.0.bound().listeners[0].1).with_key(name)
     }
 
     async fn operations(&self, path: &str) -> String {
-        Caller::new(self.0.bound().operations.expect("it is on")).get(path).await.text()
+        TestClient::new(self.0.bound().operations.expect("it is on")).get(path).await.text()
     }
 
     /// The sum of a metric's series that have this label.

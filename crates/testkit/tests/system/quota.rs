@@ -52,7 +52,7 @@ async fn a_rate_rejects_with_429_its_source_and_when_to_come_back() {
     assert!(number(&rejected, "x-ratelimit-reset") > 1_700_000_000_000, "milliseconds of Unix time");
     assert_eq!(rejected.header("x-ratelimit-limit-requests"), "12");
     assert_eq!(mesh.hits("a"), 2, "a refused request costs the provider nothing");
-    let other = mesh.caller().without_key().get("/v1/models").await;
+    let other = mesh.client().without_key().get("/v1/models").await;
     assert_eq!(other.status, 200, "what is not limited goes on");
     mesh.edge.shutdown().await;
 }
@@ -60,7 +60,7 @@ async fn a_rate_rejects_with_429_its_source_and_when_to_come_back() {
 #[tokio::test]
 async fn headers_come_with_success_when_they_are_asked_for() {
     let mesh = limited(vec![limit(Dimension::RequestsPerMinute, 60), limit(Dimension::TokensPerMinute(TokenKind::Both), 100_000)]).await;
-    let asking = mesh.caller().with_header("x-tidegate-ratelimit", "enabled");
+    let asking = mesh.client().with_header("x-tidegate-ratelimit", "enabled");
     let response = asking.post(CHAT, &chat("m", "hello")).await;
     assert_eq!((number(&response, "x-ratelimit-limit-requests"), number(&response, "x-ratelimit-limit-tokens")), (60, 100_000));
     assert_eq!(number(&response, "x-ratelimit-remaining-requests"), 9, "ten at once, one is taken");
@@ -105,9 +105,9 @@ async fn a_thousand_at_once_cannot_outrun_a_budget_that_covers_ten() {
     }
     let mut calls = tokio::task::JoinSet::new();
     for _ in 0..1_000 {
-        let caller = mesh.caller();
+        let client = mesh.client();
         let request = request();
-        calls.spawn(async move { caller.post(CHAT, &request).await });
+        calls.spawn(async move { client.post(CHAT, &request).await });
     }
     let responses = calls.join_all().await;
     let served: Vec<&TestResponse> = responses.iter().filter(|response| response.status == 200).collect();
@@ -180,7 +180,7 @@ async fn a_budget_says_whose_it_is_and_prepaid_credits_say_so_too() {
     assert_eq!((credits.status, metadata(&credits)["limit_source"].clone()), (402, "openrouter_credits".into()));
     assert_eq!(metadata(&credits)["reason"], "weight_exceeds_budget", "a micro-dollar covers nothing");
     assert_eq!(credits.header("x-should-retry"), "false", "waiting does not buy credits");
-    let member = mesh.caller().with_key("member-key").post(CHAT, &chat("m", "hello")).await;
+    let member = mesh.client().with_key("member-key").post(CHAT, &chat("m", "hello")).await;
     assert_eq!((member.status, metadata(&member)["limit_source"].clone()), (402, "workspace_budget".into()));
     let response = mesh.get("/v1/credits").await.json();
     assert_eq!(
@@ -333,9 +333,9 @@ async fn a_request_without_a_key_is_not_limited_by_anybodys_limit() {
         })
         .start()
         .await;
-    assert_eq!(mesh.caller().with_key(KEY).post(CHAT, &chat("m", "hello")).await.status, 200);
+    assert_eq!(mesh.client().with_key(KEY).post(CHAT, &chat("m", "hello")).await.status, 200);
     for _ in 0..3 {
-        assert_eq!(mesh.caller().without_key().post(CHAT, &chat("m", "hello")).await.status, 200);
+        assert_eq!(mesh.client().without_key().post(CHAT, &chat("m", "hello")).await.status, 200);
     }
     mesh.edge.shutdown().await;
 }

@@ -52,7 +52,7 @@ async fn a_provider_without_room_is_passed_over_and_named_when_nobody_is_left() 
     assert_eq!(mesh.hits("a"), 1, "nothing was sent");
     let streamed = mesh.post(CHAT, &only_a(stream("m", "hello"))).await;
     assert_eq!(streamed.status, 429, "before a stream begins, too");
-    let other = mesh.caller().with_key("other-key");
+    let other = mesh.client().with_key("other-key");
     for _ in 0..3 {
         assert_eq!(other.post(CHAT, &ordered(chat("m", "hello"))).await.status, 200);
     }

@@ -78,7 +78,7 @@ impl Region {
     async fn load_during(&self, fault: impl Future<Output = ()>) -> (Money, u64) {
         let over = AtomicBool::new(false);
         let responded = AtomicU64::new(0);
-        let caller = async |mesh: &Mesh| {
+        let client = async |mesh: &Mesh| {
             let mut billed = Money::ZERO;
             let mut waits = Vec::new();
             while !over.load(Ordering::SeqCst) {
@@ -101,8 +101,8 @@ impl Region {
             over.store(true, Ordering::SeqCst);
         };
         let [one, two] = [&self.edges[0], &self.edges[1]];
-        let callers = [one, one, two, two].map(|mesh| Box::pin(caller(mesh)));
-        let [a, b, c, d] = callers;
+        let clients = [one, one, two, two].map(|mesh| Box::pin(client(mesh)));
+        let [a, b, c, d] = clients;
         let ((), a, b, c, d) = tokio::join!(fault, a, b, c, d);
         let (billed, waits): (Vec<Money>, Vec<_>) = [a, b, c, d].into_iter().unzip();
         let mut waits = waits.concat();
@@ -233,7 +233,7 @@ async fn many_rows_are_written_and_read_in_small_commands_that_the_acl_allows() 
     let edge = &region.edges[0];
     let mut id = Value::Null;
     for app in 0..APPS {
-        let response = edge.caller().with_header("x-title", &format!("app-{app}")).post(CHAT, &chat("m", "hello")).await;
+        let response = edge.client().with_header("x-title", &format!("app-{app}")).post(CHAT, &chat("m", "hello")).await;
         id = response.json()["id"].clone();
     }
     let has_all = async || {

@@ -121,11 +121,11 @@ async fn four_edges_admit_what_one_limit_allows() {
     let mut calls = tokio::task::JoinSet::new();
     for mesh in &edges {
         for _ in 0..8 {
-            let caller = mesh.caller();
+            let client = mesh.client();
             calls.spawn(async move {
                 let mut admitted = 0;
                 for _ in 0..25 {
-                    match caller.post(CHAT, &chat("m", "hello")).await.status {
+                    match client.post(CHAT, &chat("m", "hello")).await.status {
                         200 => admitted += 1,
                         status => assert_eq!(status, 429),
                     }
@@ -166,9 +166,9 @@ async fn a_thousand_at_once_over_four_edges_cannot_outrun_a_budget_for_ten() {
             mesh.sim("a").push_script(tidegate_provider_sim::Script::text("aaa ".repeat(50).trim_end()));
         }
         for _ in 0..250 {
-            let caller = mesh.caller();
+            let client = mesh.client();
             let request = request();
-            calls.spawn(async move { caller.post(CHAT, &request).await });
+            calls.spawn(async move { client.post(CHAT, &request).await });
         }
     }
     let mut spent = Money::ZERO;
@@ -205,8 +205,8 @@ async fn use_of_a_region_is_shown_by_every_edge_and_a_generation_is_there_within
     let mut fastest = TIMEOUT;
     for number in 0..6 {
         let (here, there) = if number % 2 == 0 { (&one, &two) } else { (&two, &one) };
-        let caller = if number < 4 { here.caller() } else { here.caller().with_key("other-key") };
-        let response = caller.with_header("x-title", "the app").post(CHAT, &chat("m", "hello")).await.json();
+        let client = if number < 4 { here.client() } else { here.client().with_key("other-key") };
+        let response = client.with_header("x-title", "the app").post(CHAT, &chat("m", "hello")).await.json();
         sum += Money::parse_usd(&response["usage"]["cost"].to_string()).expect("a cost");
         if number < 4 {
             let served = Instant::now();
@@ -270,7 +270,7 @@ async fn every_edge_responds_for_its_region() {
         .await;
         let credits = mesh.get("/v1/credits").await.json();
         assert_eq!(Money::parse_usd(&credits["data"]["total_usage"].to_string()), Ok(sum));
-        assert_eq!(mesh.caller().with_key("other-key").get(&format!("/v1/generation?id={}", ids[0])).await.status, 404);
+        assert_eq!(mesh.client().with_key("other-key").get(&format!("/v1/generation?id={}", ids[0])).await.status, 404);
     }
 
     let elsewhere = ids[1].clone();
@@ -316,7 +316,7 @@ async fn a_store_that_is_away_is_never_a_401_or_a_500() {
     redis.process.kill().expect("a running server");
     redis.process.wait().expect("an end");
     for (text, status) in [(KEY, 200), ("open-key", 200), ("closed-key", 503)] {
-        let response = mesh.caller().with_key(text).post(CHAT, &chat("m", "hello")).await;
+        let response = mesh.client().with_key(text).post(CHAT, &chat("m", "hello")).await;
         assert_eq!(response.status, status, "{text}: {}", response.text());
         if status == 503 {
             assert_eq!(response.json()["error"]["metadata"]["limit_source"], "quota_store");
@@ -440,7 +440,7 @@ async fn a_wiped_redis_is_told_also_what_is_older_than_the_journals() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn callers_cannot_fill_the_region_with_names_of_applications() {
+async fn clients_cannot_fill_the_region_with_names_of_applications() {
     let redis = Redis::start().await;
     let directory = tempfile::tempdir().expect("a directory");
     let mesh = edge(&redis, directory.path(), vec![with_limits(Vec::new())]).await;
@@ -449,7 +449,7 @@ async fn callers_cannot_fill_the_region_with_names_of_applications() {
         let rows = usage["rows"].as_array().cloned().unwrap_or_default();
         rows.iter().filter_map(|row| Some((row["app"].as_str()?.to_owned(), row["requests"].as_u64()?))).collect::<Vec<_>>()
     };
-    let ask = async |app: &str| mesh.caller().with_header("x-title", app).post(CHAT, &chat("m", "hello")).await.status;
+    let ask = async |app: &str| mesh.client().with_header("x-title", app).post(CHAT, &chat("m", "hello")).await.status;
     assert_eq!(ask("known").await, 200);
     until("the first application", || async { apps().await == [("known".to_owned(), 1)] }).await;
     let client = redis::Client::open(format!("redis://127.0.0.1:{}", redis.port)).expect("an address");

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use tidegate_edge::config::{AccessLogConfig, MeshConfig};
 use tidegate_testkit::raw::{RawUpstream, stream_end};
-use tidegate_testkit::{Caller, Event, KEY, Mesh, Topology, chat, key, stream};
+use tidegate_testkit::{Event, KEY, Mesh, TestClient, Topology, chat, key, stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -22,10 +22,10 @@ async fn raw_and_b(upstream: &RawUpstream, change: impl FnOnce(&mut Topology)) -
 }
 
 /// A stream at the provider `raw` that has begun and waits for the test.
-async fn begun(caller: &Caller, upstream: &RawUpstream) -> (tidegate_testkit::Stream, tidegate_testkit::raw::RawExchange) {
+async fn begun(client: &TestClient, upstream: &RawUpstream) -> (tidegate_testkit::Stream, tidegate_testkit::raw::RawExchange) {
     let mut request = stream("m", "hello");
     request["provider"] = serde_json::json!({ "only": ["raw"] });
-    let (mut running, exchange) = tokio::join!(caller.stream("/v1/chat/completions", &request), async {
+    let (mut running, exchange) = tokio::join!(client.stream("/v1/chat/completions", &request), async {
         let mut exchange = upstream.accept().await;
         exchange.begin_stream().await;
         exchange.text("before").await;
@@ -78,7 +78,7 @@ async fn a_bad_configuration_is_rejected_as_a_whole() {
     assert!(problems.len() >= 3, "all at once: {problems:?}");
     assert_eq!(mesh.edge.revision(), 1);
     assert_eq!(mesh.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200, "the old key and endpoint go on");
-    assert_eq!(mesh.caller().with_key("another-key").get("/v1/key").await.status, 401);
+    assert_eq!(mesh.client().with_key("another-key").get("/v1/key").await.status, 401);
     mesh.edge.shutdown().await;
 }
 
@@ -115,7 +115,7 @@ async fn keys_come_and_go_and_running_streams_end() {
     let upstream = RawUpstream::bind().await;
     let mesh = raw_and_b(&upstream, |_| {}).await;
     let (running, mut exchange) = begun(&mesh, &upstream).await;
-    let status = async |text: &str| mesh.caller().with_key(text).get("/v1/key").await.status;
+    let status = async |text: &str| mesh.client().with_key(text).get("/v1/key").await.status;
     assert_eq!((status(KEY).await, status("new-key").await), (200, 401));
     mesh.edge.reload(next(&mesh, |config| config.keys.push(key("new", "new-key")))).expect("a good configuration");
     assert_eq!((status(KEY).await, status("new-key").await), (200, 200));
@@ -130,11 +130,11 @@ async fn keys_come_and_go_and_running_streams_end() {
 #[tokio::test]
 async fn reloading_under_traffic_drops_nothing() {
     let mesh = Topology::new().provider("a", |_| {}).provider("b", |_| {}).start().await;
-    let caller = mesh.caller();
+    let client = mesh.client();
     let traffic = async {
         for number in 0..60 {
             let request = if number % 2 == 0 { chat("m", "hello") } else { stream("m", "hello") };
-            let response = caller.post("/v1/chat/completions", &request).await;
+            let response = client.post("/v1/chat/completions", &request).await;
             assert_eq!(response.status, 200, "{}", response.text());
             assert!(!response.text().contains("\"error\""), "{}", response.text());
         }
@@ -167,8 +167,8 @@ async fn draining_ends_what_runs_and_lets_nobody_in() {
     for http2 in [false, true] {
         let upstream = RawUpstream::bind().await;
         let mesh = raw_and_b(&upstream, |topology| topology.limits.unready_before_drain = Duration::from_millis(50)).await;
-        let caller = if http2 { mesh.caller().over_http2() } else { mesh.caller() };
-        let (running, mut exchange) = begun(&caller, &upstream).await;
+        let client = if http2 { mesh.client().over_http2() } else { mesh.client() };
+        let (running, mut exchange) = begun(&client, &upstream).await;
         let operations = mesh.operations();
         let address = mesh.edge.bound().listeners[0].1;
         assert_eq!(operations.get("/readyz").await.status, 200);
@@ -198,7 +198,7 @@ async fn draining_ends_what_runs_and_lets_nobody_in() {
 async fn draining_has_an_end() {
     let upstream = RawUpstream::bind().await;
     let mesh = raw_and_b(&upstream, |topology| topology.limits.drain = Duration::from_millis(80)).await;
-    let (running, mut exchange) = begun(&mesh.caller(), &upstream).await;
+    let (running, mut exchange) = begun(&mesh.client(), &upstream).await;
     assert_eq!(mesh.edge.shutdown().await.cut, 1, "one stream had to be cut off");
     exchange.closed().await;
     let events = format!("{:?}", running.collect().await);
@@ -209,10 +209,10 @@ async fn draining_has_an_end() {
 async fn a_request_that_still_waits_after_the_drain_gets_an_error() {
     let upstream = RawUpstream::bind().await;
     let mesh = raw_and_b(&upstream, |topology| topology.limits.drain = Duration::from_millis(80)).await;
-    let caller = mesh.caller();
+    let client = mesh.client();
     let mut request = chat("m", "hello");
     request["provider"] = serde_json::json!({ "order": ["raw", "b"] });
-    let (response, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
+    let (response, ()) = tokio::join!(client.post("/v1/chat/completions", &request), async {
         let mut exchange = upstream.accept().await;
         mesh.edge.shutdown().await;
         exchange.closed().await;

@@ -73,8 +73,8 @@ async fn a_wrong_key_is_told_where_none_is_needed() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     for path in ["/v1/models", "/api/v1/models/m", "/v1/models/count", "/v1/providers", "/v1/endpoints/zdr"] {
         assert_eq!(mesh.get(path).await.status, 200, "{path}");
-        assert_eq!(mesh.caller().without_key().get(path).await.status, 200, "{path}");
-        let wrong = mesh.caller().with_key("tg_test_9999999999_nobody-has-this-key").get(path).await;
+        assert_eq!(mesh.client().without_key().get(path).await.status, 200, "{path}");
+        let wrong = mesh.client().with_key("tg_test_9999999999_nobody-has-this-key").get(path).await;
         assert_eq!((wrong.status, wrong.error_type().as_str()), (401, "authentication"), "{path}");
     }
 }
@@ -102,13 +102,13 @@ async fn compressed_bodies_are_read_or_rejected() {
     let gzip = Bytes::from(gzip.finish().expect("memory"));
     let zstd = Bytes::from(zstd::encode_all(&*body, 3).expect("memory"));
     for (coding, sent) in [("gzip", &gzip), ("zstd", &zstd)] {
-        for caller in [mesh.caller(), mesh.caller().over_http2()] {
-            let response = caller.with_header("content-encoding", coding).send(Method::POST, CHAT, sent.clone()).await;
+        for client in [mesh.client(), mesh.client().over_http2()] {
+            let response = client.with_header("content-encoding", coding).send(Method::POST, CHAT, sent.clone()).await;
             assert_eq!(response.status, 200, "{coding}: {}", response.text());
         }
         assert!(mesh.sim("a").last_request().expect("a request").body.len() > 90_000, "{coding}");
     }
-    let other = mesh.caller().with_header("content-encoding", "br").send(Method::POST, CHAT, gzip).await;
+    let other = mesh.client().with_header("content-encoding", "br").send(Method::POST, CHAT, gzip).await;
     assert_eq!((other.status, other.header("accept-encoding")), (415, "gzip, zstd"));
 }
 

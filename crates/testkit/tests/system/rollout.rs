@@ -54,7 +54,7 @@ async fn a_revision_that_one_edge_rejects_is_taken_back_before_others_see_it() {
 
 /// No attempt at a provider fails for it, and no status is 5xx: only callers notice.
 #[tokio::test]
-async fn a_revision_that_callers_suffer_from_is_taken_back() {
+async fn a_revision_that_clients_suffer_from_is_taken_back() {
     let mut following = Topology::new().model("other").provider("a", |_| {}).under_control();
     // Long enough to be noticed in; its end would be the end of the stage.
     following.link.bake = Duration::from_secs(60);

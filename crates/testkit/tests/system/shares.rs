@@ -12,7 +12,7 @@ use tidegate_proto::Kind;
 use tidegate_quota::{RedisOptions, RedisTopology};
 use tidegate_testkit::control::{Body, Following, FollowingEdge, until};
 use tidegate_testkit::raw::RawUpstream;
-use tidegate_testkit::{Caller, Topology, chat};
+use tidegate_testkit::{TestClient, Topology, chat};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -161,15 +161,15 @@ impl World {
         self.edges.iter().find(|(of, _)| *of == region).map(|(_, edge)| edge).expect("a region of this world")
     }
 
-    fn callers(&self) -> Vec<(usize, Caller)> {
+    fn clients(&self) -> Vec<(usize, TestClient)> {
         let index = |region: &str| REGIONS.iter().position(|one| *one == region).expect("a region of this world");
-        self.edges.iter().map(|(region, edge)| (index(region), edge.caller().with_key(MEMBER))).collect()
+        self.edges.iter().map(|(region, edge)| (index(region), edge.client().with_key(MEMBER))).collect()
     }
 
     /// What an edge shows of the first shared limit.
     async fn shown(&self, region: &str) -> Value {
         let edge = &self.edge(region).edge;
-        let operations = Caller::new(edge.bound().operations.expect("the operations port is on"));
+        let operations = TestClient::new(edge.bound().operations.expect("the operations port is on"));
         operations.get("/quota/shares?key=member").await.json()
     }
 
@@ -209,16 +209,16 @@ async fn two_regions_under_overload_never_let_in_more_than_the_limit_also_while_
     let admitted = Arc::new(Admitted::default());
     let stop = Arc::new(AtomicBool::new(false));
     let began = Instant::now();
-    let mut callers = JoinSet::new();
-    for (region, caller) in world.callers() {
+    let mut clients = JoinSet::new();
+    for (region, client) in world.clients() {
         for _ in 0..4 {
-            let caller = caller.clone();
+            let client = client.clone();
             let admitted = Arc::clone(&admitted);
             let stop = Arc::clone(&stop);
             // Each asks for more than the whole limit allows.
-            callers.spawn(async move {
+            clients.spawn(async move {
                 while !stop.load(Ordering::SeqCst) {
-                    match caller.post(CHAT, &chat("m", "hello")).await.status {
+                    match client.post(CHAT, &chat("m", "hello")).await.status {
                         200 => admitted.by_region[region].fetch_add(1, Ordering::SeqCst),
                         429 => admitted.rejected.fetch_add(1, Ordering::SeqCst),
                         other => panic!("status {other}"),
@@ -247,7 +247,7 @@ async fn two_regions_under_overload_never_let_in_more_than_the_limit_also_while_
     world.ways[1].heal();
     let healed = run_for(9, &mut samples).await;
     stop.store(true, Ordering::SeqCst);
-    callers.join_all().await;
+    clients.join_all().await;
     let rate = |from: usize, to: usize, region: usize| {
         let a = samples[from];
         let b = samples[to];
@@ -287,14 +287,14 @@ async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_budge
     // $0.01 a token: a request holds at most $0.33 and the budget covers about ten.
     const BUDGET: f64 = 3.3;
     let world = World::new(2, Body { global_spend_total: Some(BUDGET), ..Body::default() }, "10000").await;
-    let callers = world.callers();
+    let clients = world.clients();
     let mut asking = JoinSet::new();
     for number in 0..1_000 {
-        let (region, caller) = callers[number % callers.len()].clone();
+        let (region, client) = clients[number % clients.len()].clone();
         let mut request = chat("m", "hi");
         request["max_tokens"] = json!(16);
         asking.spawn(async move {
-            let response = caller.post(CHAT, &request).await;
+            let response = client.post(CHAT, &request).await;
             (region, response.status, response.json()["usage"]["cost"].as_f64().unwrap_or(0.0))
         });
     }
@@ -309,11 +309,11 @@ async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_budge
     println!("{served} of 1000 served for ${:.2} + ${:.2} of ${BUDGET}; statuses {statuses:?}", spent[0], spent[1]);
     // On a busy machine all of them may have waited long enough before the first grant came: then it is there for the next ones.
     let deadline = Instant::now() + Duration::from_secs(60);
-    for (region, caller) in callers.iter().cycle() {
+    for (region, client) in clients.iter().cycle() {
         if served >= 5 || Instant::now() >= deadline {
             break;
         }
-        let response = caller.post(CHAT, &chat("m", "hi")).await;
+        let response = client.post(CHAT, &chat("m", "hi")).await;
         spent[*region] += response.json()["usage"]["cost"].as_f64().unwrap_or(0.0);
         served += u32::from(response.status == 200);
     }
@@ -329,10 +329,10 @@ async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_pol
     // A dollar is granted at a time; the region may outrun it by half of a twentieth of the budget.
     const BUDGET: f64 = 20.0;
     let mut world = World::new(1, Body { global_spend_total: Some(BUDGET), ..Body::default() }, "10000").await;
-    let caller = world.callers().remove(0).1;
+    let client = world.clients().remove(0).1;
     let mut request = chat("m", "hi");
     request["max_tokens"] = json!(8);
-    let first = caller.post(CHAT, &request).await;
+    let first = client.post(CHAT, &request).await;
     assert_eq!(first.status, 200, "the first request waits for the first grant: {}", first.text());
     let mut spent = first.json()["usage"]["cost"].as_f64().expect("a cost");
     world.following.node.kill().await;
@@ -342,7 +342,7 @@ async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_pol
     // Unavailable at first, as home may be back any moment; then by the policy until its part is used up as well.
     let deadline = Instant::now() + Duration::from_secs(60);
     while rejected < 40 && Instant::now() < deadline {
-        let response = caller.post(CHAT, &request).await;
+        let response = client.post(CHAT, &request).await;
         let away = world.shown("eu").await["limits"][0]["home_away"] == true;
         match response.status {
             200 => {
@@ -362,7 +362,7 @@ async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_pol
     let mut again = 0.0;
     let mut rejected = 0;
     while rejected < 40 {
-        let response = caller.post(CHAT, &request).await;
+        let response = client.post(CHAT, &request).await;
         match response.status {
             200 => again += response.json()["usage"]["cost"].as_f64().expect("a cost"),
             402 | 503 => rejected += 1,
@@ -381,8 +381,8 @@ async fn without_their_redis_all_edges_together_spend_a_twentieth_of_a_shared_bu
     let mut world = World::new(2, Body { global_spend_total: Some(BUDGET), ..Body::default() }, "10000").await;
     let mut request = chat("m", "hi");
     request["max_tokens"] = json!(8);
-    for (region, caller) in world.callers() {
-        assert_eq!(caller.post(CHAT, &request).await.status, 200, "{}", REGIONS[region]);
+    for (region, client) in world.clients() {
+        assert_eq!(client.post(CHAT, &request).await.status, 200, "{}", REGIONS[region]);
     }
     for region in REGIONS {
         // The control plane tells each edge of the other one.
@@ -393,9 +393,9 @@ async fn without_their_redis_all_edges_together_spend_a_twentieth_of_a_shared_bu
     world.redis.iter_mut().for_each(Redis::kill);
     let mut spent = 0.0;
     let mut dearest = 0.0_f64;
-    for (_, caller) in world.callers() {
+    for (_, client) in world.clients() {
         let rejected = loop {
-            let response = caller.post(CHAT, &request).await;
+            let response = client.post(CHAT, &request).await;
             if response.status != 200 {
                 break response;
             }
@@ -420,13 +420,13 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
     // Half of a twentieth, as two regions share the budget.
     const PART: f64 = BUDGET / 40.0;
     let mut world = World::new(1, Body { global_spend_total: Some(BUDGET), ..Body::default() }, "10000").await;
-    let caller = world.callers().remove(0).1;
+    let client = world.clients().remove(0).1;
     let deadline = Instant::now() + Duration::from_secs(90);
     // A status, why, and what it cost.
     let ask = async |max_tokens: u32| {
         let mut request = chat("m", "hi");
         request["max_tokens"] = json!(max_tokens);
-        let response = caller.post(CHAT, &request).await;
+        let response = client.post(CHAT, &request).await;
         assert!(Instant::now() < deadline, "nothing ends it: {}", response.text());
         let body = response.json();
         let status = response.status;
@@ -479,26 +479,26 @@ async fn a_global_budget_per_user_holds_across_regions_and_alerts_once() {
     let rules = Rules { trust_user: Some(true), alerts: vec!["hook".to_owned()], ..Rules::default() };
     let topology = Topology::new().with(|topology| topology.defaults.rules = rules).webhook("hook", &hook);
     let world = World::with(2, Body { global_spend_total: Some(4.0), per_user: true, ..Body::default() }, "10000", topology).await;
-    let ask = async |caller: &Caller, user: &str| {
+    let ask = async |client: &TestClient, user: &str| {
         let mut request = chat("m", "Hi");
         request["user"] = json!(user);
         request["max_tokens"] = json!(10);
-        caller.post(CHAT, &request).await
+        client.post(CHAT, &request).await
     };
     let mut spent = 0.0;
-    let mut open = world.callers();
+    let mut open = world.clients();
     let began = Instant::now();
-    while let Some((region, caller)) = open.pop() {
+    while let Some((region, client)) = open.pop() {
         assert!(began.elapsed() < Duration::from_secs(90), "the budget did not run out: ${spent}");
-        let response = ask(&caller, "ann").await;
+        let response = ask(&client, "ann").await;
         spent += response.json()["usage"]["cost"].as_f64().unwrap_or_default();
         if response.status != 402 {
-            open.insert(0, (region, caller));
+            open.insert(0, (region, client));
         }
     }
     assert!((2.0..=4.0).contains(&spent), "${spent}");
-    let (_, caller) = &world.callers()[0];
-    while ask(caller, "bob").await.status != 200 {
+    let (_, client) = &world.clients()[0];
+    while ask(client, "bob").await.status != 200 {
         assert!(began.elapsed() < Duration::from_secs(100), "another user is not served");
     }
 

@@ -55,8 +55,8 @@ fn only(request: &Value, slug: &str) -> Value {
     with(request.clone(), json!({ "provider": { "only": [slug] } }))
 }
 
-async fn served_by(caller: &tidegate_testkit::Caller, request: &Value) -> String {
-    let response = caller.post(CHAT, request).await;
+async fn served_by(client: &tidegate_testkit::TestClient, request: &Value) -> String {
+    let response = client.post(CHAT, request).await;
     assert_eq!(response.status, 200, "{}", response.text());
     response.json()["provider"].as_str().expect("a provider").to_lowercase()
 }
@@ -69,9 +69,9 @@ async fn settle(mesh: &Mesh, request: &Value, slug: &str) {
 }
 
 /// Whether the next requests all go to this provider: one in 4096 would by chance.
-async fn stays(caller: &tidegate_testkit::Caller, request: &Value, slug: &str) -> bool {
+async fn stays(client: &tidegate_testkit::TestClient, request: &Value, slug: &str) -> bool {
     for _ in 0..12 {
-        if served_by(caller, request).await != slug {
+        if served_by(client, request).await != slug {
             return false;
         }
     }
@@ -111,9 +111,9 @@ async fn a_session_sticks_from_its_first_success_wherever_it_is_named() {
     assert!(stays(&mesh, &with(conversation("something else"), json!({ "session_id": "s-body" })), "b").await);
 
     for header in ["x-session-id", "x-session-affinity", "session-id", "thread-id", "x-claude-code-session-id"] {
-        let caller = mesh.caller().with_header(header, &format!("of-{header}"));
-        assert_eq!(served_by(&caller, &only(&request, "a")).await, "a");
-        assert!(stays(&caller, &conversation("something else"), "a").await, "{header}");
+        let client = mesh.client().with_header(header, &format!("of-{header}"));
+        assert_eq!(served_by(&client, &only(&request, "a")).await, "a");
+        assert!(stays(&client, &conversation("something else"), "a").await, "{header}");
     }
 }
 
@@ -126,7 +126,7 @@ async fn the_body_beats_the_header_and_a_session_beats_a_cache_key() {
     let other_words = conversation("something else");
     assert!(stays(&mesh, &with(other_words.clone(), json!({ "prompt_cache_key": "k-1" })), "b").await, "the key stands for the words");
 
-    let header = mesh.caller().with_header("x-session-id", "s-header");
+    let header = mesh.client().with_header("x-session-id", "s-header");
     assert_eq!(served_by(&header, &only(&request, "a")).await, "a");
     assert!(stays(&header, &with(other_words.clone(), json!({ "prompt_cache_key": "k-1" })), "a").await, "a session is more than a key");
 
@@ -183,14 +183,14 @@ async fn when_its_endpoint_fails_a_conversation_settles_elsewhere() {
 #[tokio::test]
 async fn stickiness_belongs_to_a_key_a_model_and_a_variant() {
     let mesh = twins(forgetful).model("n").with(|t| t.more_keys.push(key("other", "tg_other_key_of_the_test"))).start().await;
-    let other = mesh.caller().with_key("tg_other_key_of_the_test");
+    let other = mesh.client().with_key("tg_other_key_of_the_test");
     let mut elsewhere = [0; 3];
     for at in 0..16 {
         let request = with(conversation("ebb"), json!({ "session_id": format!("s-{at}") }));
         assert_eq!(served_by(&mesh, &only(&request, "b")).await, "b");
         let model = with(request.clone(), json!({ "model": "n" }));
-        for (count, (caller, request)) in elsewhere.iter_mut().zip([(&other, &request), (&*mesh, &model)]) {
-            *count += usize::from(served_by(caller, request).await == "a");
+        for (count, (client, request)) in elsewhere.iter_mut().zip([(&other, &request), (&*mesh, &model)]) {
+            *count += usize::from(served_by(client, request).await == "a");
         }
         // A variant of the slug is another conversation too; its sort takes the first of two equals.
         let variant = with(request.clone(), json!({ "model": "m:floor" }));

@@ -215,15 +215,15 @@ async fn an_error_event_of_the_provider_is_told_without_its_inside() {
 #[tokio::test]
 async fn the_last_chunk_has_usage_always_and_metadata_when_asked() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let caller = mesh.caller();
-    let asking = mesh.caller().with_header("x-openrouter-metadata", "enabled");
-    for (caller, metadata) in [(&caller, false), (&asking, true)] {
+    let client = mesh.client();
+    let asking = mesh.client().with_header("x-openrouter-metadata", "enabled");
+    for (client, metadata) in [(&client, false), (&asking, true)] {
         for include_usage in [None, Some(false), Some(true)] {
             let mut request = stream("m", "hello");
             if let Some(include_usage) = include_usage {
                 request["stream_options"] = json!({ "include_usage": include_usage });
             }
-            let events = caller.stream("/v1/chat/completions", &request).await.collect().await;
+            let events = client.stream("/v1/chat/completions", &request).await.collect().await;
             assert_eq!(events.last(), Some(&Event::Done));
             let last = events[events.len() - 2].data().expect("the last chunk");
             let choices = if include_usage == Some(true) { json!([]) } else { json!([{ "index": 0, "delta": {}, "finish_reason": null }]) };
@@ -253,7 +253,7 @@ async fn the_id_comes_with_the_head_whatever_happens() {
     assert_eq!((rejected.status, id(&rejected.headers).starts_with("gen-")), (400, true));
     let unknown = mesh.post("/v1/chat/completions", &chat("no-such-model", "hello")).await;
     assert_eq!((unknown.status, id(&unknown.headers).starts_with("gen-")), (400, true));
-    let stranger = mesh.caller().without_key().post("/v1/chat/completions", &chat("m", "hello")).await;
+    let stranger = mesh.client().without_key().post("/v1/chat/completions", &chat("m", "hello")).await;
     assert_eq!((stranger.status, id(&stranger.headers).starts_with("gen-")), (401, true));
     mesh.edge.shutdown().await;
 }
@@ -262,9 +262,9 @@ async fn the_id_comes_with_the_head_whatever_happens() {
 async fn every_chunk_arrives_before_the_next_one_is_made() {
     let upstream = RawUpstream::bind().await;
     let mesh = over_raw(&upstream, |_| {}).await;
-    for caller in [mesh.caller(), mesh.caller().over_http2()] {
+    for client in [mesh.client(), mesh.client().over_http2()] {
         let request = stream("m", "hello");
-        let (mut stream, mut exchange) = tokio::join!(caller.stream("/v1/chat/completions", &request), async {
+        let (mut stream, mut exchange) = tokio::join!(client.stream("/v1/chat/completions", &request), async {
             let mut exchange = upstream.accept().await;
             exchange.begin_stream().await;
             exchange.text("0").await;
@@ -287,10 +287,10 @@ async fn all_of_a_burst_arrives_on_a_busy_edge_though_nothing_follows_it() {
     let upstream = RawUpstream::bind().await;
     let mesh = over_raw(&upstream, |_| {}).await;
     let request = stream("m", "hello");
-    let callers = [mesh.caller(), mesh.caller().over_http2()];
+    let clients = [mesh.client(), mesh.client().over_http2()];
     let mut open = Vec::new();
-    for caller in callers.iter().cycle().take(12) {
-        open.push(tokio::join!(caller.stream("/v1/chat/completions", &request), async {
+    for client in clients.iter().cycle().take(12) {
+        open.push(tokio::join!(client.stream("/v1/chat/completions", &request), async {
             let mut exchange = upstream.accept().await;
             exchange.begin_stream().await;
             exchange.text("0").await;
@@ -311,7 +311,7 @@ async fn all_of_a_burst_arrives_on_a_busy_edge_though_nothing_follows_it() {
 }
 
 #[tokio::test]
-async fn every_byte_and_gap_is_counted_though_the_caller_leaves() {
+async fn every_byte_and_gap_is_counted_though_the_client_leaves() {
     let upstream = RawUpstream::bind().await;
     let mesh = over_raw(&upstream, |_| {}).await;
     let request = stream("m", "hello");
@@ -405,11 +405,11 @@ async fn every_dialect_streams_the_same_text_over_both_http_versions() {
         .await;
     let text = "The tide turns; 潮が変わる – and \"quotes\" \\ stay.";
     for slug in ["openai", "anthropic", "gemini"] {
-        for caller in [mesh.caller(), mesh.caller().over_http2()] {
+        for client in [mesh.client(), mesh.client().over_http2()] {
             mesh.sim(slug).push_script(Script::text(text));
             let mut request = stream("m", "hello");
             request["provider"] = json!({ "only": [slug] });
-            let stream = caller.stream("/api/v1/chat/completions", &request).await;
+            let stream = client.stream("/api/v1/chat/completions", &request).await;
             assert_eq!((stream.status, &stream.headers["content-type"]), (200, &http::HeaderValue::from_static("text/event-stream")));
             let events = stream.collect().await;
             assert_eq!(Event::text(&events), text, "{slug}");
@@ -496,8 +496,8 @@ async fn one_stream_of_a_connection_ending_does_not_end_the_others() {
 async fn a_stream_ends_when_the_time_granted_is_up_and_nobody_is_blamed() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     mesh.sim("a").push_script(script("stall=2"));
-    let caller = mesh.caller().with_header("x-request-timeout", "0.5");
-    let events = caller.stream("/v1/chat/completions", &stream("m", "take your time")).await.collect().await;
+    let client = mesh.client().with_header("x-request-timeout", "0.5");
+    let events = client.stream("/v1/chat/completions", &stream("m", "take your time")).await.collect().await;
     let error = failed(&events);
     assert_eq!(error["error"]["metadata"]["error_type"], "timeout", "{error}");
     mesh.until_metric("tidegate_edge_attempts_total", &[("endpoint", "a/m"), ("outcome", "cancelled")], |count| count == 1.0).await;

@@ -111,7 +111,7 @@ async fn a_response_names_what_is_only_nearly_what_was_asked() {
     assert_eq!((response.status, changed(&response.headers)), (200, None));
     request["tool_choice"] = json!("required");
     request["seed"] = json!(1);
-    let response = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &request).await;
+    let response = mesh.client().with_header("x-tidegate-metadata", "enabled").post(CHAT, &request).await;
     assert_eq!(changed(&response.headers).as_deref(), Some("tool_choice, seed"), "{}", response.text());
     let attempt = &response.json()["tidegate_metadata"]["attempts"][0];
     assert_eq!(attempt["changed"][0]["field"], "tool_choice", "{attempt}");
@@ -125,7 +125,7 @@ async fn each_provider_is_authenticated_in_its_own_way() {
         [(Dialect::AnthropicMessages, "claude-sonnet-4-5", "x-api-key"), (Dialect::Gemini, "gemini-2.5-flash", "x-goog-api-key")]
     {
         let mesh = mesh_of(dialect, model).await;
-        ok(&mesh.caller().with_header("x-anthropic-beta", "context-1m-2025-08-07").post(CHAT, &chat("m", "hello")).await);
+        ok(&mesh.client().with_header("x-anthropic-beta", "context-1m-2025-08-07").post(CHAT, &chat("m", "hello")).await);
         let seen = mesh.sim("a").last_request().expect("the provider was asked");
         let text = |name: &str| seen.headers.get(name).and_then(|value| value.to_str().ok());
         assert_eq!((text(header), text("authorization")), (Some("upstream-secret"), None));

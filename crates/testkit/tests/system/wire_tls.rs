@@ -37,11 +37,11 @@ async fn both_versions_and_both_protocols_are_spoken() {
             let session = seen.get_ref().1;
             assert_eq!(session.protocol_version(), Some(expected));
             assert_eq!(session.alpn_protocol(), alpn.first().map(|name| name.as_bytes()), "the first that both know");
-            let mut caller = mesh.caller().with_tls(mesh.https(), config);
+            let mut client = mesh.client().with_tls(mesh.https(), config);
             if alpn.first() == Some(&"h2") {
-                caller = caller.over_http2();
+                client = client.over_http2();
             }
-            assert_eq!(caller.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200);
+            assert_eq!(client.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200);
         }
     }
     mesh.edge.shutdown().await;
@@ -80,9 +80,9 @@ async fn sessions_are_resumed() {
     let mesh = mesh_with(ca.listener(vec![ca.issue("edge", &["localhost"])])).await;
     for version in [&rustls::version::TLS13, &rustls::version::TLS12] {
         let before = mesh.metric("tidegate_edge_tls_handshakes_total", &[("result", "resumed")]);
-        let caller = mesh.caller().with_tls(mesh.https(), ca.client(&[version], &["http/1.1"], None));
+        let client = mesh.client().with_tls(mesh.https(), ca.client(&[version], &["http/1.1"], None));
         for _ in 0..3 {
-            assert_eq!(caller.get("/").await.status, 200);
+            assert_eq!(client.get("/").await.status, 200);
         }
         mesh.until_metric("tidegate_edge_tls_handshakes_total", &[("result", "resumed")], |count| count == before + 2.0).await;
     }
@@ -96,9 +96,9 @@ async fn a_renewed_certificate_is_shown_and_running_streams_do_not_notice() {
     let upstream = RawUpstream::bind().await;
     let mesh = Topology::new().raw("raw", &upstream).with(|topology| topology.tls = Some(ca.listener(vec![files.clone()]))).start().await;
     let config = || ca.client(&[], &["http/1.1"], None);
-    let caller = mesh.caller().with_tls(mesh.https(), config());
+    let client = mesh.client().with_tls(mesh.https(), config());
     let request = stream("m", "hello");
-    let (mut running, mut exchange) = tokio::join!(caller.stream("/v1/chat/completions", &request), async {
+    let (mut running, mut exchange) = tokio::join!(client.stream("/v1/chat/completions", &request), async {
         let mut exchange = upstream.accept().await;
         exchange.begin_stream().await;
         exchange.text("before").await;
@@ -140,12 +140,12 @@ async fn a_renewal_is_found_without_being_told() {
 }
 
 #[tokio::test]
-async fn callers_without_a_certificate_are_rejected_where_one_is_asked_for() {
+async fn clients_without_a_certificate_are_rejected_where_one_is_asked_for() {
     let ca = TestCa::new();
-    let callers = TestCa::new();
+    let clients = TestCa::new();
     let files = ca.issue("edge", &["localhost"]);
-    let mesh = mesh_with(ListenerTls { client_ca: Some(callers.pem()), ..ca.listener(vec![files]) }).await;
-    let known = callers.issue("caller", &["caller.example.org"]);
+    let mesh = mesh_with(ListenerTls { client_ca: Some(clients.pem()), ..ca.listener(vec![files]) }).await;
+    let known = clients.issue("caller", &["caller.example.org"]);
     let stranger = ca.issue("stranger", &["stranger.example.org"]);
     for identity in [None, Some(&stranger)] {
         let config = ca.client(&[], &["http/1.1"], identity);
@@ -156,8 +156,8 @@ async fn callers_without_a_certificate_are_rejected_where_one_is_asked_for() {
         };
         assert!(rejected);
     }
-    let caller = mesh.caller().with_tls(mesh.https(), ca.client(&[], &["http/1.1"], Some(&known)));
-    assert_eq!(caller.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200);
+    let client = mesh.client().with_tls(mesh.https(), ca.client(&[], &["http/1.1"], Some(&known)));
+    assert_eq!(client.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200);
     mesh.edge.shutdown().await;
 }
 

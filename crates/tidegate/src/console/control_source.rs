@@ -79,7 +79,7 @@ impl ControlSource {
     fn compile(&self, state: &State, revision: u64, discovered: u64) -> Compiled {
         let with = |more: &[Resource]| {
             let resources =
-                state.newest().iter().filter(|(id, _)| !id.kind().is_some_and(Kind::is_caller)).map(|(_, resource)| &**resource);
+                state.newest().iter().filter(|(id, _)| !id.kind().is_some_and(Kind::is_client)).map(|(_, resource)| &**resource);
             compile_resources(resources.chain(more), CompileOptions { revision, region: None, open: None, pepper: None, edge: None })
         };
         // What a server reports must not take the configured models from the console.

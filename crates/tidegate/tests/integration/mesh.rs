@@ -140,7 +140,7 @@ impl SteadyLoad {
         let steady = SteadyLoad { pause, ..SteadyLoad::default() };
         let result = std::thread::scope(|scope| {
             for edge in edges {
-                scope.spawn(|| steady.callers(mesh, edge));
+                scope.spawn(|| steady.clients(mesh, edge));
             }
             // A failing test must not leave the callers running.
             let stop = StopOnDrop(&steady.stop);
@@ -154,7 +154,7 @@ impl SteadyLoad {
         (result, served)
     }
 
-    fn callers(&self, mesh: &Mesh, edge: &str) {
+    fn clients(&self, mesh: &Mesh, edge: &str) {
         let region = edge.split('-').nth(1).unwrap();
         let calling = || {
             while !self.stop.load(Ordering::Relaxed) {

@@ -47,7 +47,7 @@ fn a_mesh_comes_up_by_the_documented_commands_and_responds_in_both_regions() {
 }
 
 #[test]
-fn a_killed_leader_costs_callers_nothing_and_writes_a_few_seconds() {
+fn a_killed_leader_costs_clients_nothing_and_writes_a_few_seconds() {
     let edges = ["edge-eu-1", "edge-us-1"];
     let mesh = mesh(&edges);
     let killed = leader(&mesh);

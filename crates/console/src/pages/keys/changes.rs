@@ -150,8 +150,8 @@ fn changeable(cx: &Context<'_>, right: Right) -> Result<KeyInfo> {
 /// The only page that shows a secret.
 fn issued(cx: &Context<'_>, title: &str, response: &Value) -> Response {
     let id = response["id"].as_str().unwrap_or_default();
-    let is_caller = cx.data.source.key(id).is_none_or(|key| !key.management);
-    let usable = response["key"].as_str().filter(|_| is_caller).zip(example_model(cx, id));
+    let is_client = cx.data.source.key(id).is_none_or(|key| !key.management);
+    let usable = response["key"].as_str().filter(|_| is_client).zip(example_model(cx, id));
     let body = html! {
         @for warning in items(&response["warnings"]) { p.notice.warn { (ui::message(text(warning))) } }
         section.card {

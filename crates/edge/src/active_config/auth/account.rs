@@ -401,8 +401,8 @@ pub struct UnknownKey(String);
 
 impl Keys {
     /// The accounts of every key, with the keys.
-    pub(crate) fn accounts<'a>(&'a self, owners: &'a Arc<Owners>) -> impl Iterator<Item = (&'a super::Caller, Arc<Account>)> {
-        self.iter().map(move |caller| (&**caller, caller.resolve(owners)))
+    pub(crate) fn accounts<'a>(&'a self, owners: &'a Arc<Owners>) -> impl Iterator<Item = (&'a super::Principal, Arc<Account>)> {
+        self.iter().map(move |principal| (&**principal, principal.resolve(owners)))
     }
 }
 
@@ -465,17 +465,17 @@ mod tests {
         let organisation = |ppm| OrganisationConfig { fee: Fee { markup_ppm: ppm, own_key_ppm: 0 }, ..OrganisationConfig::new("acme") };
         let member = KeyConfig { organisation: Some("acme".to_owned()), ..key() };
         let keys = Keys::of_config(&[member], None, &crate::config::Defaults::default());
-        let caller = keys.iter().next().expect("one key");
+        let principal = keys.iter().next().expect("one key");
         let before = Arc::new(Owners::of(&[organisation(1)], &[]));
         let after = Arc::new(Owners::of(&[organisation(2)], &[]));
-        let first = caller.resolve(&before);
-        assert!(Arc::ptr_eq(&first, &caller.resolve(&before)) && Arc::ptr_eq(&first, &caller.account()));
-        assert_eq!(caller.resolve(&after).fee.markup_ppm, 2);
-        assert_eq!(caller.account().fee.markup_ppm, 2);
-        assert!(caller.charged(&after).is_ok());
+        let first = principal.resolve(&before);
+        assert!(Arc::ptr_eq(&first, &principal.resolve(&before)) && Arc::ptr_eq(&first, &principal.account()));
+        assert_eq!(principal.resolve(&after).fee.markup_ppm, 2);
+        assert_eq!(principal.account().fee.markup_ppm, 2);
+        assert!(principal.charged(&after).is_ok());
         // Without its owner, the key has nobody to charge; when the owner is back, it is as before.
-        assert_eq!(caller.resolve(&Arc::default()).organisation, None);
-        assert_eq!(caller.charged(&Arc::default()).err(), Some(crate::active_config::auth::AuthFailure::Ownerless));
-        assert!(caller.charged(&after).is_ok());
+        assert_eq!(principal.resolve(&Arc::default()).organisation, None);
+        assert_eq!(principal.charged(&Arc::default()).err(), Some(crate::active_config::auth::AuthFailure::Ownerless));
+        assert!(principal.charged(&after).is_ok());
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use super::{AuthFailure, Caller};
+use super::{AuthFailure, Principal};
 
 /// When the keys were last known to be current. An edge that is configured by a file is its own authority.
 #[derive(Debug)]
@@ -50,9 +50,9 @@ impl Freshness {
     }
 
     /// Whether a known key may still be served. If not, it is not refused for good, because it was valid.
-    pub(crate) fn covers(&self, caller: &Caller, now_micros: u64) -> Result<(), AuthFailure> {
+    pub(crate) fn covers(&self, principal: &Principal, now_micros: u64) -> Result<(), AuthFailure> {
         // A pause that a reconnection explains does not count.
-        let grace = caller.grace().unwrap_or(self.grace).max(DECIDABLE);
+        let grace = principal.grace().unwrap_or(self.grace).max(DECIDABLE);
         match self.age(now_micros) {
             Some(age) if age <= grace => Ok(()),
             _ => Err(AuthFailure::Undecided),
@@ -72,7 +72,7 @@ mod tests {
     use crate::active_config::auth::Keys;
     use crate::config::Defaults;
 
-    fn caller() -> std::sync::Arc<Caller> {
+    fn principal() -> std::sync::Arc<Principal> {
         let keys = Keys::of_config(&[], None, &Defaults { anonymous: true, ..Defaults::default() });
         keys.authenticate(&tidegate_http::Fields::default(), 0).unwrap()
     }
@@ -90,14 +90,14 @@ mod tests {
     #[test]
     fn a_known_key_is_served_within_its_grace_and_undecided_after() {
         let contact = Freshness::following(Duration::from_secs(3600));
-        let caller = caller();
-        assert_eq!(contact.covers(&caller, 0), Err(AuthFailure::Undecided));
+        let principal = principal();
+        assert_eq!(contact.covers(&principal, 0), Err(AuthFailure::Undecided));
         // After a restart the last contact lies before the process's start.
         contact.confirmed_at(-3_000_000_000);
-        assert_eq!(contact.covers(&caller, 600_000_000), Ok(()));
-        assert_eq!(contact.covers(&caller, 600_000_001), Err(AuthFailure::Undecided));
+        assert_eq!(contact.covers(&principal, 600_000_000), Ok(()));
+        assert_eq!(contact.covers(&principal, 600_000_001), Err(AuthFailure::Undecided));
         contact.confirmed_at(-4_000_000_000);
-        assert_eq!(contact.covers(&caller, 600_000_000), Ok(()), "news that are older than others change nothing");
-        assert_eq!(Freshness::own_authority().covers(&caller, u64::MAX), Ok(()));
+        assert_eq!(contact.covers(&principal, 600_000_000), Ok(()), "news that are older than others change nothing");
+        assert_eq!(Freshness::own_authority().covers(&principal, u64::MAX), Ok(()));
     }
 }

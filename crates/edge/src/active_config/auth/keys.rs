@@ -10,7 +10,7 @@ use hashbrown::HashTable;
 use secrecy::SecretString;
 use tidegate_http::Fields;
 
-use super::{AuthFailure, Caller, Digester, People, Person, key_of};
+use super::{AuthFailure, Digester, People, Person, Principal, key_of};
 use crate::active_config::hash;
 use crate::config::{Defaults, KeyConfig};
 
@@ -22,12 +22,12 @@ pub(crate) struct Keys {
     by_first: Shards,
     by_second: Shards,
     by_id: Shards,
-    anonymous: Option<Arc<Caller>>,
+    anonymous: Option<Arc<Principal>>,
     /// They change together with their keys.
     people: People,
 }
 
-type Shards = Box<[Arc<HashTable<Arc<Caller>>>]>;
+type Shards = Box<[Arc<HashTable<Arc<Principal>>>]>;
 
 impl Keys {
     /// No keys.
@@ -52,42 +52,42 @@ impl Keys {
     pub(crate) fn of_config(keys: &[KeyConfig], pepper: Option<&SecretString>, defaults: &Defaults) -> Self {
         let mut table = Self::empty(pepper);
         table.set_anonymous(defaults);
-        let mut previous: Option<Arc<Caller>> = None;
+        let mut previous: Option<Arc<Principal>> = None;
         for key in keys {
-            let caller = Arc::new(Caller::of_config(key, previous.as_deref()));
-            table.put(&caller);
-            previous = Some(caller);
+            let principal = Arc::new(Principal::of_config(key, previous.as_deref()));
+            table.put(&principal);
+            previous = Some(principal);
         }
         table
     }
 
     /// Sets whether callers without a key are served, as the defaults say.
     pub(crate) fn set_anonymous(&mut self, defaults: &Defaults) {
-        self.anonymous = defaults.anonymous.then(|| Arc::new(Caller::anonymous()));
+        self.anonymous = defaults.anonymous.then(|| Arc::new(Principal::anonymous()));
     }
 
     /// Adds or replaces a key. False when a secret of this key belongs to another one; the earlier version of this key is then gone too.
-    pub(crate) fn put(&mut self, caller: &Arc<Caller>) -> bool {
-        self.remove(&caller.public_id);
-        if caller.secrets().any(|secret| self.by_digest(&secret.digest).is_some()) {
+    pub(crate) fn put(&mut self, principal: &Arc<Principal>) -> bool {
+        self.remove(&principal.public_id);
+        if principal.secrets().any(|secret| self.by_digest(&secret.digest).is_some()) {
             return false;
         }
-        insert(&mut self.by_first, caller, first_hash);
-        if caller.second.is_some() {
-            insert(&mut self.by_second, caller, second_hash);
+        insert(&mut self.by_first, principal, first_hash);
+        if principal.second.is_some() {
+            insert(&mut self.by_second, principal, second_hash);
         }
-        insert(&mut self.by_id, caller, id_hash);
+        insert(&mut self.by_id, principal, id_hash);
         true
     }
 
     /// Takes a key out, if it is there.
     pub(crate) fn remove(&mut self, id: &str) {
-        let Some(caller) = self.by_id(id).cloned() else { return };
-        take(&mut self.by_first, &caller, first_hash);
-        if caller.second.is_some() {
-            take(&mut self.by_second, &caller, second_hash);
+        let Some(principal) = self.by_id(id).cloned() else { return };
+        take(&mut self.by_first, &principal, first_hash);
+        if principal.second.is_some() {
+            take(&mut self.by_second, &principal, second_hash);
         }
-        take(&mut self.by_id, &caller, id_hash);
+        take(&mut self.by_id, &principal, id_hash);
     }
 
     /// Adds or replaces a person, also in their keys.
@@ -108,31 +108,31 @@ impl Keys {
         &self.people
     }
 
-    fn by_digest(&self, digest: &[u8; 32]) -> Option<&Arc<Caller>> {
+    fn by_digest(&self, digest: &[u8; 32]) -> Option<&Arc<Principal>> {
         let hash = hash_of(digest);
         let shard = shard_of(hash);
-        let first = self.by_first[shard].find(hash, |caller| caller.first.is(digest));
-        first.or_else(|| self.by_second[shard].find(hash, |caller| caller.second.as_ref().is_some_and(|second| second.is(digest))))
+        let first = self.by_first[shard].find(hash, |principal| principal.first.is(digest));
+        first.or_else(|| self.by_second[shard].find(hash, |principal| principal.second.as_ref().is_some_and(|second| second.is(digest))))
     }
 
     /// The key of this id.
-    pub(crate) fn by_id(&self, id: &str) -> Option<&Arc<Caller>> {
+    pub(crate) fn by_id(&self, id: &str) -> Option<&Arc<Principal>> {
         let hash = hash_of_id(id);
-        self.by_id[shard_of(hash)].find(hash, |caller| *caller.public_id == *id)
+        self.by_id[shard_of(hash)].find(hash, |principal| *principal.public_id == *id)
     }
 
     /// The key of this id if it may be used now, for work that it has begun earlier. The empty id is that of anonymous callers.
-    pub(crate) fn usable(&self, id: &str, unix_now: u64) -> Result<Arc<Caller>, AuthFailure> {
+    pub(crate) fn usable(&self, id: &str, unix_now: u64) -> Result<Arc<Principal>, AuthFailure> {
         match if id.is_empty() { self.anonymous.as_ref() } else { self.by_id(id) } {
             None => Err(AuthFailure::Unknown),
-            Some(caller) if caller.disabled => Err(AuthFailure::Disabled),
-            Some(caller) if caller.expires_at != 0 && caller.expires_at <= unix_now => Err(AuthFailure::Expired),
-            Some(caller) => Ok(Arc::clone(caller)),
+            Some(principal) if principal.disabled => Err(AuthFailure::Disabled),
+            Some(principal) if principal.expires_at != 0 && principal.expires_at <= unix_now => Err(AuthFailure::Expired),
+            Some(principal) => Ok(Arc::clone(principal)),
         }
     }
 
     /// Every key, in no order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Caller>> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Principal>> {
         self.by_id.iter().flat_map(|shard| shard.iter())
     }
 
@@ -141,7 +141,7 @@ impl Keys {
         self.by_id.iter().map(|shard| shard.len()).sum()
     }
 
-    /// See [`Caller::has_secret`]. `None` unless the request has an API key.
+    /// See [`Principal::has_secret`]. `None` unless the request has an API key.
     pub(crate) fn fingerprint(&self, fields: &Fields) -> Option<u64> {
         let key = key_of(fields)?;
         let mut digests = [Some(self.digester.digest(key)), imported_digest(key)].into_iter().flatten();
@@ -149,7 +149,7 @@ impl Keys {
     }
 
     /// Finds the caller of a request. The key may stand in `Authorization: Bearer`, `x-api-key`, `x-goog-api-key` or `api-key`, as SDKs differ.
-    pub(crate) fn authenticate(&self, fields: &Fields, unix_now: u64) -> Result<Arc<Caller>, AuthFailure> {
+    pub(crate) fn authenticate(&self, fields: &Fields, unix_now: u64) -> Result<Arc<Principal>, AuthFailure> {
         let Some(key) = key_of(fields) else {
             return self.anonymous.clone().ok_or(AuthFailure::Missing);
         };
@@ -158,15 +158,15 @@ impl Keys {
             digest = imported_digest(key)?;
             self.by_digest(&digest)
         });
-        let Some(caller) = found else { return Err(AuthFailure::Unknown) };
-        if caller.disabled {
+        let Some(principal) = found else { return Err(AuthFailure::Unknown) };
+        if principal.disabled {
             return Err(AuthFailure::Disabled);
         }
         let ended = |at: u64| at != 0 && at <= unix_now;
-        if ended(caller.expires_at) || caller.secret(&digest).is_none_or(|secret| ended(secret.expires_at)) {
+        if ended(principal.expires_at) || principal.secret(&digest).is_none_or(|secret| ended(secret.expires_at)) {
             return Err(AuthFailure::Expired);
         }
-        Ok(Arc::clone(caller))
+        Ok(Arc::clone(principal))
     }
 }
 
@@ -176,28 +176,28 @@ fn imported_digest(key: &[u8]) -> Option<[u8; 32]> {
     key.starts_with(b"sk-").then(|| aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, key).as_ref().try_into().ok())?
 }
 
-fn insert(shards: &mut Shards, caller: &Arc<Caller>, hash: fn(&Caller) -> u64) {
-    let at = hash(caller);
-    Arc::make_mut(&mut shards[shard_of(at)]).insert_unique(at, Arc::clone(caller), |other| hash(other));
+fn insert(shards: &mut Shards, principal: &Arc<Principal>, hash: fn(&Principal) -> u64) {
+    let at = hash(principal);
+    Arc::make_mut(&mut shards[shard_of(at)]).insert_unique(at, Arc::clone(principal), |other| hash(other));
 }
 
-fn take(shards: &mut Shards, caller: &Arc<Caller>, hash: fn(&Caller) -> u64) {
-    let at = hash(caller);
-    if let Ok(entry) = Arc::make_mut(&mut shards[shard_of(at)]).find_entry(at, |other| Arc::ptr_eq(other, caller)) {
+fn take(shards: &mut Shards, principal: &Arc<Principal>, hash: fn(&Principal) -> u64) {
+    let at = hash(principal);
+    if let Ok(entry) = Arc::make_mut(&mut shards[shard_of(at)]).find_entry(at, |other| Arc::ptr_eq(other, principal)) {
         entry.remove();
     }
 }
 
-fn first_hash(caller: &Caller) -> u64 {
-    hash_of(&caller.first.digest)
+fn first_hash(principal: &Principal) -> u64 {
+    hash_of(&principal.first.digest)
 }
 
-fn second_hash(caller: &Caller) -> u64 {
-    caller.second.as_ref().map_or(0, |second| hash_of(&second.digest))
+fn second_hash(principal: &Principal) -> u64 {
+    principal.second.as_ref().map_or(0, |second| hash_of(&second.digest))
 }
 
-fn id_hash(caller: &Caller) -> u64 {
-    hash_of_id(&caller.public_id)
+fn id_hash(principal: &Principal) -> u64 {
+    hash_of_id(&principal.public_id)
 }
 
 /// A digest of 256 random bits is its own hash.

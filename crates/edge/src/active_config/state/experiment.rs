@@ -7,7 +7,7 @@ use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_routing::{EndpointIndex, ModelIndex};
 
 use super::RoutingState;
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 
 pub(crate) struct ActiveExperiment {
     pub(crate) config: Experiment,
@@ -25,9 +25,9 @@ impl ActiveExperiment {
     }
 
     /// Who pays for shadow traffic, up to `limit` micro-dollars.
-    pub(crate) fn payer(&self, limit: u64) -> Arc<Caller> {
+    pub(crate) fn payer(&self, limit: u64) -> Arc<Principal> {
         let limit = Limit::new(Scope::Key, Dimension::Spend(Window::Total), limit);
-        Arc::new(Caller::of_gateway(&tidegate_ledger::shadow_key(&self.config.name), limit))
+        Arc::new(Principal::of_gateway(&tidegate_ledger::shadow_key(&self.config.name), limit))
     }
 
     /// The endpoints of `model` that the experiment tries, if it names a provider.

@@ -14,7 +14,7 @@ use tidegate_ledger::{Filter, Money, Row};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 
 use super::{Reading, json_response};
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::authentication::authenticate;
@@ -32,36 +32,36 @@ pub(super) enum Account {
 
 /// Handles one of these queries.
 pub(super) async fn respond(account: Account, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    let caller = authenticate(reading.shared, reading.connection, reading.fields, reading.now())?;
-    caller.resolve(&reading.state.owners);
+    let principal = authenticate(reading.shared, reading.connection, reading.fields, reading.now())?;
+    principal.resolve(&reading.state.owners);
     match account {
-        Account::Key => key::current(reading, &caller).await,
-        Account::Credits => credits(reading, &caller).await,
-        Account::Activity => activity::daily(reading, &caller).await,
-        Account::Generation => generation::lookup(reading, &caller).await,
+        Account::Key => key::current(reading, &principal).await,
+        Account::Credits => credits(reading, &principal).await,
+        Account::Activity => activity::daily(reading, &principal).await,
+        Account::Generation => generation::lookup(reading, &principal).await,
     }
 }
 
 /// What the organisation has purchased and used; a key without one has purchased nothing.
-async fn credits(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result<Reply, EdgeError> {
-    let filter = match &caller.account().organisation {
+async fn credits(reading: &Reading<'_>, principal: &Arc<Principal>) -> Result<Reply, EdgeError> {
+    let filter = match &principal.account().organisation {
         Some(organisation) => Filter { organisation: Some(organisation.to_string()), ..Filter::default() },
-        None => of_key(caller),
+        None => of_key(principal),
     };
-    let used = totals(reading.shared, caller, &[UsageQuestion::new(RollupPeriod::Total, &filter, &[])]).await?;
-    let purchased = Money::from_picodollars(i128::from(caller.account().credits.unwrap_or_default()) * 1_000_000);
+    let used = totals(reading.shared, principal, &[UsageQuestion::new(RollupPeriod::Total, &filter, &[])]).await?;
+    let purchased = Money::from_picodollars(i128::from(principal.account().credits.unwrap_or_default()) * 1_000_000);
     let charged = Row::sum(used.rows.iter().flatten()).charged;
     Ok(json_response(&json!({ "data": { "total_credits": purchased, "total_usage": charged, "tidegate": { "usage_scope": used.scope } } })))
 }
 
 /// What a caller has used, in the widest scope that can be read now.
-async fn totals(shared: &Shared, caller: &Caller, questions: &[UsageQuestion]) -> Result<Totals, EdgeError> {
+async fn totals(shared: &Shared, principal: &Principal, questions: &[UsageQuestion]) -> Result<Totals, EdgeError> {
     // Without a control node, asking would only cost the caller time.
     let mesh = shared.stored_totals().filter(|mesh| mesh.unsent().has_begun() && shared.problems.control_lost.get().is_none());
-    Ok(Box::pin(shared.totals.read(mesh, caller, questions)).await?)
+    Ok(Box::pin(shared.totals.read(mesh, principal, questions)).await?)
 }
 
 /// What belongs to this key.
-fn of_key(caller: &Caller) -> Filter {
-    Filter { key: Some(caller.counted_as().to_string()), ..Filter::default() }
+fn of_key(principal: &Principal) -> Filter {
+    Filter { key: Some(principal.counted_as().to_string()), ..Filter::default() }
 }

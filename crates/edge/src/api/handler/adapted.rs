@@ -67,10 +67,10 @@ async fn serve(
     let shared = &worker.shared;
     let started = Instant::now();
     let is_signed = request.head.fields.get("authorization").is_some_and(|value| value.starts_with(b"AWS4-"));
-    let Received { state, caller, account, head, body, .. } =
+    let Received { state, principal, account, head, body, .. } =
         receive(worker, Sender::Client(connection), arrived.api, request).await.map_err(|not_received| {
-            let (error, caller) = *not_received;
-            shared.rejected(&arrived, caller.as_deref(), None, &error);
+            let (error, principal) = *not_received;
+            shared.rejected(&arrived, principal.as_deref(), None, &error);
             match error {
                 EdgeError::Auth(AuthFailure::Missing) if is_signed => RequestError::of(ErrorType::Authentication, SIGNED).into(),
                 error => error,
@@ -85,7 +85,7 @@ async fn serve(
     })
     .await;
     let Adapted { api, body, path, action, mut extras, responder } =
-        adapted.map_err(EdgeError::from).inspect_err(|error| shared.rejected(&arrived, Some(&caller), None, error))?;
+        adapted.map_err(EdgeError::from).inspect_err(|error| shared.rejected(&arrived, Some(&principal), None, error))?;
     let tags = allowed_tags(&mut extras, &account);
     let flags = extras.beta_flags.join(",");
     let added =

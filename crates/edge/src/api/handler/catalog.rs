@@ -33,9 +33,9 @@ pub(super) fn count(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 }
 
 /// The models that the calling key can use: allowed to it, and with an endpoint that its policies leave.
-pub(super) fn of_caller(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    let caller = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
-    let account = caller.resolve(&reading.state.owners);
+pub(super) fn of_principal(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
+    let principal = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
+    let account = principal.resolve(&reading.state.owners);
     let mut found = admitted(reading)?;
     found.retain(|(index, _)| account.restrictions.can_reach(&reading.state.snapshot, *index));
     Ok(json_response(&list(reading, found)))

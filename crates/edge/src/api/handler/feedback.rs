@@ -10,7 +10,7 @@ use tidegate_routing::Timestamp;
 use tidegate_wire::{ErrorType, RequestError};
 
 use super::json_response;
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
@@ -36,13 +36,13 @@ struct Score {
 }
 
 pub(super) async fn respond(shared: &Arc<Shared>, connection: &ConnectionInfo, request: Request) -> Result<Reply, EdgeError> {
-    let caller = authenticate_for_models(shared, connection, &request.head.fields, Timestamp(shared.clock.micros()))?;
+    let principal = authenticate_for_models(shared, connection, &request.head.fields, Timestamp(shared.clock.micros()))?;
     let state = shared.state.load_full();
-    let account = caller.charged(&state.owners).map_err(EdgeError::Auth)?;
+    let account = principal.charged(&state.owners).map_err(EdgeError::Auth)?;
     let Body { generation_id: id, category, comment, score } =
         parse(&read_small_body(request.body, &request.head.fields, MAX_BODY, shared).await?)?;
-    let split = enrollment::stamped(&id, &state, &caller);
-    if split.is_none() && !is_owner(shared, &caller, &id).await? {
+    let split = enrollment::stamped(&id, &state, &principal);
+    if split.is_none() && !is_owner(shared, &principal, &id).await? {
         return Err(EdgeError::UnknownGeneration { id: id.chars().take(64).collect() });
     }
     let score = score.map(|score| (score.name, score.value));
@@ -76,7 +76,7 @@ pub(super) async fn respond(shared: &Arc<Shared>, connection: &ConnectionInfo, r
         let score = score.as_ref().map(|(name, value)| json!({ "name": name, "value": value }));
         let feedback = json!({ "generation_id": id, "experiment": split, "category": category, "score": score, "comment": comment });
         line.extend_from_slice(
-            json!({ "ts_ms": shared.clock.unix_millis(), "key": &*caller.name, "feedback": feedback }).to_string().as_bytes(),
+            json!({ "ts_ms": shared.clock.unix_millis(), "key": &*principal.name, "feedback": feedback }).to_string().as_bytes(),
         );
     });
     Ok(json_response(&json!({ "data": { "success": true, "tidegate": { "experiment": split, "comment_stored": comment.is_some() } } })))
@@ -103,17 +103,18 @@ fn parse(json: &[u8]) -> Result<Body, RequestError> {
 }
 
 /// Looks on this edge, then in its region, and then asks all edges.
-async fn is_owner(shared: &Shared, caller: &Caller, id: &str) -> Result<bool, EdgeError> {
+async fn is_owner(shared: &Shared, principal: &Principal, id: &str) -> Result<bool, EdgeError> {
     if enrollment::parse(id).is_none() {
         return Ok(false);
     }
     let here = shared.generations.get(id, Timestamp(shared.clock.micros())).and_then(|found| found.record());
     let record = if here.is_some() { here } else { shared.totals.generation(id).await.ok().flatten() };
     if let Some(record) = record {
-        return Ok(record.key == *caller.counted_as());
+        return Ok(record.key == *principal.counted_as());
     }
     let owner = shared.management.find_owner(id).await;
-    Ok(*owner.ok_or_else(|| unavailable("The generation cannot be looked up at the moment. Try again shortly."))? == **caller.counted_as())
+    Ok(*owner.ok_or_else(|| unavailable("The generation cannot be looked up at the moment. Try again shortly."))?
+        == **principal.counted_as())
 }
 
 fn unavailable(message: &str) -> EdgeError {

@@ -36,9 +36,9 @@ pub(super) async fn respond(
     request: Request,
 ) -> Result<Reply, EdgeError> {
     let Request { head, body } = request;
-    let caller = authenticate(shared, connection, &head.fields, Timestamp(shared.clock.micros()))?;
+    let principal = authenticate(shared, connection, &head.fields, Timestamp(shared.clock.micros()))?;
     shared.management.follows().map_err(EdgeError::Management)?;
-    if !caller.management {
+    if !principal.management {
         return Err(EdgeError::Auth(AuthFailure::Inference));
     }
     let query = Query(head.query());
@@ -47,7 +47,7 @@ pub(super) async fn respond(
         ManageOperation::List | ManageOperation::Get | ManageOperation::Delete | ManageOperation::Unspecified => String::new(),
     };
     let asked = ManageRequest {
-        public_id: caller.public_id.to_string(),
+        public_id: principal.public_id.to_string(),
         key: String::from_utf8_lossy(key_of(&head.fields).unwrap_or_default()).into_owned(),
         operation: operation.into(),
         handle,
@@ -92,9 +92,9 @@ async fn complete(key: &mut Map<String, Value>, shared: &Shared) -> Result<(), E
     let used = match known {
         // This edge does not know the key yet, so it knows of no use either.
         None => Used::default(),
-        Some(caller) => {
-            caller.resolve(&shared.state.load().owners);
-            Used::read(shared, &caller, shared.clock.unix_millis()).await?
+        Some(principal) => {
+            principal.resolve(&shared.state.load().owners);
+            Used::read(shared, &principal, shared.clock.unix_millis()).await?
         }
     };
     let spent = match key.get("limit_reset").and_then(Value::as_str) {

@@ -29,14 +29,14 @@ pub(super) enum Stored {
 }
 
 pub(super) async fn respond(asked: Stored, shared: &Arc<Shared>, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    let caller = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
-    let account = caller.charged(&reading.state.owners).map_err(EdgeError::Auth)?;
+    let principal = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
+    let account = principal.charged(&reading.state.owners).map_err(EdgeError::Auth)?;
     if !account.rules.as_ref().is_some_and(|rules| rules.store_responses) {
         let message = "This gateway keeps no responses for this API key. Send the whole conversation with each request, or ask the operator \
                        to set `rules.store_responses`.";
         return Err(RequestError::invalid("response_id", message).into());
     }
-    let conversations = Conversations::of(reading.shared, &caller, &account);
+    let conversations = Conversations::of(reading.shared, &principal, &account);
     let id = reading.segments.first().copied().unwrap_or_default();
     let log = conversations.event_log(id);
     let gone = || missing("response_id", "response", id, 404);

@@ -32,8 +32,8 @@ use crate::worker::Worker;
 pub(super) fn open(worker: &Arc<Worker>, connection: &ConnectionInfo, request: Request) -> Result<Reply, EdgeError> {
     let handshake = Handshake::of(&request)?;
     let credential = Credential::sent(key_of(&request.head.fields), connection);
-    let caller = credential.admit(worker, &request.head)?;
-    let workspace = caller.membership.workspace.as_deref();
+    let principal = credential.admit(worker, &request.head)?;
+    let workspace = principal.membership.workspace.as_deref();
     let body_bytes = worker.shared.config.limits.body_bytes;
     let room = worker.shared.room(workspace, Urgency::Foreground);
     // An idle connection keeps them for up to an hour, so they must not use up the share that the workspace works with.
@@ -131,8 +131,10 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
     let lane = create.lane.clone();
     let shared = &worker.shared;
     let only = |event: String| stream::iter([Output { lane: lane.clone(), event: event.into(), end: Some(None) }]).boxed();
-    let stores =
-        client.credential.caller(shared).is_ok_and(|caller| caller.account().rules.as_ref().is_some_and(|rules| rules.store_responses));
+    let stores = client
+        .credential
+        .principal(shared)
+        .is_ok_and(|principal| principal.account().rules.as_ref().is_some_and(|rules| rules.store_responses));
     if create.previous.is_some() && earlier.is_none() && !stores {
         return only(not_found_event());
     }

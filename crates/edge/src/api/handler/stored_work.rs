@@ -16,7 +16,7 @@ use tidegate_routing::Timestamp;
 use tidegate_wire::{ErrorType, RequestError};
 
 use super::{Query, json_response};
-use crate::active_config::auth::{Account, Caller};
+use crate::active_config::auth::{Account, Principal};
 use crate::batches::Format;
 use crate::error::EdgeError;
 use crate::files::{self as store, Content, Files, Owner, PART_BYTES, Space, StoreError, if_readable};
@@ -50,7 +50,7 @@ struct Asked<'a> {
     files: &'a Arc<Files>,
     connection: &'a ConnectionInfo,
     head: &'a Head,
-    caller: Arc<Caller>,
+    principal: Arc<Principal>,
     account: Arc<Account>,
     owner: Owner,
     /// Unix seconds.
@@ -66,17 +66,17 @@ pub(super) async fn respond(
     request: Request,
 ) -> Result<Reply, EdgeError> {
     let Request { head, body } = request;
-    let caller = authenticate_for_models(shared, connection, &head.fields, Timestamp(shared.clock.micros()))?;
-    let account = caller.charged(&shared.state.load().owners).map_err(EdgeError::Auth)?;
+    let principal = authenticate_for_models(shared, connection, &head.fields, Timestamp(shared.clock.micros()))?;
+    let account = principal.charged(&shared.state.load().owners).map_err(EdgeError::Auth)?;
     let off = "This gateway keeps no files and takes no batches. Send the requests one by one, or ask the operator to set `files`.";
     let files = shared.files.as_ref().ok_or_else(|| RequestError::of(ErrorType::InvalidRequest, off))?;
-    if caller.is_person() && !caller.is_personal_key {
+    if principal.is_person() && !principal.is_personal_key {
         let message = "A batch outlasts a token. Use an API key for files and batches, such as a personal one.";
         return Err(RequestError::of(ErrorType::PermissionDenied, message).into());
     }
     let _place = InFlight::take(&shared.in_flight, shared.config.limits.requests_in_flight, &shared.memory)?;
-    let owner = Owner::of(&shared.storage, account.organisation.as_deref(), account.workspace.as_deref(), caller.counted_as());
-    let asked = Asked { shared, files, connection, head: &head, caller, account, owner, now: shared.clock.unix_seconds() };
+    let owner = Owner::of(&shared.storage, account.organisation.as_deref(), account.workspace.as_deref(), principal.counted_as());
+    let asked = Asked { shared, files, connection, head: &head, principal, account, owner, now: shared.clock.unix_seconds() };
     let json = match operation {
         Operation::Upload => Box::pin(files::upload(&asked, body)).await?,
         Operation::ListFiles => files::list(&asked).await?,

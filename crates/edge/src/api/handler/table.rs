@@ -144,7 +144,7 @@ pub(super) static ROUTES: &[Route] = &[
     Route::new(Method::GET, "/messages/batches/{batch_id}/results", Action::Work(Work::Results), &batches::RESULTS),
     Route::new(Method::GET, "/models", Action::Read(models::list), &of_catalog::MODELS).also(GOOGLE, &gemini::GOOGLES_MODELS),
     Route::new(Method::GET, "/models/count", Action::Read(catalog::count), &of_catalog::COUNT_MODELS),
-    Route::new(Method::GET, "/models/user", Action::Read(catalog::of_caller), &of_catalog::CALLERS_MODELS),
+    Route::new(Method::GET, "/models/user", Action::Read(catalog::of_principal), &of_catalog::CLIENTS_MODELS),
     Route::new(Method::GET, "/models/{model}", Action::Read(models::one), &of_catalog::MODEL).also(GOOGLE, &gemini::GOOGLES_MODEL),
     Route::new(Method::GET, "/models/{author}/{slug}", Action::Read(models::one), &of_catalog::MODEL_OF_AUTHOR)
         .also(GOOGLE, &gemini::GOOGLES_MODEL_OF_AUTHOR),

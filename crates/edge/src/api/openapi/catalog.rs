@@ -32,7 +32,7 @@ pub(crate) const COUNT_MODELS: Operation = Operation {
     ..Operation::DEFAULT
 };
 
-pub(crate) const CALLERS_MODELS: Operation = Operation {
+pub(crate) const CLIENTS_MODELS: Operation = Operation {
     id: "listCallersModels",
     summary: "List the models of the calling key",
     description: "Models that the key may use and that have an endpoint which its policies admit.",

@@ -68,11 +68,11 @@ pub(super) async fn shares(State(edge): State<EdgeSource>, query: Result<Query<S
 fn shown(shared: &Shared, key: &str) -> Option<KeyShares> {
     let keys = shared.keys.load_full();
     let state = shared.state.load_full();
-    let caller = match keys.by_id(key) {
-        Some(caller) => caller,
-        None => keys.iter().find(|caller| *caller.name == *key)?,
+    let principal = match keys.by_id(key) {
+        Some(principal) => principal,
+        None => keys.iter().find(|principal| *principal.name == *key)?,
     };
-    let account = caller.resolve(&state.owners);
+    let account = principal.resolve(&state.owners);
     let shares = state.owners.shares();
     let regions = u32::try_from(state.owners.regions().len()).unwrap_or(u32::MAX);
     let gate = shared.quotas.gate();

@@ -231,7 +231,7 @@ impl Run<'_> {
             // A budget may have no room for both.
             shared.quotas.gate().all_settled(RELEASE_TIMEOUT).await;
         }
-        let caller = line::payer(shared, self.batch);
+        let principal = line::payer(shared, self.batch);
         let of_terms = job.destination.terms.as_ref().map(|terms| (terms.model.as_str(), terms.provider.as_str()));
         let target = state.endpoint_by_id(job.destination.endpoint).map(|endpoint| state.target(endpoint));
         let Some((slug, provider)) = of_terms.or(target.map(|target| (&*target.model, target.provider.info.slug.as_str()))) else {
@@ -240,7 +240,7 @@ impl Run<'_> {
         let place = (ForModel { slug, is_free: false }, provider);
         let id = ulid::Ulid::from_parts(shared.clock.unix_millis(), fastrand::u128(..));
         let lifetime = Duration::from_secs((self.batch.expires_at + LATE_RESULTS).saturating_sub(shared.clock.unix_seconds()));
-        match shared.quotas.reserve_spend(&caller, &caller.resolve(&state.owners), place, id, lifetime, job.highest_cost).await {
+        match shared.quotas.reserve_spend(&principal, &principal.resolve(&state.owners), place, id, lifetime, job.highest_cost).await {
             Ok(held) => (job.reservation, job.held) = (held.to_remember(), Some(held)),
             Err(rejected) if let Some(Setback::OverBudget(bucket, wanted)) = Setback::of_budget(&rejected) => {
                 return Ok(Err((bucket, wanted)));

@@ -182,7 +182,7 @@ impl Replica {
     /// Whether a key of this id could be used now.
     #[must_use]
     pub fn serves(&self, public_id: &str) -> bool {
-        self.keys.table.by_id(public_id).is_some_and(|caller| !caller.disabled)
+        self.keys.table.by_id(public_id).is_some_and(|principal| !principal.disabled)
     }
 
     /// A connection ended: forgets the parts of a message that is not complete.
@@ -199,7 +199,7 @@ impl Replica {
     /// What was kept over a restart.
     pub(crate) fn restore(&mut self, kept: Restored) {
         let Restored { position, floor, mesh, keys, newest_revocation } = kept;
-        let (people, mesh): (Vec<_>, Vec<_>) = mesh.into_iter().partition(|resource| is_caller(resource.id.as_ref()));
+        let (people, mesh): (Vec<_>, Vec<_>) = mesh.into_iter().partition(|resource| is_client(resource.id.as_ref()));
         for resource in mesh {
             self.mesh.upsert(resource);
         }
@@ -239,7 +239,7 @@ impl Replica {
             }
             (Some(snapshot::Part::Chunk(chunk)), Partial::Snapshot { mesh, keys, .. }) => {
                 for resource in chunk.resources {
-                    if is_caller(resource.id.as_ref()) {
+                    if is_client(resource.id.as_ref()) {
                         keys.put(resource, &mut self.policies, &self.revoked, &mut taken.unusable);
                     } else {
                         mesh.upsert(resource);
@@ -304,7 +304,7 @@ impl Replica {
         let mut keys = self.keys.clone();
         let mut mesh = None;
         for id in removes {
-            if is_caller(Some(&id)) {
+            if is_client(Some(&id)) {
                 keys.remove(&id);
                 taken.keys = true;
             } else {
@@ -312,7 +312,7 @@ impl Replica {
             }
         }
         for resource in upserts {
-            if is_caller(resource.id.as_ref()) {
+            if is_client(resource.id.as_ref()) {
                 keys.put(resource, &mut self.policies, &self.revoked, &mut taken.unusable);
                 taken.keys = true;
             } else {
@@ -354,16 +354,16 @@ impl Replica {
             if ahead {
                 self.revoked.insert(id.clone(), revoke.index);
             }
-            let stands = self.keys.table.by_id(id).filter(|caller| caller.revision < revoke.index && !caller.disabled);
-            if let Some(rejected) = stands.map(|caller| Arc::new(caller.rejected())) {
+            let stands = self.keys.table.by_id(id).filter(|principal| principal.revision < revoke.index && !principal.disabled);
+            if let Some(rejected) = stands.map(|principal| Arc::new(principal.rejected())) {
                 self.keys.table.put(&rejected);
                 taken.keys = true;
             }
             if let Partial::Snapshot { index, keys, .. } = &mut self.partial
                 && *index < revoke.index
-                && let Some(caller) = keys.table.by_id(id).cloned()
+                && let Some(principal) = keys.table.by_id(id).cloned()
             {
-                keys.table.put(&Arc::new(caller.rejected()));
+                keys.table.put(&Arc::new(principal.rejected()));
             }
         }
         for name in revoke.people.iter().filter(|_| ahead) {
@@ -410,8 +410,8 @@ pub(crate) struct Restored {
     pub(crate) newest_revocation: u64,
 }
 
-fn is_caller(id: Option<&ResourceId>) -> bool {
-    id.is_some_and(|id| id.kind.parse().is_ok_and(Kind::is_caller))
+fn is_client(id: Option<&ResourceId>) -> bool {
+    id.is_some_and(|id| id.kind.parse().is_ok_and(Kind::is_client))
 }
 
 #[cfg(test)]

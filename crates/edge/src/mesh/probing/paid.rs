@@ -16,7 +16,7 @@ use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, FailureClass, Inte
 use tidegate_wire::{Api, ClientApi, Media, ReadLimits, Task};
 use tokio::task::JoinSet;
 
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::active_config::state::RoutingState;
 use crate::config::QuotaConfig;
 use crate::context::{Live, RequestContext, Retention};
@@ -79,7 +79,7 @@ impl Paid {
     }
 
     /// Who pays, if anything may be spent.
-    pub(super) fn payer(&mut self, shared: &Shared, state: &RoutingState) -> Option<Arc<Caller>> {
+    pub(super) fn payer(&mut self, shared: &Shared, state: &RoutingState) -> Option<Arc<Principal>> {
         let quota = &shared.config.quota;
         let payer = payer(state.snapshot.settings(), quota)?;
         let edges = shared.quotas.gate().live_edges();
@@ -97,14 +97,14 @@ impl Paid {
     }
 
     /// Sends a request to an endpoint; false when that is not possible now.
-    pub(super) fn ask(&mut self, workers: &Workers, state: &Arc<RoutingState>, endpoint: EndpointIndex, payer: &Arc<Caller>) -> bool {
+    pub(super) fn ask(&mut self, workers: &Workers, state: &Arc<RoutingState>, endpoint: EndpointIndex, payer: &Arc<Principal>) -> bool {
         let Some((worker, runtime)) = workers.any().filter(|_| self.running.len() < MOST_AT_ONCE) else { return false };
         // An image is too expensive for a probe, audio needs a voice or a recording, and a tool has effects.
         let has_no_probe = matches!(
             state.model(state.endpoint(endpoint).model()).task,
             Task::Draw | Task::Speak | Task::Transcribe | Task::Tools | Task::Realtime
         );
-        if has_no_probe || state.may_use_callers_account(endpoint) {
+        if has_no_probe || state.may_use_principals_account(endpoint) {
             return false;
         }
         let worker = Arc::clone(worker);
@@ -132,12 +132,12 @@ impl Paid {
 }
 
 /// Who pays for the probes of an edge; `None` while nothing may be spent.
-pub(crate) fn payer(settings: &Settings, quota: &QuotaConfig) -> Option<Caller> {
+pub(crate) fn payer(settings: &Settings, quota: &QuotaConfig) -> Option<Principal> {
     let parts = if quota.is_shared() { 1 } else { quota.edges.max(1) };
     // Checked to be no more than a million dollars.
     let micro_dollars = (settings.probe_spend_per_day * 1e6).round() as u64 / u64::from(parts);
     (micro_dollars > 0)
-        .then(|| Caller::of_gateway(tidegate_ledger::PROBES_KEY, Limit::new(Scope::Key, Dimension::Spend(Window::Day), micro_dollars)))
+        .then(|| Principal::of_gateway(tidegate_ledger::PROBES_KEY, Limit::new(Scope::Key, Dimension::Spend(Window::Day), micro_dollars)))
 }
 
 /// Asks an endpoint for one word. Returns how the attempt ended, if there was one.
@@ -145,7 +145,7 @@ async fn request(
     worker: &Arc<Worker>,
     state: Arc<RoutingState>,
     endpoint: EndpointIndex,
-    payer: Arc<Caller>,
+    payer: Arc<Principal>,
 ) -> Result<Option<AttemptEnd>, EdgeError> {
     let shared = &worker.shared;
     let received = Timestamp(shared.clock.micros());
@@ -173,7 +173,7 @@ async fn request(
     let demand = Demand {
         round: 0,
         state: &state,
-        caller: &payer,
+        principal: &payer,
         account: &account,
         call: &call,
         models: &[model],
@@ -205,7 +205,7 @@ async fn request(
         retention: Retention::Anywhere,
         live: Live::default(),
         state,
-        caller: payer,
+        principal: payer,
         arrived,
         hints: Hints::default(),
     };

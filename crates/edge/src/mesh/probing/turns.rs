@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn without_callers_it_is_tried_every_half_minute_and_back_within_one() {
+    fn without_clients_it_is_tried_every_half_minute_and_back_within_one() {
         let credentials = vec![CredentialSpec { name: "main".into(), weight: 1 }];
         let spec = SnapshotSpec {
             providers: vec![ProviderSpec { slug: "a".into(), name: "a".into(), credentials }],
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_of_a_caller_goes_first() {
+    fn a_request_of_a_client_goes_first() {
         let mut turns = Turns::default();
         let endpoint = EndpointId(1);
         assert!(!turns.is_due(endpoint, true, second(10)));

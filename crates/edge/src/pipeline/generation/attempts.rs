@@ -61,7 +61,7 @@ impl Generation {
     /// How long the attempt in progress may take before it is hedged, if the caller wants that.
     pub(crate) fn hedge_after(&self, attempt: &AttemptPlan) -> Option<Duration> {
         // A provider bills an image or a recording in full, also when the request is cancelled.
-        if !self.context.caller.policy.own.hedge || matches!(self.context.arrived.api, Api::Media(_)) {
+        if !self.context.principal.policy.own.hedge || matches!(self.context.arrived.api, Api::Media(_)) {
             return None;
         }
         self.plan.as_ref()?.hedge_after(&self.context.state.snapshot, &self.context.state.health, attempt)
@@ -93,7 +93,7 @@ impl Generation {
         let place = (model.as_limited(), target.provider.info.slug.as_str());
         let quotas = &self.worker.shared.quotas;
         let number = current.plan.number;
-        let reserved = quotas.reserve_attempt(limits, &self.context.caller, place, number, &mut self.held_by_last).await;
+        let reserved = quotas.reserve_attempt(limits, &self.context.principal, place, number, &mut self.held_by_last).await;
         current.held = match reserved {
             Ok(held) => held,
             Err(rejected) => {

@@ -45,7 +45,7 @@ impl Generation {
         if !context.is_internal && !self.settled {
             let request = Failed {
                 id: &context.arrived.id,
-                caller: Some(&context.caller),
+                principal: Some(&context.principal),
                 model: &context.state.model(context.model).slug,
                 retention: context.retention,
                 is_impatient: context.hints.timeout(PATIENT) < PATIENT,
@@ -121,11 +121,11 @@ impl Generation {
             self.settle_passes(*passes, bill);
         }
         if bill.usage.completion_tokens > 0 {
-            self.worker.shared.quotas.record_output(self.context.caller.salt, self.context.model, bill.usage.completion_tokens);
+            self.worker.shared.quotas.record_output(self.context.principal.salt, self.context.model, bill.usage.completion_tokens);
         }
         let mut owed = self.settle_held(bill);
         let captured = self.admission.captured.take();
-        let account = self.context.caller.account();
+        let account = self.context.principal.account();
         let finished = Finished {
             context: &self.context,
             account: &account,
@@ -146,7 +146,7 @@ impl Generation {
             shared.detours.count(&finished, || shared.clock.unix_millis());
         }
         if account.rules.as_ref().is_some_and(|rules| rules.spend_alert.is_some()) {
-            shared.quotas.alerts.spenders.add(&self.context.caller, &account, bill.toll.charged, self.context.arrived.created_ms);
+            shared.quotas.alerts.spenders.add(&self.context.principal, &account, bill.toll.charged, self.context.arrived.created_ms);
         }
         shared.ledger.end(self.ticket, &finished.record(), &mut owed, |entry| shared.generations.keep(&finished, entry));
         // A remote store gets pending settlements once the record is written; those that the journal has no room for, it gets now, without a record.
@@ -165,7 +165,7 @@ impl Generation {
         let served = last.map(|note| Arc::clone(&self.context.state.target(note.plan.endpoint).model));
         let owed = [self.admission.held.settle(used, served.as_deref()), self.settle_attempt(used)];
         if owed.iter().any(Option::is_some) {
-            self.context.caller.ended_at.store(self.worker.shared.clock.unix_micros(), Ordering::Relaxed);
+            self.context.principal.ended_at.store(self.worker.shared.clock.unix_micros(), Ordering::Relaxed);
         }
         owed
     }
@@ -229,7 +229,7 @@ impl Generation {
             if bill.itemization.cost_mismatch {
                 self.worker.shared.metrics.cost_mismatch(&target.provider.info.slug, &target.model);
             }
-            if self.context.is_internal && *self.context.caller.name == *tidegate_ledger::PROBES_KEY {
+            if self.context.is_internal && *self.context.principal.name == *tidegate_ledger::PROBES_KEY {
                 self.worker.shared.metrics.probe_cost(&target.provider.info.slug, micros);
             }
         }

@@ -18,7 +18,7 @@ use tidegate_wire::{Api, Facts, InPath};
 use tokio::runtime::Handle;
 
 use super::{Admission, Generation};
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::context::{Arrived, Billed, Remainder, RequestContext};
 use crate::hints::Hints;
 use crate::pipeline::intake::InFlight;
@@ -58,7 +58,7 @@ impl Generation {
     async fn reserve_extra(&mut self, number: u8) -> Option<ReservationGuard> {
         let quotas = &self.worker.shared.quotas;
         let Some(limits) = self.admission.held.by_attempt() else { return Some(ReservationGuard::nothing(quotas)) };
-        quotas.reserve_extra(limits, &self.context.caller, number).await.ok()
+        quotas.reserve_extra(limits, &self.context.principal, number).await.ok()
     }
 
     /// Lets the client's budgets count an attempt that its deadline has cut short. False if no further attempt may follow it.
@@ -121,7 +121,7 @@ impl Generation {
             let stops = self.stops.get_or_insert_default();
             let extra = stops.extra.take();
             stops.is_unreserved = extra.is_none();
-            let mut loser = self.separate(note, Arc::clone(&self.context.caller), extra);
+            let mut loser = self.separate(note, Arc::clone(&self.context.principal), extra);
             loser.held_by_last = held.take();
             let error_type = if self.current.is_some() { "hedge" } else { "timeout" };
             self.keep_separate(loser, End { error_type, ..End::CANCELLED }, known);
@@ -164,7 +164,7 @@ impl Generation {
 
     fn write_off_attempt(&mut self, note: &AttemptNote, reason: &'static str, known: Billed) {
         let key = abandoned_key(reason);
-        let operator = Arc::new(Caller::former(&key, &key, None));
+        let operator = Arc::new(Principal::former(&key, &key, None));
         if !self.context.state.target(note.plan.endpoint).is_free() || self.context.route_price.is_some() {
             self.stops.get_or_insert_default().has_cost = true;
             let generation = self.separate(note, operator, None);
@@ -173,7 +173,7 @@ impl Generation {
     }
 
     /// Opens a generation for one attempt of this one. Its session is this one's ID.
-    fn separate(&self, note: &AttemptNote, payer: Arc<Caller>, held: Option<ReservationGuard>) -> Box<Self> {
+    fn separate(&self, note: &AttemptNote, payer: Arc<Principal>, held: Option<ReservationGuard>) -> Box<Self> {
         let shared = &self.worker.shared;
         let own = &self.context;
         let arrived = Arrived {
@@ -183,7 +183,7 @@ impl Generation {
             bedrock: None,
             ..own.arrived
         };
-        let is_clients = Arc::ptr_eq(&payer, &own.caller);
+        let is_clients = Arc::ptr_eq(&payer, &own.principal);
         let context = RequestContext {
             paid: own.paid.clone(),
             hints: Hints {

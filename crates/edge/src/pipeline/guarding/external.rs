@@ -36,7 +36,7 @@ pub(super) async fn ask(
     let mut inquiry = Inquiry::of_service(&worker.pool, service, worker.shared.clock.unix_seconds())?;
     inquiry.timeout = check.timeout * 2;
     let edits = if service.config.kind == ServiceKind::Presidio {
-        let key = worker.shared.storage.derive(&[b"presidio", config.name.as_bytes(), guard.caller.counted_as().as_bytes()]);
+        let key = worker.shared.storage.derive(&[b"presidio", config.name.as_bytes(), guard.principal.counted_as().as_bytes()]);
         let found = analyze_all(&inquiry, service, check, &key, &passages).await?;
         let edit = |(number, text)| Some((number, guard.redactor.edit_spans(&config.name, config.action, text, found.get(text)?)?));
         passages.iter().enumerate().filter_map(edit).collect()
@@ -68,7 +68,7 @@ async fn generic(
         texts: Option<&'a RawValue>,
     }
 
-    let account = guard.caller.account();
+    let account = guard.principal.account();
     let origin = &inquiry.provider.origin;
     let body = json!({
         "input_type": direction.as_str(),
@@ -76,7 +76,7 @@ async fn generic(
         "litellm_call_id": &*guard.id,
         "litellm_trace_id": &*guard.id,
         "request_data": {
-            "user_api_key_alias": &*guard.caller.name,
+            "user_api_key_alias": &*guard.principal.name,
             "user_api_key_team_id": account.workspace.as_deref(),
             "user_api_key_org_id": account.organisation.as_deref(),
         },

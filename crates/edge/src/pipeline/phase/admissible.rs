@@ -30,10 +30,10 @@ impl Admissible for ModelRequest<'_> {
 
     #[inline]
     fn subject(&self) -> Subject<'_> {
-        let Self { worker, state, caller, account, arrived, call, models, .. } = self;
+        let Self { worker, state, principal, account, arrived, call, models, .. } = self;
         // Only a token count can be without a model.
         let model = models.first().map(|model| &state.model(*model).slug);
-        Subject { worker, state, caller, account, id: &arrived.id, model, user: call.user(), is_handshake: false }
+        Subject { worker, state, principal, account, id: &arrived.id, model, user: call.user(), is_handshake: false }
     }
 
     fn charge_to(&mut self, account: Arc<Account>) {

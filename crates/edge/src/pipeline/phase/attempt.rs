@@ -51,7 +51,7 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptIn
                 let shared = &generation.worker.shared;
                 let context = &generation.context;
                 let target = context.state.target(tried.endpoint);
-                shared.learned_quirks.learn_from(target, &ask.call, context.caller.salt, failure, shared.clock.unix_seconds());
+                shared.learned_quirks.learn_from(target, &ask.call, context.principal.salt, failure, shared.clock.unix_seconds());
                 let number = tried.number;
                 attempt::note(&mut generation, &mut failures, failed);
                 failures.is_final |= !Box::pin(generation.reserve_stopped(number)).await;

@@ -27,7 +27,7 @@ pub(crate) async fn start(mut request: ModelRequest<'_>, granted: Granted, plan:
     let worker = Arc::clone(request.worker);
     let id = Arc::clone(&request.arrived.id);
     let is_streamed = matches!(request.filter().store.as_ref().and_then(|pending| pending.background), Some(Background::Streamed));
-    let log = Conversations::of(&worker.shared, &request.caller, &request.account).event_log(&id);
+    let log = Conversations::of(&worker.shared, &request.principal, &request.account).event_log(&id);
     let mut queued = json!({
         "id": &*id, "object": "response", "created_at": request.arrived.created_ms / 1_000, "status": "queued", "background": true,
         "model": &*request.state.model(request.models[0]).slug, "output": [], "error": null, "incomplete_details": null, "instructions": null,

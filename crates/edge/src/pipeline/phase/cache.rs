@@ -108,7 +108,7 @@ pub(super) async fn look_up(request: &ModelRequest<'_>) -> Result<Lookup, EdgeEr
             return Ok(hit);
         }
     };
-    let owner = storage.owner(Kind::Cache, request.account.workspace.as_deref(), request.caller.counted_as());
+    let owner = storage.owner(Kind::Cache, request.account.workspace.as_deref(), request.principal.counted_as());
     let fill = Fill { worker: Arc::clone(worker), name, owner, ttl, body: Some(Vec::new()), done };
     if !clear && let Some(hit) = stored(worker, &name).await {
         return Ok(hit);

@@ -11,7 +11,7 @@ use tidegate_routing::{ModelIndex, Preferences, Timestamp};
 use tidegate_wire::{Call, Framing};
 
 use super::{Attempting, Begun, ModelRequest, attempt, policy, reserve, route, settle};
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::hints::Hints;
@@ -23,7 +23,7 @@ use crate::worker::Worker;
 
 pub(crate) struct Internal<'a> {
     pub(crate) state: &'a Arc<RoutingState>,
-    pub(crate) payer: &'a Arc<Caller>,
+    pub(crate) payer: &'a Arc<Principal>,
     pub(crate) original: &'a AttemptInput,
     /// See [`crate::context::RequestContext::conversation`].
     pub(crate) conversation: u64,
@@ -44,7 +44,7 @@ pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<
     // The vendor would bill a client's own credential to the client. Clients also keep half of an endpoint's concurrency.
     let is_busy = |endpoint| state.endpoint(endpoint).max_concurrency.is_some_and(|most| state.health.in_flight(endpoint) >= most / 2);
     let is_paused = |endpoint| !shared.quality.copy_pace.admits(&state.target(endpoint).provider.info.slug, received);
-    let is_of_clients = |endpoint| state.may_use_callers_account(endpoint) || is_busy(endpoint) || is_paused(endpoint);
+    let is_of_clients = |endpoint| state.may_use_principals_account(endpoint) || is_busy(endpoint) || is_paused(endpoint);
     let of_clients = state.snapshot.endpoints_of(model).iter().filter(|endpoint| is_of_clients(**endpoint));
     let ignore = of_clients.map(|endpoint| state.endpoint(*endpoint).tag.to_string()).collect();
     policy.narrow(Preferences { ignore, only: provider.map(|slug| vec![slug.to_owned()]).into_iter().collect(), ..Preferences::default() });
@@ -52,7 +52,7 @@ pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<
     let mut request = ModelRequest {
         worker,
         state: Arc::clone(state),
-        caller: Arc::clone(payer),
+        principal: Arc::clone(payer),
         account: payer.charged(&state.owners).map_err(EdgeError::Auth)?,
         arrived: arrive(shared, api),
         head: Box::new(Head::of(http::Method::POST, "", "", [])),

@@ -53,7 +53,7 @@ pub(crate) async fn encode(worker: &Arc<Worker>, line: &BatchLine, http: (Arrive
     let Some(attempt) = choose(&request, &mut plan).filter(|_| request.part.is_none()) else { return Ok(None) };
     let percent = state.target(attempt.endpoint).provider.batch_price.unwrap_or(100);
     let highest_cost = Quotas::highest_cost(&reserve::demand(&request, 0)).saturating_mul(percent.into()).div_ceil(100);
-    let user = request.call.user().map(|user| request.caller.hashed_user(user));
+    let user = request.call.user().map(|user| request.principal.hashed_user(user));
     let ask =
         AttemptInput { permit, call: request.call, policy: request.policy, user, anthropic_beta: None, without_reasoning: false.into() };
     let (path, body) = native::encode(&worker.shared, &state, &ask, &attempt)?;
@@ -154,10 +154,10 @@ impl Admissible for Served<'_> {
 
     /// Reserves nothing, so that the cost is settled with the budgets. One that is spent learns of it from the ledger.
     async fn reserve(&mut self) -> Result<ReservationGuard, EdgeError> {
-        let ModelRequest { worker, state, caller, account, arrived, models, .. } = &self.request;
+        let ModelRequest { worker, state, principal, account, arrived, models, .. } = &self.request;
         let quotas = &worker.shared.quotas;
         let place = (state.model(models[0]).as_limited(), &*state.target(self.endpoint).provider.info.slug);
-        let held = quotas.reserve_spend(caller, account, place, request_id(&arrived.id), Duration::ZERO, 0).await;
+        let held = quotas.reserve_spend(principal, account, place, request_id(&arrived.id), Duration::ZERO, 0).await;
         Ok(held.unwrap_or_else(|_| ReservationGuard::nothing(quotas)))
     }
 

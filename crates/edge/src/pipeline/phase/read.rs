@@ -37,18 +37,18 @@ pub(crate) async fn run<'a>(
 ) -> Result<ModelRequest<'a>, EdgeError> {
     let shared = &worker.shared;
     let limits = &worker.shared.config.limits;
-    let Received { state, caller, account, head, mut hints, body, request_bytes, received, complete, mut timeout, place } =
+    let Received { state, principal, account, head, mut hints, body, request_bytes, received, complete, mut timeout, place } =
         receive(worker, sender, arrived.api, http).await.map_err(|not_received| {
-            let (error, caller) = *not_received;
-            shared.rejected(&arrived, caller.as_deref(), None, &error);
+            let (error, principal) = *not_received;
+            shared.rejected(&arrived, principal.as_deref(), None, &error);
             error
         })?;
     let rejected = |error: EdgeError| {
-        shared.rejected(&arrived, Some(&caller), None, &error);
+        shared.rejected(&arrived, Some(&principal), None, &error);
         error
     };
     let (bytes, mut filter) = if arrived.api == Api::Responses && account.rules.as_ref().is_some_and(|rules| rules.store_responses) {
-        let (bytes, pending) = Box::pin(Conversations::of(shared, &caller, &account).expand(body)).await.map_err(rejected)?;
+        let (bytes, pending) = Box::pin(Conversations::of(shared, &principal, &account).expand(body)).await.map_err(rejected)?;
         (bytes, pending.map(|pending| Box::new(ResponseFilter::new(worker, &arrived).storing(pending))))
     } else {
         (body, None)
@@ -120,7 +120,7 @@ pub(crate) async fn run<'a>(
         timeout,
         worker,
         state,
-        caller,
+        principal,
         account,
         filter,
         is_of_class: false,

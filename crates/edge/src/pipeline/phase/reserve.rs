@@ -24,15 +24,25 @@ pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<ReservationGua
 
 /// For a request that calls no model. Limits of the first model count it, if it has one.
 pub(crate) async fn without_usage(request: &ModelRequest<'_>) -> Result<ReservationGuard, EdgeError> {
-    let ModelRequest { worker, state, caller, account, arrived, models, .. } = request;
+    let ModelRequest { worker, state, principal, account, arrived, models, .. } = request;
     let model = models.first().map_or(ForModel { slug: "", is_free: false }, |model| state.model(*model).as_limited());
-    Ok(worker.shared.quotas.reserve_request(caller, account, model, &arrived.id).await?)
+    Ok(worker.shared.quotas.reserve_request(principal, account, model, &arrived.id).await?)
 }
 
 #[inline]
 pub(super) fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a> {
-    let ModelRequest { state, caller, account, call, models, arrived, timeout, .. } = request;
-    Demand { state, caller, account, call, models, prompt_tokens: call.prompt_tokens_estimate(), id: &arrived.id, timeout: *timeout, round }
+    let ModelRequest { state, principal, account, call, models, arrived, timeout, .. } = request;
+    Demand {
+        state,
+        principal,
+        account,
+        call,
+        models,
+        prompt_tokens: call.prompt_tokens_estimate(),
+        id: &arrived.id,
+        timeout: *timeout,
+        round,
+    }
 }
 
 /// A limit of some models removes these from the request's choice, and adds its fallback. A budget removes the paid fallbacks of a free model.

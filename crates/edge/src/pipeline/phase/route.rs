@@ -101,7 +101,7 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         is_unobserved: false,
         affinity: None,
         probed: None,
-        mode: request.caller.mode().unwrap_or(defaults.mode),
+        mode: request.principal.mode().unwrap_or(defaults.mode),
         deadline: request.received + request.timeout,
         is_shortened: request.timeout < defaults.deadline,
         tenant: request.account.tenant,

@@ -17,7 +17,7 @@ use tidegate_journal::progress::Progress;
 use tidegate_journal::recover::{self, Recovered};
 use tidegate_journal::segment::{Directory, Position};
 use tidegate_journal::usage::Unsent;
-use tidegate_ledger::{CallerCharge, Charge, Ending, Money, RetentionClock, RunningTotals};
+use tidegate_ledger::{Charge, ClientCharge, Ending, Money, RetentionClock, RunningTotals};
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{Begun as BegunEntry, Delivered as DeliveredEntry, GenerationRecord, JournalEntry};
 use tidegate_quota::{Gate, Settlement};
@@ -426,11 +426,11 @@ impl Writer {
 fn beginning<T>(opening: &Opening, tell: impl FnOnce(&Beginning<'_>) -> T) -> T {
     let reservation = opening.reservation.as_deref().map(reservation_bytes).unwrap_or_default();
     let context = &opening.context;
-    let account = opening.context.caller.account();
+    let account = opening.context.principal.account();
     tell(&Beginning {
         id: &context.arrived.id,
         created_ms: context.arrived.created_ms,
-        key: context.caller.counted_as(),
+        key: context.principal.counted_as(),
         organisation: account.organisation.as_deref().unwrap_or_default(),
         workspace: account.workspace.as_deref().unwrap_or_default(),
         model: &context.state.model(context.model).slug,
@@ -485,7 +485,7 @@ fn delivered(open: &Open) -> Option<DeliveredEntry> {
     if seen.output_bytes == 0 {
         // The provider bills the prompt, but the client has got nothing.
         bill.charge = Charge::default();
-        bill.toll = CallerCharge::default();
+        bill.toll = ClientCharge::default();
         if bill.upstream == Money::ZERO {
             return None;
         }

@@ -10,7 +10,7 @@ use tidegate_quota::{ForModel, LimitSet, ReserveRequest, Selection};
 use ulid::Ulid;
 
 use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Rejected, ReservationGuard};
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 
 /// What each attempt needs for its reservation, when the caller of the request has such limits.
 pub(crate) struct ByAttempt {
@@ -38,7 +38,7 @@ impl Quotas {
     pub(crate) async fn reserve_attempt(
         self: &Arc<Self>,
         of: &ByAttempt,
-        caller: &Caller,
+        principal: &Principal,
         (model, provider): (ForModel<'_>, &str),
         number: u8,
         last: &mut Option<Box<ReservationGuard>>,
@@ -51,27 +51,27 @@ impl Quotas {
         if let Some(held) = last.take_if(|held| held.reservation().is_some_and(|reservation| reservation.is_of(selection))) {
             return Ok(Some(held));
         }
-        self.reserve_estimate(of, caller, selection, number).await.map(|held| Some(Box::new(held)))
+        self.reserve_estimate(of, principal, selection, number).await.map(|held| Some(Box::new(held)))
     }
 
     /// Reserves the cost of a second attempt from the budgets of the request, for a client that pays for two.
     pub(crate) async fn reserve_extra(
         self: &Arc<Self>,
         of: &ByAttempt,
-        caller: &Caller,
+        principal: &Principal,
         number: u8,
     ) -> Result<ReservationGuard, Box<Rejected>> {
         let selection = of.limits.select_spend(ForModel { slug: &of.asked, is_free: of.is_free }, None);
         if selection.is_empty() {
             return Ok(ReservationGuard::nothing(self));
         }
-        self.reserve_estimate(of, caller, selection, EXTRA | number).await
+        self.reserve_estimate(of, principal, selection, EXTRA | number).await
     }
 
     async fn reserve_estimate(
         self: &Arc<Self>,
         of: &ByAttempt,
-        caller: &Caller,
+        principal: &Principal,
         selection: Selection,
         number: u8,
     ) -> Result<ReservationGuard, Box<Rejected>> {
@@ -79,13 +79,13 @@ impl Quotas {
         let lifetime = of.lifetime;
         let usual = of.estimate.usage(OutputLength::Usual);
         let request = ReserveRequest { id: id_of(of.id, number, false), limits, selection, estimate: usual, lifetime };
-        let mut held = self.decide(&request, caller).await?;
+        let mut held = self.decide(&request, principal).await?;
         let longest = of.estimate.usage(OutputLength::Longest);
         if held.runs_low() && longest != usual {
             // As for the request itself: near the end of a budget, the most that the response can cost is reserved.
             held.give_back();
             let request = ReserveRequest { id: id_of(of.id, number, true), estimate: longest, ..request };
-            held = self.decide(&request, caller).await?;
+            held = self.decide(&request, principal).await?;
         }
         Ok(held)
     }

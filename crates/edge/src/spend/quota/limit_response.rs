@@ -8,7 +8,7 @@ use tidegate_identity::PersonId;
 use tidegate_ledger::UnixMillis;
 use tidegate_quota::{Dimension, Funding, Limit, LimitSet, Mode, Rejection, RejectionKind, Reservation, Scope, TokenKind, Window};
 
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 
 /// Headers about limits.
 pub(crate) type LimitHeaders = SmallVec<[(HeaderName, HeaderValue); 9]>;
@@ -112,18 +112,18 @@ pub(crate) fn explain(rejection: &Rejection) -> Explanation {
 
 /// Whose budget it is, when it resets, and whom to ask. Each sentence begins with a space.
 #[cold]
-pub(crate) fn about_budget(limit: &Limit, limits: &LimitSet, caller: &Caller, now_us: u64) -> String {
+pub(crate) fn about_budget(limit: &Limit, limits: &LimitSet, principal: &Principal, now_us: u64) -> String {
     let subject = limits.subject();
-    let key = format!("the API key `{}`", caller.name);
-    let name = caller.person.as_ref().map(|person| &*person.record.name).filter(|name| !name.is_empty());
-    let name = name.or_else(|| Some(PersonId::split_usage_key(&caller.name)?.1));
-    let user = match (limits.user(), name.filter(|_| caller.is_person())) {
+    let key = format!("the API key `{}`", principal.name);
+    let name = principal.person.as_ref().map(|person| &*person.record.name).filter(|name| !name.is_empty());
+    let name = name.or_else(|| Some(PersonId::split_usage_key(&principal.name)?.1));
+    let user = match (limits.user(), name.filter(|_| principal.is_person())) {
         (Some(user), _) => format!("the user `{user}`"),
         (None, Some(name)) => name.to_owned(),
         (None, None) => key.clone(),
     };
     let owner = match limit.scope {
-        Scope::Key if limit.of_person || (caller.is_person() && !caller.is_personal_key) => user.clone(),
+        Scope::Key if limit.of_person || (principal.is_person() && !principal.is_personal_key) => user.clone(),
         Scope::Key => key,
         Scope::Workspace => format!("the workspace `{}`", subject.workspace.as_deref().unwrap_or_default()),
         Scope::Organisation => format!("the organization `{}`", subject.organisation),
@@ -133,7 +133,7 @@ pub(crate) fn about_budget(limit: &Limit, limits: &LimitSet, caller: &Caller, no
         Some(window) => format!("resets at {}", UnixMillis(limit.period(now_us, window).end / 1_000).to_string().replace(".000Z", "Z")),
         None => "does not reset".to_owned(),
     };
-    let account = caller.account();
+    let account = principal.account();
     let mut contacts = account.rules.iter().flat_map(|rules| &rules.contacts);
     let contact = contacts.rfind(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope));
     format!(" It belongs to {owner}, and {reset}.{}", contact.map(|(_, contact)| format!(" Contact: {contact}")).unwrap_or_default())

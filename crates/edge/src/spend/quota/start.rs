@@ -14,7 +14,7 @@ use tidegate_quota::{
 };
 use tonic::Status;
 
-use crate::active_config::auth::{Account, Caller, Keys};
+use crate::active_config::auth::{Account, Keys, Principal};
 use crate::active_config::state::RoutingState;
 use crate::config::{QuotaConfig, StoreConfig};
 use crate::spend::ledger::micro_dollars;
@@ -48,7 +48,7 @@ pub(crate) struct Spent<'a> {
     /// The owners of limits, and what models and providers are called and cost.
     pub(crate) state: &'a RoutingState,
     /// Who pays for requests of the edge itself.
-    pub(crate) probing: Option<Caller>,
+    pub(crate) probing: Option<Principal>,
     /// The accounts of token holders and end users, each with the ID of its key.
     pub(crate) users: Vec<(Arc<str>, Arc<Account>)>,
     pub(crate) bound: Bound,
@@ -125,8 +125,12 @@ pub(crate) fn budgets(keys: &Keys, spent: &Spent<'_>, restored: &Restored, now_u
         is_new.then(|| earlier.map_or(period.start, |earlier| earlier.start.min(period.start)))
     };
     let shadows = spent.state.experiments.iter().filter_map(|one| Some(one.payer(one.config.shadow.as_ref()?.budget))).collect::<Vec<_>>();
-    let own = spent.probing.iter().chain(shadows.iter().map(|payer| &**payer)).map(|caller| (caller, caller.resolve(&spent.state.owners)));
-    let of_keys = keys.accounts(&spent.state.owners).chain(own).map(|(caller, account)| (caller.counted_as(), account));
+    let own = spent
+        .probing
+        .iter()
+        .chain(shadows.iter().map(|payer| &**payer))
+        .map(|principal| (principal, principal.resolve(&spent.state.owners)));
+    let of_keys = keys.accounts(&spent.state.owners).chain(own).map(|(principal, account)| (principal.counted_as(), account));
     for (key, account) in of_keys.chain(spent.users.iter().map(|(key, account)| (key, Arc::clone(account)))) {
         all.add(key, &account, spent, now_us, &mut since);
     }

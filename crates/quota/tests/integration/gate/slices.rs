@@ -188,7 +188,7 @@ async fn the_keys_of_a_large_organisation_ask_their_store_seldom_because_they_ar
     let asked = AtomicU64::new(0);
     let waited = AtomicU64::new(0);
     let mut workers = Vec::new();
-    let mut callers = Vec::new();
+    let mut clients = Vec::new();
     for edge in 0..EDGES {
         let (gate, worker) = Gate::new(remote.clone(), clock.clone(), GateOptions::default(), &Registry::new()).unwrap();
         gate.set_live_edges(u32::try_from(EDGES).unwrap());
@@ -201,7 +201,7 @@ async fn the_keys_of_a_large_organisation_ask_their_store_seldom_because_they_ar
             let clock = &clock;
             let asked = &asked;
             let waited = &waited;
-            callers.push(async move {
+            clients.push(async move {
                 let mut random = fastrand::Rng::with_seed(edge * KEYS + number);
                 let mean = EDGES as f64 * harmonic * (number + 1) as f64 / PER_SECOND * 1e6;
                 let end = Instant::now() + WARM + WINDOW;
@@ -235,7 +235,7 @@ async fn the_keys_of_a_large_organisation_ask_their_store_seldom_because_they_ar
         calls() - before
     };
     let all = async {
-        let (calls, _) = tokio::join!(measured, futures_util::future::join_all(callers));
+        let (calls, _) = tokio::join!(measured, futures_util::future::join_all(clients));
         stop.send_replace(true);
         calls
     };

@@ -197,7 +197,7 @@ async fn a_handshake_that_began_before_the_stop_is_finished() {
 }
 
 #[tokio::test]
-async fn what_a_caller_may_not_do_is_said_on_both_sides() {
+async fn what_a_client_may_not_do_is_said_on_both_sides() {
     let ca = CertificateAuthority::new("one");
     let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]).load();
     let table = [
@@ -447,7 +447,7 @@ async fn grpc_knows_its_peer_and_why_it_was_rejected() {
 }
 
 #[tokio::test]
-async fn a_silent_caller_delays_nobody() {
+async fn a_silent_client_delays_nobody() {
     let ca = CertificateAuthority::new("one");
     let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
     let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);

@@ -22,7 +22,7 @@ fn upstreams() -> impl Iterator<Item = (Dialect, &'static str, bool)> {
 }
 
 #[tokio::test]
-async fn callers_of_responses_get_their_custom_calls_from_everybody() {
+async fn clients_of_responses_get_their_custom_calls_from_everybody() {
     for (dialect, model, knows) in upstreams() {
         // Callers of this API are asked for by functions wherever it is not spoken itself.
         let knows = knows && dialect == Dialect::OpenaiResponses;
@@ -65,7 +65,7 @@ async fn callers_of_responses_get_their_custom_calls_from_everybody() {
 }
 
 #[tokio::test]
-async fn callers_of_chat_completions_get_their_custom_calls_from_everybody() {
+async fn clients_of_chat_completions_get_their_custom_calls_from_everybody() {
     for (dialect, model, knows) in upstreams() {
         for streamed in [false, true] {
             let mesh = mesh_of(dialect, model).await;

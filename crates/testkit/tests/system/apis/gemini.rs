@@ -115,7 +115,7 @@ async fn a_function_is_called_and_gets_its_result_everywhere() {
 }
 
 #[tokio::test]
-async fn a_provider_of_the_same_api_gets_the_callers_own_request() {
+async fn a_provider_of_the_same_api_gets_the_clients_own_request() {
     let mesh = mesh_of(Dialect::Gemini, "gemini-3-flash").await;
     let mut request = with_weather("hello");
     request["safetySettings"] = json!([{ "category": "HARM_CATEGORY_HARASSMENT", "threshold": "BLOCK_NONE" }]);
@@ -140,12 +140,12 @@ async fn names_and_keys_come_as_googles_clients_send_them() {
     ] {
         assert_eq!(ok(&mesh.post(path, &ask("hello")).await)["modelVersion"], "tidal/harbor", "{path}");
     }
-    let nobody = mesh.caller().without_key();
+    let nobody = mesh.client().without_key();
     let path = "/v1beta/models/harbor:generateContent";
     ok(&nobody.clone().with_header("x-goog-api-key", KEY).post(path, &ask("hello")).await);
     ok(&nobody.clone().post(&format!("{path}?key={KEY}"), &ask("hello")).await);
-    for (caller, path) in [(nobody.clone(), path.to_owned()), (nobody, format!("{path}?key=wrong"))] {
-        let rejected = caller.post(&path, &ask("hello")).await;
+    for (client, path) in [(nobody.clone(), path.to_owned()), (nobody, format!("{path}?key=wrong"))] {
+        let rejected = client.post(&path, &ask("hello")).await;
         assert_eq!((rejected.status, &rejected.json()["error"]["status"]), (401, &json!("UNAUTHENTICATED")), "{}", rejected.text());
     }
 }
@@ -214,8 +214,8 @@ async fn models_are_listed_in_the_shape_of_the_sdk_that_asks() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let everybodys = mesh.get("/v1/models").await;
     assert!(everybodys.json()["total_count"] == 1 && everybodys.header("vary").contains("anthropic-version"));
-    let google = mesh.caller().with_header("x-goog-api-client", "google-genai-sdk/3.12.0 gl-python/3.11.7");
-    let anthropic = mesh.caller().with_header("anthropic-version", "2026-10-21");
+    let google = mesh.client().with_header("x-goog-api-client", "google-genai-sdk/3.12.0 gl-python/3.11.7");
+    let anthropic = mesh.client().with_header("anthropic-version", "2026-10-21");
     for response in [google.get("/v1/models?pageSize=10").await, mesh.get("/v1beta/models").await] {
         let list = ok(&response);
         assert_eq!((&list["models"][0]["name"], list.get("nextPageToken")), (&json!("models/m"), None), "{list}");
@@ -228,6 +228,6 @@ async fn models_are_listed_in_the_shape_of_the_sdk_that_asks() {
     assert_eq!(ok(&anthropic.get("/v1/models/m").await)["id"], "m");
     let nobody = anthropic.get("/v1/models/nobody").await;
     assert_eq!((nobody.status, &nobody.json()["error"]["type"]), (404, &json!("not_found_error")));
-    let nobody = mesh.caller().send(Method::GET, "/v1beta/models/nobody", Default::default()).await;
+    let nobody = mesh.client().send(Method::GET, "/v1beta/models/nobody", Default::default()).await;
     assert_eq!((nobody.status, &nobody.json()["error"]["status"]), (404, &json!("NOT_FOUND")));
 }

@@ -78,14 +78,14 @@ async fn a_tool_is_called_and_gets_its_result_everywhere() {
 }
 
 #[tokio::test]
-async fn a_provider_of_the_same_api_gets_the_callers_own_request() {
+async fn a_provider_of_the_same_api_gets_the_clients_own_request() {
     let mesh = mesh_of(Dialect::AnthropicMessages, "claude-opus-5-5").await;
     let mut request = with_weather("hello");
     request["context_management"] = json!({ "edits": [{ "type": "clear_thinking_20251015", "keep": "all" }] });
     request["thinking"] = json!({ "type": "adaptive", "display": "omitted" });
     request["tools"][0]["defer_loading"] = json!(true);
     request["provider"] = json!({ "allow_fallbacks": false });
-    ok(&mesh.caller().with_header("anthropic-beta", "context-management-2025-06-27").post(MESSAGES, &request).await);
+    ok(&mesh.client().with_header("anthropic-beta", "context-management-2025-06-27").post(MESSAGES, &request).await);
     let seen = mesh.sim("a").last_request().expect("the provider was asked");
     let sent = seen.json();
     for name in ["messages", "tools", "context_management", "thinking", "max_tokens"] {
@@ -98,7 +98,7 @@ async fn a_provider_of_the_same_api_gets_the_callers_own_request() {
 #[tokio::test]
 async fn errors_and_keys_are_those_of_anthropic() {
     let mesh = mesh_of(Dialect::OpenaiChat, "some-model").await;
-    let response = mesh.caller().without_key().post(MESSAGES, &ask("hello")).await;
+    let response = mesh.client().without_key().post(MESSAGES, &ask("hello")).await;
     assert_eq!(
         (response.status, &response.json()["type"], &response.json()["error"]["type"]),
         (401, &json!("error"), &json!("authentication_error"))
@@ -129,7 +129,7 @@ async fn tokens_are_counted_without_a_provider() {
 #[tokio::test]
 async fn agents_find_their_way() {
     let mesh = mesh_of(Dialect::OpenaiChat, "some-model").await;
-    let head = mesh.caller().without_key().send(Method::HEAD, "/", Default::default()).await;
+    let head = mesh.client().without_key().send(Method::HEAD, "/", Default::default()).await;
     assert_eq!(head.status, 200);
     ok(&mesh.post("/v1/v1/messages", &ask("hello")).await);
     for (method, path, way_out) in [
@@ -137,7 +137,7 @@ async fn agents_find_their_way() {
         (Method::POST, "/v1/videos", "provider"),
         (Method::GET, "/v1/files", "keeps no files"),
     ] {
-        let response = mesh.caller().send(method, path, Default::default()).await;
+        let response = mesh.client().send(method, path, Default::default()).await;
         let message = response.json()["error"]["message"].as_str().expect("a text").to_owned();
         assert!(response.status == 400 && message.contains(way_out), "{path}: {} {message}", response.status);
     }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use http::Method;
 use serde_json::Value;
-use tidegate_testkit::{Caller, Mesh, TestResponse, Topology};
+use tidegate_testkit::{Mesh, TestClient, TestResponse, Topology};
 
 const FOLDER: &str = "TIDEGATE_RECORDED_REQUESTS";
 /// What the recordings call their model.
@@ -105,13 +105,13 @@ impl Recording {
     /// Sends it as its client did, with the mesh's key.
     async fn send(&self, mesh: &Mesh) -> TestResponse {
         let own = self.headers.iter().filter(|(name, value)| !value.contains("{key}") && name != "content-length");
-        let caller = own.fold(mesh.caller(), |caller: Caller, (name, value)| {
+        let client = own.fold(mesh.client(), |client: TestClient, (name, value)| {
             // A handful of names live as long as the test program.
             let text: String = value.chars().filter(char::is_ascii).collect();
-            caller.with_header(Box::leak(name.clone().into_boxed_str()), &text)
+            client.with_header(Box::leak(name.clone().into_boxed_str()), &text)
         });
         let body = if self.body.is_null() { Bytes::new() } else { self.body.to_string().into() };
-        caller.send(self.method.clone(), &self.path, body).await
+        client.send(self.method.clone(), &self.path, body).await
     }
 }
 

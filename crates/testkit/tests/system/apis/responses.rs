@@ -122,7 +122,7 @@ async fn a_connection_that_breaks_behind_the_response_does_not_take_it_back() {
 }
 
 #[tokio::test]
-async fn a_provider_of_the_same_api_gets_the_callers_own_request() {
+async fn a_provider_of_the_same_api_gets_the_clients_own_request() {
     let mesh = mesh_of(Dialect::OpenaiResponses, "gpt-5.5").await;
     let mut request = ask("hello");
     request["tools"] = json!([{ "type": "custom", "name": "patch", "format": { "type": "text" } }]);

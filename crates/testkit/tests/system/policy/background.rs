@@ -3,7 +3,7 @@
 use http::Method;
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Fault, Script};
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 
 use super::{World, until, with};
 use crate::region::Redis;
@@ -19,14 +19,14 @@ fn background(model: &str) -> Value {
 }
 
 /// The path of a new response.
-async fn start(caller: &Caller, request: &Value) -> String {
-    let queued = caller.post(RESPONSES, request).await.json();
+async fn start(client: &TestClient, request: &Value) -> String {
+    let queued = client.post(RESPONSES, request).await.json();
     assert!(queued["status"] == "queued" && queued["background"] == true, "{queued}");
     format!("{RESPONSES}/{}", queued["id"].as_str().expect("an ID"))
 }
 
-async fn with_status(caller: &Caller, path: &str, status: &str) -> Value {
-    until(async || Some(caller.get(path).await.json()).filter(|response| response["status"] == status)).await
+async fn with_status(client: &TestClient, path: &str, status: &str) -> Value {
+    until(async || Some(client.get(path).await.json()).filter(|response| response["status"] == status)).await
 }
 
 fn events(stream: &str) -> Vec<Value> {

@@ -3,7 +3,7 @@
 use http::Method;
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Fault, ResponseMode};
-use tidegate_testkit::{Caller, TestResponse};
+use tidegate_testkit::{TestClient, TestResponse};
 
 use super::{CHAT, Gateway, World, chat, until, with};
 
@@ -21,10 +21,10 @@ fn lines(count: usize) -> String {
     (0..count).map(|id| line(id, chat("test/chat", &format!("Question {id}")))).collect()
 }
 
-async fn upload(caller: Caller, content: &str) -> TestResponse {
+async fn upload(client: TestClient, content: &str) -> TestResponse {
     let field = |name: &str| format!("--b\r\ncontent-disposition: form-data; name=\"{name}\"");
     let form = format!("{}; filename=\"in.jsonl\"\r\n\r\n{content}\r\n{}\r\n\r\nbatch\r\n--b--\r\n", field("file"), field("purpose"));
-    caller.with_header("content-type", "multipart/form-data; boundary=b").send(Method::POST, "/v1/files", form.into()).await
+    client.with_header("content-type", "multipart/form-data; boundary=b").send(Method::POST, "/v1/files", form.into()).await
 }
 
 /// The path of a new batch of `ann`.
@@ -36,11 +36,11 @@ async fn create(gateway: &Gateway, content: &str) -> String {
 }
 
 /// The batch, and the lines of its output file and its error file.
-async fn ended(caller: &Caller, path: &str) -> (Value, Vec<Value>, Vec<Value>) {
+async fn ended(client: &TestClient, path: &str) -> (Value, Vec<Value>, Vec<Value>) {
     let is_over = |batch: &Value| matches!(batch["status"].as_str(), Some("completed" | "failed" | "cancelled" | "expired"));
-    let batch = until(async || Some(caller.get(path).await.json()).filter(is_over)).await;
+    let batch = until(async || Some(client.get(path).await.json()).filter(is_over)).await;
     let read = async |field: &str| match batch[field].as_str() {
-        Some(id) => caller.get(&format!("/v1/files/{id}/content")).await.text().lines().map(|line| line.parse().expect("JSON")).collect(),
+        Some(id) => client.get(&format!("/v1/files/{id}/content")).await.text().lines().map(|line| line.parse().expect("JSON")).collect(),
         None => Vec::new(),
     };
     (batch.clone(), read("output_file_id").await, read("error_file_id").await)

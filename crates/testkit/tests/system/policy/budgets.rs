@@ -1,16 +1,16 @@
 //! Limits over groups and per user, the switch to a cheaper model, and alerts.
 
 use serde_json::{Value, json};
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 use tidegate_testkit::raw::RawUpstream;
 
 use super::{CHAT, World, chat, until, with};
 use crate::region::Redis;
 
 /// Sends the request until it is rejected, and returns how often it was served.
-async fn until_spent(caller: &Caller, request: &Value) -> usize {
+async fn until_spent(client: &TestClient, request: &Value) -> usize {
     for served in 0..100 {
-        if caller.post(CHAT, request).await.status == 402 {
+        if client.post(CHAT, request).await.status == 402 {
             return served;
         }
     }

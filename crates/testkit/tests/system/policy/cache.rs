@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::Script;
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 
 use super::{CHAT, Gateway, World, chat, in_every_api, output, until, with};
 use crate::region::Redis;
 
 const STATUS: &str = "x-openrouter-cache-status";
 
-fn asking(edge: &Gateway, key: &str) -> Caller {
+fn asking(edge: &Gateway, key: &str) -> TestClient {
     edge.key(key).with_header("x-openrouter-cache", "true")
 }
 
@@ -50,7 +50,7 @@ async fn only_the_same_request_of_the_same_key_hits() {
     let rules = |cache: &str| json!({ "rules": { "cache": cache } });
     let edge = world.edge(json!({ "workspaces": { "lab": rules("always"), "other": rules("never") } })).await;
     let request = chat("test/chat", "Hi");
-    let status = async |caller: Caller, body: &Value| caller.post(CHAT, body).await.header(STATUS).to_owned();
+    let status = async |client: TestClient, body: &Value| client.post(CHAT, body).await.header(STATUS).to_owned();
     world.sims["chat"].push_script(Script::status(400));
     assert_eq!([status(edge.key("ann"), &request).await, status(edge.key("ann"), &request).await], ["MISS"; 2], "an error is not stored");
     let spaced = edge.key("ann").send(http::Method::POST, CHAT, serde_json::to_vec_pretty(&request).expect("JSON").into()).await;
@@ -63,8 +63,8 @@ async fn only_the_same_request_of_the_same_key_hits() {
         (edge.key("ann"), with(request.clone(), json!({ "provider": { "zdr": true } })), "BYPASS"),
         (asking(&edge, "eve"), request.clone(), "BYPASS"),
     ];
-    for (index, (caller, body, expected)) in cases.into_iter().enumerate() {
-        assert_eq!(status(caller, &body).await, expected, "case {index}");
+    for (index, (client, body, expected)) in cases.into_iter().enumerate() {
+        assert_eq!(status(client, &body).await, expected, "case {index}");
     }
     assert_eq!(edge.key("ann").with_header("x-openrouter-cache-ttl", "soon").post(CHAT, &request).await.status, 400);
     edge.stop().await;
@@ -74,10 +74,10 @@ async fn only_the_same_request_of_the_same_key_hits() {
 async fn identical_requests_in_flight_share_one_call_and_a_cut_stream_is_not_stored() {
     let world = World::new();
     let edge = world.edge(json!({})).await;
-    let caller = asking(&edge, "ann");
+    let client = asking(&edge, "ann");
     let request = with(chat("test/chat", "Hi"), json!({ "stream": true }));
     world.sims["chat"].push_script(Script { first_token: Some(Duration::from_millis(200)), .."cut=3".parse().expect("a script") });
-    let responses = futures_util::future::join_all((0..10).map(|_| caller.post(CHAT, &request))).await;
+    let responses = futures_util::future::join_all((0..10).map(|_| client.post(CHAT, &request))).await;
     let complete = responses.iter().filter(|response| !response.text().contains("\"error\"")).count();
     assert_eq!((complete, world.hits("chat")), (9, 2));
     edge.stop().await;

@@ -77,9 +77,9 @@ async fn waiting_requests_pass_in_their_turn_and_a_client_that_leaves_is_never_s
     let pool = json!({ "output_tokens_per_minute": null, "requests_per_minute": 30, "burst": "100ms", "standard": { "wait": "60s" } });
     let gateway = world.edge(pooled(pool, json!({}))).await;
     let send = |key: &str| {
-        let caller = gateway.key(key);
+        let client = gateway.key(key);
         let request = with(only_pooled(), chat("test/chat", key));
-        tokio::spawn(async move { caller.post(CHAT, &request).await.status })
+        tokio::spawn(async move { client.post(CHAT, &request).await.status })
     };
     assert_eq!(send("ann").await.expect("a status"), 200);
     let flood: Vec<_> = (0..12).map(|_| send("ann")).collect();
@@ -116,8 +116,8 @@ async fn a_full_queue_rejects_its_heaviest_user_first() {
     let pool = json!({ "queue_bytes": "48KiB", "standard": { "wait": "120s" } });
     let gateway = world.edge(pooled(pool, json!({}))).await;
     let send = |key: &str| {
-        let caller = gateway.key(key);
-        tokio::spawn(async move { caller.post(CHAT, &only_pooled()).await.status })
+        let client = gateway.key(key);
+        tokio::spawn(async move { client.post(CHAT, &only_pooled()).await.status })
     };
     assert_eq!(send("ann").await.expect("a status"), 200);
     let first = send("ann");

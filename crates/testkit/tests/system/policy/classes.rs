@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::Fault;
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 
 use super::{CHAT, World, chat, with};
 
-async fn served(caller: Caller, request: Value) -> String {
-    let response = caller.post(CHAT, &request).await;
+async fn served(client: TestClient, request: Value) -> String {
+    let response = client.post(CHAT, &request).await;
     response.json()["model"].as_str().map_or_else(|| response.status.to_string(), str::to_owned)
 }
 

@@ -200,7 +200,7 @@ async fn candidate_and_fallback_get_their_own_default_parameters() {
 }
 
 #[tokio::test]
-async fn a_callers_own_limit_is_no_error_of_the_candidate() {
+async fn a_clients_own_limit_is_no_error_of_the_candidate() {
     let world = World::new();
     for limit in [json!({ "model": "test/chat" }), json!({ "provider": "chat" })] {
         let limited = json!({ "keys": { "bob": { "limits": [with(limit, json!({ "spend_per_day": 0.000_001 }))] } } });
@@ -260,7 +260,7 @@ async fn a_copy_that_is_throttled_or_fails_is_no_news_about_its_endpoint() {
 }
 
 #[tokio::test]
-async fn a_copy_is_masked_costs_the_caller_nothing_and_is_judged_blind_in_both_orders() {
+async fn a_copy_is_masked_costs_the_client_nothing_and_is_judged_blind_in_both_orders() {
     let world = World::new();
     let guarded =
         json!({ "guardrails": { "mail": { "action": "mask", "detect": ["email"] } }, "defaults": { "rules": { "guardrails": ["mail"] } } });
@@ -289,7 +289,7 @@ async fn a_copy_is_masked_costs_the_caller_nothing_and_is_judged_blind_in_both_o
 }
 
 #[tokio::test]
-async fn nothing_is_copied_against_the_callers_policy_or_after_the_end() {
+async fn nothing_is_copied_against_the_clients_policy_or_after_the_end() {
     let world = World::new();
     let endpoint = |slug: &str, retains: bool| {
         let prices = json!({ "prompt": 1, "completion": 1 });

@@ -18,7 +18,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::Method;
 use serde_json::{Value, json};
 use tidegate_runtime::api_key::format_digest;
-use tidegate_testkit::{Caller, TestResponse};
+use tidegate_testkit::{TestClient, TestResponse};
 
 use self::routes::Variant;
 use self::upstream::{Said, Upstream};
@@ -265,7 +265,7 @@ impl Cell<'_> {
     async fn send(&self, key: &str, text: &str, said: Said) -> Exchange {
         self.upstream.prepare(said);
         let (content_type, body) = self.variant.body(text);
-        let caller: Caller = self.gateway.key(key).with_header("content-type", content_type);
+        let client: TestClient = self.gateway.key(key).with_header("content-type", content_type);
         let workspace = if key == "ann" {
             "lab"
         } else if key.starts_with("limited") || key == "archived" {
@@ -277,7 +277,7 @@ impl Cell<'_> {
         let response = if self.variant.is_voice() {
             voice::talk(self.gateway.0.bound().listeners[0].1, path, key.to_owned(), body).await
         } else {
-            caller.send(Method::POST, &path, body.into()).await
+            client.send(Method::POST, &path, body.into()).await
         };
         Exchange { response, reached_provider: self.upstream.has_seen(text, false), reached_service: self.upstream.has_seen(text, true) }
     }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::{BadCall, Fault, Script};
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 
 use super::{CHAT, Gateway, World, chat, in_every_api, until, with};
 
@@ -21,10 +21,10 @@ fn calling(number: u32) -> Value {
 }
 
 /// How many of these requests `chat` gets.
-async fn at_cheap(world: &World, caller: &Caller, numbers: Range<u32>, request: impl Fn(u32) -> Value) -> u64 {
+async fn at_cheap(world: &World, client: &TestClient, numbers: Range<u32>, request: impl Fn(u32) -> Value) -> u64 {
     let before = world.hits("chat");
     for number in numbers {
-        assert_eq!(caller.post(CHAT, &request(number)).await.status, 200);
+        assert_eq!(client.post(CHAT, &request(number)).await.status, 200);
     }
     world.hits("chat") - before
 }

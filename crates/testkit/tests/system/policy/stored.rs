@@ -3,7 +3,7 @@
 use http::Method;
 use serde_json::{Value, json};
 use tidegate_provider_sim::Script;
-use tidegate_testkit::{Caller, Event};
+use tidegate_testkit::{Event, TestClient};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{World, with};
@@ -16,8 +16,8 @@ fn storing(storage: Value) -> Value {
 }
 
 /// The final response of a stream.
-async fn streamed(caller: &Caller, request: Value) -> Value {
-    let events = caller.stream(RESPONSES, &with(request, json!({ "stream": true }))).await.collect().await;
+async fn streamed(client: &TestClient, request: Value) -> Value {
+    let events = client.stream(RESPONSES, &with(request, json!({ "stream": true }))).await.collect().await;
     events.iter().filter_map(Event::data).next_back().expect("an event")["response"].clone()
 }
 

@@ -48,7 +48,7 @@ async fn content_is_exported_only_by_choice_masked_bounded_and_not_under_zero_re
 }
 
 #[tokio::test]
-async fn a_copy_has_its_callers_opt_out_and_a_rejected_request_a_span() {
+async fn a_copy_has_its_clients_opt_out_and_a_rejected_request_a_span() {
     let world = World::new();
     let receiver = RawUpstream::bind().await;
     let shadow = json!({ "budget": 1, "until": "2100-01-01" });

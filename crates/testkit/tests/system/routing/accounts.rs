@@ -73,7 +73,7 @@ fn dead_accounts() -> [(&'static str, Value, &'static str); 7] {
 }
 
 #[tokio::test]
-async fn a_dead_account_is_never_the_callers_problem() {
+async fn a_dead_account_is_never_the_clients_problem() {
     for (status, body, reason) in dead_accounts() {
         let canned = Canned::start(status, &body.to_string()).await;
         // Neither the attempts of a request nor the budget for retries pay for it.
@@ -95,7 +95,7 @@ async fn a_dead_account_is_never_the_callers_problem() {
 }
 
 #[tokio::test]
-async fn when_every_account_is_dead_callers_learn_no_name() {
+async fn when_every_account_is_dead_clients_learn_no_name() {
     let (status, body, _) = dead_accounts()[2].clone();
     let canned = Canned::start(status, &body.to_string()).await;
     let mesh = topology().with(|t| t.key.raw_errors = true).provider("a", |p| p.served_by(&canned)).start().await;
@@ -147,7 +147,7 @@ async fn a_rejection_is_believed_when_two_providers_say_it() {
 }
 
 #[tokio::test]
-async fn a_callers_words_take_no_account_away() {
+async fn a_clients_words_take_no_account_away() {
     let words = "your credit balance is too low";
     let body = json!({ "error": { "message": format!("Invalid value: '{words}'."), "type": "invalid_request_error" } });
     let canned = Canned::start("400 Bad Request", &body.to_string()).await;

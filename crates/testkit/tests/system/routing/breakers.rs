@@ -93,7 +93,7 @@ async fn a_retry_is_drawn_among_the_rest() {
 async fn a_silent_provider_is_left_in_time_for_another() {
     let mesh = topology().provider("a", |_| {}).provider("b", |_| {}).start().await;
     mesh.sim("a").set_fault(Some(Fault::Hang));
-    let response = mesh.caller().with_header("x-request-timeout", "0.6").post(CHAT, &asking(&json!({ "order": ["a", "b"] }))).await;
+    let response = mesh.client().with_header("x-request-timeout", "0.6").post(CHAT, &asking(&json!({ "order": ["a", "b"] }))).await;
     assert_eq!((response.status, &response.json()["provider"]), (200, &json!("B")), "{}", response.text());
     mesh.sim("a").wait_until(|stats| stats.disconnects.len() == 1).await;
 }

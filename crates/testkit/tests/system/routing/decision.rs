@@ -11,9 +11,9 @@ use super::{CHAT, asking, costs, explained, plain, topology};
 async fn router_metadata_tells_the_way_under_both_names() {
     let mesh = topology().provider("a", costs("1")).provider("b", costs("2")).start().await;
     for (header, field) in [("x-tidegate-metadata", "tidegate_metadata"), ("x-openrouter-metadata", "openrouter_metadata")] {
-        let caller = mesh.caller().with_header(header, "ENABLED");
+        let client = mesh.client().with_header(header, "ENABLED");
         mesh.sim("a").push_script("status=500".parse().expect("a script"));
-        let body = caller.post(CHAT, &asking(&json!({ "sort": "price" }))).await.json();
+        let body = client.post(CHAT, &asking(&json!({ "sort": "price" }))).await.json();
         let metadata = &body[field];
         assert_eq!((&metadata["requested"], &metadata["attempt"], &metadata["is_byok"]), (&json!("m"), &json!(2), &json!(false)), "{body}");
         assert_eq!((&metadata["strategy"], &metadata["region"]), (&json!("direct"), &json!("test")));
@@ -26,16 +26,16 @@ async fn router_metadata_tells_the_way_under_both_names() {
         assert_eq!((&attempts[1]["provider"], &attempts[1]["status"]), (&json!("B"), &json!(200)));
         assert_eq!(metadata["pipeline"], json!([]));
     }
-    let off = mesh.caller().with_header("x-openrouter-metadata", "yes please").post(CHAT, &plain()).await.json();
+    let off = mesh.client().with_header("x-openrouter-metadata", "yes please").post(CHAT, &plain()).await.json();
     assert!(off.get("openrouter_metadata").is_none(), "{off}");
 }
 
 #[tokio::test]
-async fn router_metadata_names_the_model_as_the_caller_did() {
+async fn router_metadata_names_the_model_as_the_client_did() {
     let preset = PresetConfig { slug: "mail".to_owned(), fields: json!({ "model": "m" }).to_string() };
     let mesh = topology().with(|t| t.presets.push(preset)).change_model("m", |model| model.aliases = vec!["~house/latest".to_owned()]);
     let mesh = mesh.provider("a", |_| {}).start().await;
-    let caller = mesh.caller().with_header("x-tidegate-metadata", "enabled");
+    let client = mesh.client().with_header("x-tidegate-metadata", "enabled");
     for (model, preset, requested) in [
         (json!("~house/latest"), json!(null), "~house/latest"),
         (json!("m:floor"), json!(null), "m:floor"),
@@ -45,11 +45,11 @@ async fn router_metadata_names_the_model_as_the_caller_did() {
         let mut request = plain();
         request["model"] = model;
         request["preset"] = preset;
-        let served = caller.post(CHAT, &request).await.json();
+        let served = client.post(CHAT, &request).await.json();
         assert_eq!(served["tidegate_metadata"]["requested"], requested, "{served}");
         assert_eq!((&served["model"], &served["tidegate_metadata"]["strategy"]), (&json!("m"), &json!("direct")));
         request["provider"] = json!({ "only": ["nobody"] });
-        let rejected = caller.post(CHAT, &request).await.json();
+        let rejected = client.post(CHAT, &request).await.json();
         assert_eq!(rejected["tidegate_metadata"]["requested"], requested, "{rejected}");
     }
 }

@@ -27,7 +27,7 @@ async fn any_error_of_a_model_moves_on_and_the_response_names_the_one_that_serve
         ("404 Not Found", "model_not_found"),
     ] {
         canned.set(status, "", &json!({ "error": { "message": "no", "code": code } }).to_string());
-        let response = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &request).await;
+        let response = mesh.client().with_header("x-tidegate-metadata", "enabled").post(CHAT, &request).await;
         assert_eq!((response.status, &response.json()["model"]), (200, &json!("n")), "{code}: {}", response.text());
         assert_eq!(response.json()["tidegate_metadata"]["strategy"], "fallback");
     }

@@ -15,7 +15,7 @@ async fn tools_go_to_those_who_know_them_and_are_rejected_if_nobody_does() {
         assert_eq!(served_by(&mesh, &request).await, "b");
     }
     let mesh = simple().provider("a", without).start().await;
-    let response = mesh.caller().post("/v1/chat/completions", &request).await;
+    let response = mesh.client().post("/v1/chat/completions", &request).await;
     assert!(response.status == 400 && response.text().contains("`tools`"), "{}", response.text());
     assert!(mesh.sim("a").last_request().is_none());
 }

@@ -6,7 +6,7 @@ use tidegate_testkit::{Canned, Mesh, TestResponse, Topology, key};
 
 use super::{CHAT, costs, plain, topology};
 
-const CALLERS: [&str; 4] = ["first-key", "second-key", "third-key", "fourth-key"];
+const CLIENTS: [&str; 4] = ["first-key", "second-key", "third-key", "fourth-key"];
 
 /// A provider that refuses requests with this field, in the words of OpenAI, and serves the others.
 async fn rejecting(field: &str) -> Canned {
@@ -16,8 +16,8 @@ async fn rejecting(field: &str) -> Canned {
     canned
 }
 
-fn with_callers() -> Topology {
-    topology().with(|t| t.more_keys = CALLERS.iter().map(|secret| key(secret, secret)).collect())
+fn with_clients() -> Topology {
+    topology().with(|t| t.more_keys = CLIENTS.iter().map(|secret| key(secret, secret)).collect())
 }
 
 fn with(field: &str, value: Value) -> Value {
@@ -26,8 +26,8 @@ fn with(field: &str, value: Value) -> Value {
     request
 }
 
-async fn ask(mesh: &Mesh, caller: &str, request: &Value) -> TestResponse {
-    mesh.caller().with_key(caller).post(CHAT, request).await
+async fn ask(mesh: &Mesh, client: &str, request: &Value) -> TestResponse {
+    mesh.client().with_key(client).post(CHAT, request).await
 }
 
 /// What the edge says it learnt.
@@ -38,45 +38,45 @@ async fn learnt(mesh: &Mesh) -> Vec<(String, bool)> {
 }
 
 #[tokio::test]
-async fn what_three_callers_met_spares_the_fourth() {
+async fn what_three_clients_met_spares_the_fourth() {
     let canned = rejecting("seed").await;
-    let mesh = with_callers().provider("a", |p| p.served_by(&canned)).start().await;
+    let mesh = with_clients().provider("a", |p| p.served_by(&canned)).start().await;
     let request = with("seed", json!(7));
-    for caller in &CALLERS[..3] {
-        let response = ask(&mesh, caller, &request).await;
-        assert!(response.status == 400 && response.text().contains("seed"), "{caller}: {}", response.text());
+    for client in &CLIENTS[..3] {
+        let response = ask(&mesh, client, &request).await;
+        assert!(response.status == 400 && response.text().contains("seed"), "{client}: {}", response.text());
     }
     assert_eq!(learnt(&mesh).await, [("seed".to_owned(), true)]);
-    let response = ask(&mesh, CALLERS[3], &request).await;
+    let response = ask(&mesh, CLIENTS[3], &request).await;
     assert_eq!((response.status, response.header("x-tidegate-changed")), (200, "seed"), "{}", response.text());
 }
 
 #[tokio::test]
 async fn requests_go_elsewhere_with_what_cannot_be_left_out() {
     let canned = rejecting("tools").await;
-    let mesh = with_callers().provider("a", |p| p.served_by(&canned)).provider("b", costs("9")).start().await;
+    let mesh = with_clients().provider("a", |p| p.served_by(&canned)).provider("b", costs("9")).start().await;
     let mut request = with("tools", json!([{ "type": "function", "function": { "name": "find", "parameters": { "type": "object" } } }]));
     request["provider"] = json!({ "order": ["a", "b"] });
-    for caller in &CALLERS[..3] {
-        assert_eq!(ask(&mesh, caller, &request).await.status, 200, "{caller}: the other provider serves it");
+    for client in &CLIENTS[..3] {
+        assert_eq!(ask(&mesh, client, &request).await.status, 200, "{client}: the other provider serves it");
     }
     assert_eq!((canned.hits(), learnt(&mesh).await), (3, vec![("tools".to_owned(), false)]));
-    assert_eq!(ask(&mesh, CALLERS[3], &request).await.status, 200);
+    assert_eq!(ask(&mesh, CLIENTS[3], &request).await.status, 200);
     assert_eq!(canned.hits(), 3, "it is not asked for tools again");
     request["tools"] = Value::Null;
-    assert_eq!(ask(&mesh, CALLERS[3], &request).await.status, 200);
+    assert_eq!(ask(&mesh, CLIENTS[3], &request).await.status, 200);
     assert_eq!(canned.hits(), 4, "and for everything else as before");
 }
 
 #[tokio::test]
-async fn one_callers_mistake_changes_nothing_for_others() {
+async fn one_clients_mistake_changes_nothing_for_others() {
     let canned = rejecting("seed").await;
-    let mesh = with_callers().provider("a", |p| p.served_by(&canned)).start().await;
+    let mesh = with_clients().provider("a", |p| p.served_by(&canned)).start().await;
     for _ in 0..10 {
-        assert_eq!(ask(&mesh, CALLERS[0], &with("seed", json!(7))).await.status, 400);
+        assert_eq!(ask(&mesh, CLIENTS[0], &with("seed", json!(7))).await.status, 400);
     }
     assert_eq!(learnt(&mesh).await, []);
     canned.only_to("nobody", &completion("well"));
-    let response = ask(&mesh, CALLERS[1], &with("seed", json!(7))).await;
+    let response = ask(&mesh, CLIENTS[1], &with("seed", json!(7))).await;
     assert_eq!((response.status, response.header("x-tidegate-changed")), (200, ""), "the field still goes out");
 }

@@ -35,7 +35,7 @@ async fn the_share_of_valid_calls_is_shown_for_each_endpoint() {
     while ["a", "broken"].iter().any(|slug| mesh.metric(JUDGED, &[("provider", slug)]) < 6.0) {
         served_by(&mesh, &calling()).await;
     }
-    let response = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &calling()).await;
+    let response = mesh.client().with_header("x-tidegate-metadata", "enabled").post(CHAT, &calling()).await;
     let metadata = &response.json()["tidegate_metadata"];
     let available = metadata["endpoints"]["available"].as_array().expect("endpoints");
     assert!(metadata["mode"] == "exacto" && available.iter().any(|endpoint| endpoint["valid_tool_calls"] == 0.0), "{metadata}");
@@ -76,7 +76,7 @@ async fn every_kind_of_bad_call_is_counted_whole_and_streamed_in_every_dialect()
 }
 
 #[tokio::test]
-async fn bad_calls_are_counted_whichever_api_the_caller_speaks() {
+async fn bad_calls_are_counted_whichever_api_the_client_speaks() {
     let mesh = topology().provider("a", |_| {}).start().await;
     let schema = json!({ "type": "object", "required": ["port"], "properties": { "port": { "type": "string" } } });
     let responses = json!({ "model": "m", "input": "look up the tide",

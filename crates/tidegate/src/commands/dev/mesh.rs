@@ -164,7 +164,7 @@ impl Mesh<'_> {
             super::write_ready(path, &self.ready(&key, &link))?;
         }
 
-        let callers: Vec<Traffic> = if args.traffic > 0.0 {
+        let clients: Vec<Traffic> = if args.traffic > 0.0 {
             let near = self.plan.edges().into_iter().filter(|edge| edge.region == REGIONS[0]);
             near.map(|edge| Traffic::start(SocketAddr::from((Ipv4Addr::LOCALHOST, edge.port)), &key, tenant_keys.clone(), args.traffic))
                 .collect()
@@ -172,8 +172,8 @@ impl Mesh<'_> {
             Vec::new()
         };
         let ended = self.watch();
-        for caller in callers {
-            self.waiter.runtime.block_on(caller.stop());
+        for client in clients {
+            self.waiter.runtime.block_on(client.stop());
         }
         ended
     }

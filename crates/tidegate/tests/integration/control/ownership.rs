@@ -2,7 +2,7 @@
 
 use http::Method;
 use serde_json::{Value, json};
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 
 use super::{Node, sealing, write};
 
@@ -14,8 +14,8 @@ fn cluster() -> (Node, tempfile::TempDir) {
 }
 
 async fn put(node: &Node, path: &str, body: Value) -> (u16, Value) {
-    let caller = Caller::new(node.admin).with_header("x-reason", "a test");
-    let response = caller.send(Method::PUT, &format!("/admin/v1/resources/{path}"), body.to_string().into()).await;
+    let client = TestClient::new(node.admin).with_header("x-reason", "a test");
+    let response = client.send(Method::PUT, &format!("/admin/v1/resources/{path}"), body.to_string().into()).await;
     (response.status, response.json())
 }
 

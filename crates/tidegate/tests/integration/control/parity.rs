@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
-use tidegate_testkit::{Caller, Canned, chat};
+use tidegate_testkit::{Canned, TestClient, chat};
 
 use super::{Node, TIMEOUT, sealing, write};
 use crate::edge::Edge;
@@ -32,7 +32,7 @@ impl Mesh {
     }
 
     /// An edge that has taken the key.
-    async fn edge(&self, name: &str, key: &str, more: Value) -> (Edge, Caller) {
+    async fn edge(&self, name: &str, key: &str, more: Value) -> (Edge, TestClient) {
         follower(&self.node, self.directory.path(), name, key, more).await
     }
 
@@ -42,16 +42,16 @@ impl Mesh {
 }
 
 /// An edge with the sealing key `kek` in `directory`, once it accepts `key`. `config` has further sections.
-pub(super) async fn follower(node: &Node, directory: &Path, name: &str, key: &str, mut config: Value) -> (Edge, Caller) {
+pub(super) async fn follower(node: &Node, directory: &Path, name: &str, key: &str, mut config: Value) -> (Edge, TestClient) {
     config["listeners"] = json!([{ "address": "127.0.0.1:0" }]);
     config["operations"] = json!({ "address": "127.0.0.1:0" });
     config["runtime"] = json!({ "workers": 1 });
     config["control"] = json!({ "endpoints": [format!("http://{}", node.sync)], "name": name, "kek": directory.join("kek") });
     let edge = Edge::start(&write(directory, &format!("{name}.yaml"), &config.to_string()));
-    let caller = Caller::new(edge.listener).with_key(key);
-    until("the edge has the key", async || caller.get("/v1/key").await.status == 200).await;
+    let client = TestClient::new(edge.listener).with_key(key);
+    until("the edge has the key", async || client.get("/v1/key").await.status == 200).await;
     node.good(&["edges", "--wait", "60"]);
-    (edge, caller)
+    (edge, client)
 }
 
 pub(super) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
@@ -89,8 +89,8 @@ async fn edges_agree_on_placeholders_without_a_storage_secret_and_apply_notices_
     let edges = [mesh.edge("e1", &key, json!({})).await, mesh.edge("e2", &key, json!({})).await];
     let mut requests = Vec::new();
     let request = chat("a/b", "Write to ann@example.com");
-    for (_, caller) in &edges {
-        assert_eq!(caller.post("/v1/chat/completions", &request).await.status, 200);
+    for (_, client) in &edges {
+        assert_eq!(client.post("/v1/chat/completions", &request).await.status, 200);
         requests.push(sent(&sim));
     }
     assert!(requests[0].contains("TG_EMAIL_") && requests[0] == requests[1], "{requests:?}");
@@ -112,23 +112,23 @@ async fn stored_responses_survive_a_kill_on_disk_and_everybody_is_told_where_the
     let secret = write(mesh.directory.path(), "secret", "a secret of the test");
     let storage =
         json!({ "storage": { "directory": mesh.directory.path().join("responses"), "secret": format!("file:{}", secret.display()) } });
-    let (edge, caller) = mesh.edge("e1", &key, storage.clone()).await;
+    let (edge, client) = mesh.edge("e1", &key, storage.clone()).await;
     assert!(!mesh.apply(&file).contains("warning"));
     let question = json!({ "model": "a/b", "input": "I like teal." });
-    let first = caller.post("/v1/responses", &question).await.json();
+    let first = client.post("/v1/responses", &question).await.json();
     // Sends SIGKILL.
     drop(edge);
-    let (with_disk, caller) = mesh.edge("e1", &key, storage).await;
+    let (with_disk, client) = mesh.edge("e1", &key, storage).await;
     let next = json!({ "model": "a/b", "input": "Which color?", "previous_response_id": first["id"] });
-    assert_eq!(caller.post("/v1/responses", &next).await.status, 200);
+    assert_eq!(client.post("/v1/responses", &next).await.status, 200);
     assert!(sent(&sim).contains("I like teal."));
 
-    let (without, caller) = mesh.edge("e2", &key, json!({})).await;
+    let (without, client) = mesh.edge("e2", &key, json!({})).await;
     let warnings = mesh.apply(&file);
     assert!(warnings.contains("warning: edge e2: `store_responses` has no effect"), "{warnings}");
-    let unstored = caller.post("/v1/responses", &question).await;
+    let unstored = client.post("/v1/responses", &question).await;
     assert_eq!((unstored.header("x-tidegate-changed"), &unstored.json()["store"]), ("store", &json!(false)));
-    let rejected = caller.post("/v1/responses", &next).await;
+    let rejected = client.post("/v1/responses", &next).await;
     assert!(rejected.status == 400 && rejected.text().contains("storage.redis"), "{}", rejected.text());
     until("the edge logs it", async || without.log.lock().unwrap().contains("`store_responses` has no effect")).await;
     until("the other edge logs it", async || with_disk.log.lock().unwrap().contains("the others cannot continue")).await;
@@ -144,10 +144,10 @@ async fn control_nodes_list_discovered_models_and_name_them_in_health() {
     file["providers"]["gpu"] =
         json!({ "inherits": "vllm", "base_url": server.url(), "server": { "prices": { "prompt": 0.02, "completion": 0.1 } } });
     mesh.apply(&file);
-    let (_edge, caller) = mesh.edge("e1", &mesh.key(), json!({})).await;
-    until("the model serves", async || caller.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await.status == 200).await;
+    let (_edge, client) = mesh.edge("e1", &mesh.key(), json!({})).await;
+    until("the model serves", async || client.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await.status == 200).await;
 
-    let admin = Caller::new(mesh.node.admin).without_key();
+    let admin = TestClient::new(mesh.node.admin).without_key();
     let listed = async || admin.get("/admin/v1/models").await.json()["models"][1].clone();
     until("the model is listed", async || listed().await["slug"] == "gpu/small").await;
     let endpoint = listed().await["endpoints"][0].clone();
@@ -156,5 +156,5 @@ async fn control_nodes_list_discovered_models_and_name_them_in_health() {
     assert!(mesh.node.good(&["health", "--provider", "gpu"]).contains("gpu/small@gpu"));
 
     mesh.node.good(&["drain", "provider", "gpu", "--reason", "test"]);
-    until("the drain applies to it", async || caller.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await.status != 200).await;
+    until("the drain applies to it", async || client.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await.status != 200).await;
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use http::Method;
 use serde_json::{Value, json};
-use tidegate_testkit::{Caller, Canned, chat};
+use tidegate_testkit::{Canned, TestClient, chat};
 
 use super::parity::until;
 use super::{Node, sealing, write};
@@ -44,8 +44,8 @@ impl Cluster {
     }
 
     async fn send(&self, token: &str, method: Method, path: &str, body: Vec<u8>) -> (u16, Value) {
-        let caller = Caller::new(self.node.admin).with_key(token).with_header("x-reason", "a test");
-        let response = caller.send(method, &format!("/admin/v1{path}"), body.into()).await;
+        let client = TestClient::new(self.node.admin).with_key(token).with_header("x-reason", "a test");
+        let response = client.send(method, &format!("/admin/v1{path}"), body.into()).await;
         (response.status, response.json())
     }
 
@@ -77,7 +77,7 @@ impl Cluster {
     }
 
     /// An edge with these settings under `control`, and a client with a key.
-    async fn edge(&self, mut control: Value) -> (Edge, Caller) {
+    async fn edge(&self, mut control: Value) -> (Edge, TestClient) {
         let key = self.ok(KEYS, "/keys", json!({ "name": "k" })).await;
         control["endpoints"] = json!([format!("http://{}", self.node.sync)]);
         control["kek"] = json!(self.directory.path().join("kek"));
@@ -86,7 +86,7 @@ impl Cluster {
             "control": control,
         });
         let edge = Edge::start(&write(self.directory.path(), "edge.yaml", &config.to_string()));
-        let client = Caller::new(edge.listener).with_key(key["key"].as_str().unwrap());
+        let client = TestClient::new(edge.listener).with_key(key["key"].as_str().unwrap());
         (edge, client)
     }
 
@@ -340,7 +340,7 @@ async fn only_a_secret_admin_grants_pass_through_or_sets_a_token_exchange() {
     };
     cluster.ok(SECRETS, "/apply", with(grant(json!([])), &stored("ocr"))).await;
     let (edge, _) = cluster.edge(json!({})).await;
-    let client = Caller::new(edge.listener).with_key(key["key"].as_str().unwrap());
+    let client = TestClient::new(edge.listener).with_key(key["key"].as_str().unwrap());
     let status = async || client.post("/pass-through/ocr/ocr", &json!({})).await.status;
     until("the denial", async || status().await == 403).await;
 

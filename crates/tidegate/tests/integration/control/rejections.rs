@@ -2,7 +2,7 @@
 
 use http::Method;
 use serde_json::{Value, json};
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 
 use super::{Node, sealing, wait_until, write};
 use crate::edge::Edge;
@@ -53,8 +53,8 @@ impl Cluster {
 
     async fn call(&self, method: Method, path: &str, mut body: Value) -> (u16, String) {
         body["reason"] = "a test".into();
-        let caller = Caller::new(self.node.admin).without_key().with_header("content-type", "application/json");
-        let response = caller.send(method, &format!("/admin/v1{path}"), body.to_string().into()).await;
+        let client = TestClient::new(self.node.admin).without_key().with_header("content-type", "application/json");
+        let response = client.send(method, &format!("/admin/v1{path}"), body.to_string().into()).await;
         (response.status, response.text())
     }
 }

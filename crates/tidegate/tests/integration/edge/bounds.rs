@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 
 use super::{Edge, TIMEOUT, get};
 
@@ -91,18 +91,18 @@ fn ticks(edge: &Edge) -> u64 {
 #[tokio::test]
 async fn a_long_scan_lets_other_requests_pass_and_stops_when_its_client_leaves() {
     let (edge, sim, _directory) = start(&json!({ "guardrails": ["pii"] }));
-    let caller = || Caller::new(edge.listener).without_key();
+    let connect = || TestClient::new(edge.listener).without_key();
     // Even an optimized build needs seconds for it.
     let long = chat(&"4000-".repeat(4_000_000));
     let mut poll = tokio::time::interval(Duration::from_millis(250));
     poll.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    for (client, served) in [(caller(), 1), (caller().over_http2(), 2)] {
+    for (client, served) in [(connect(), 1), (connect().over_http2(), 2)] {
         let start = ticks(&edge);
         let meanwhile = async {
             while ticks(&edge) < start + 150 {
                 poll.tick().await;
             }
-            assert_eq!(caller().post(CHAT, &chat("Hi")).await.status, 200);
+            assert_eq!(connect().post(CHAT, &chat("Hi")).await.status, 200);
         };
         // Dropping the long request is what is tested.
         tokio::select! {

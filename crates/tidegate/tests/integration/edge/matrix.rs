@@ -7,7 +7,7 @@ mod prompt_cache;
 use std::collections::BTreeSet;
 
 use serde_json::json;
-use tidegate_testkit::Caller;
+use tidegate_testkit::TestClient;
 use tidegate_testkit::matrix::{CatalogEndpoint, Cell, CellOutcome, Charge, Feature, Fleet, Table, asks};
 
 use super::{Edge, KEY_VARIABLE};
@@ -16,7 +16,7 @@ use super::{Edge, KEY_VARIABLE};
 struct Stage {
     _directory: tempfile::TempDir,
     _edge: Edge,
-    caller: Caller,
+    client: TestClient,
     fleet: Fleet,
 }
 
@@ -28,20 +28,20 @@ impl Stage {
         let path = directory.path().join("tidegate.yaml");
         std::fs::write(&path, fleet.configuration(KEY_VARIABLE)).unwrap();
         let edge = Edge::start(&path);
-        Self { caller: Caller::new(edge.listener), _directory: directory, _edge: edge, fleet }
+        Self { client: TestClient::new(edge.listener), _directory: directory, _edge: edge, fleet }
     }
 
     /// The reviewed endpoints: the simulator has no rates and restrictions for the generated ones.
     async fn served(&self, output: &str) -> Vec<CatalogEndpoint> {
         let slugs = tidegate_catalog::reviewed().map(|(_, model)| model).collect();
-        let mut served = self.fleet.served(&self.caller, slugs, output).await;
+        let mut served = self.fleet.served(&self.client, slugs, output).await;
         served
             .retain(|one| one.provider == "openrouter" || tidegate_catalog::reviewed().any(|known| known == (&*one.provider, &*one.model)));
         served
     }
 
     async fn cell(&self, served: &CatalogEndpoint, ask: &Feature, stream: bool) -> Cell {
-        Cell::fill(&self.caller, &self.fleet, served, ask, stream).await
+        Cell::fill(&self.client, &self.fleet, served, ask, stream).await
     }
 }
 
@@ -134,9 +134,9 @@ async fn vectors_and_rankings_are_asked_for_as_each_vendor_wants() {
             let before = sim.stats().requests;
             request["model"] = json!(model);
             request["provider"] = served.pinned();
-            let response = stage.caller.post(path, &request).await;
+            let response = stage.client.post(path, &request).await;
             assert_eq!(response.status, 200, "{provider} {model}: {}", response.text());
-            let difference = Charge::difference(&stage.caller, provider, &[Charge::of(&response)], &sim.invoices_after(before)).await;
+            let difference = Charge::difference(&stage.client, provider, &[Charge::of(&response)], &sim.invoices_after(before)).await;
             assert_eq!((difference, sim.rejections()), (None, vec![]), "{provider} {model}");
         }
     }

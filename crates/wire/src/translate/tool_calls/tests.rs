@@ -24,7 +24,7 @@ fn verdict(calls: &[(&str, &str)]) -> Option<ToolVerdict> {
 }
 
 #[test]
-fn calls_are_judged_by_what_any_caller_would_trip_over() {
+fn calls_are_judged_by_what_any_client_would_trip_over() {
     for (name, arguments, expected) in [
         ("weather", r#"{"city":"Kiel \"Förde\"\n"}"#, ToolVerdict::Valid),
         ("weather", r#"{"city":"Kiel""#, ToolVerdict::InvalidJson),

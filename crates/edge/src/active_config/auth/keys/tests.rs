@@ -23,21 +23,21 @@ fn policies() -> Policies {
 }
 
 /// A key of the agreed state with these secrets, each with the time it ends.
-fn agreed(id: &str, secrets: &[(&str, u64)]) -> Arc<Caller> {
+fn agreed(id: &str, secrets: &[(&str, u64)]) -> Arc<Principal> {
     let secrets = secrets.iter().map(|(text, expires_at)| KeySecret {
         digest: digest(text, None).to_vec().into(),
         expires_at: *expires_at,
         ..KeySecret::default()
     });
     let key = Key { public_id: id.to_owned(), name: id.to_owned(), secrets: secrets.collect(), ..Key::default() };
-    Arc::new(Caller::of_agreed(&key, 7, &mut policies(), &People::default()).unwrap())
+    Arc::new(Principal::of_agreed(&key, 7, &mut policies(), &People::default()).unwrap())
 }
 
 #[test]
 fn either_header_is_accepted_and_wrong_keys_are_told_apart() {
     let disabled = KeyConfig { name: "off".to_owned(), disabled: true, ..key("off") };
     let keys = Keys::of_config(&[key("secret"), disabled], None, &Defaults::default());
-    let check = |headers: Fields, now| keys.authenticate(&headers, now).map(|caller| caller.name.to_string());
+    let check = |headers: Fields, now| keys.authenticate(&headers, now).map(|principal| principal.name.to_string());
     assert_eq!(check(headers("authorization", "Bearer secret"), 999), Ok("team".to_owned()));
     assert_eq!(check(headers("authorization", "bearer  secret "), 999), Ok("team".to_owned()));
     assert_eq!(check(headers("x-api-key", "secret"), 999), Ok("team".to_owned()));
@@ -71,9 +71,9 @@ fn a_secret_belongs_to_one_key() {
 
 #[test]
 fn what_is_kept_over_a_restart_is_the_key() {
-    let caller = agreed("k", &[("new", 5), ("old", 100)]);
-    let again = Caller::of_agreed(&caller.to_agreed(), caller.revision, &mut policies(), &People::default()).unwrap();
-    assert_eq!((&again.first, &again.second, again.salt), (&caller.first, &caller.second, caller.salt));
+    let principal = agreed("k", &[("new", 5), ("old", 100)]);
+    let again = Principal::of_agreed(&principal.to_agreed(), principal.revision, &mut policies(), &People::default()).unwrap();
+    assert_eq!((&again.first, &again.second, again.salt), (&principal.first, &principal.second, principal.salt));
 }
 
 proptest! {
@@ -104,7 +104,7 @@ proptest! {
         prop_assert_eq!(keys.len(), model.len());
         for secret in 0..40_u8 {
             let owner = model.iter().find(|(_, secrets)| secrets.contains(&secret)).map(|(id, _)| id.to_string());
-            let found = keys.authenticate(&bearer(&secret.to_string()), 0).ok().map(|caller| caller.public_id.to_string());
+            let found = keys.authenticate(&bearer(&secret.to_string()), 0).ok().map(|principal| principal.public_id.to_string());
             prop_assert_eq!(found, owner);
         }
     }

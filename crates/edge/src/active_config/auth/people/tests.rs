@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use tidegate_quota::{Dimension, Limit, Scope, StoreDown, Window};
 
 use super::*;
-use crate::active_config::auth::{Account, Caller, Keys, Membership, Owners, Policies, Policy};
+use crate::active_config::auth::{Account, Keys, Membership, Owners, Policies, Policy, Principal};
 use crate::config::{KeyPolicy, KeySource, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
 
 const ISSUER: &str = "https://idp.test";
@@ -51,7 +51,7 @@ fn person(subject: &str, claims: &Value, workspaces: &[&str]) -> Arc<Person> {
 }
 
 /// The key has a budget of its own, and arrives before its person.
-fn key_of(person: &Arc<Person>) -> Arc<Caller> {
+fn key_of(person: &Arc<Person>) -> Arc<Principal> {
     let mut policies = Policies::new(Arc::new(|_| Ok(KeyPolicy { limits: vec![daily(Scope::Key, 7)], ..KeyPolicy::default() })));
     let key = v1::Key {
         public_id: "k".into(),
@@ -62,7 +62,7 @@ fn key_of(person: &Arc<Person>) -> Arc<Caller> {
         ..v1::Key::default()
     };
     let mut keys = Keys::empty(None);
-    keys.put(&Arc::new(Caller::of_agreed(&key, 1, &mut policies, keys.people()).unwrap()));
+    keys.put(&Arc::new(Principal::of_agreed(&key, 1, &mut policies, keys.people()).unwrap()));
     keys.put_person(person);
     Arc::clone(keys.by_id("k").unwrap())
 }
@@ -80,7 +80,7 @@ fn a_personal_key_has_the_counters_of_its_persons_tokens_and_one_of_its_own() {
         let owners = Arc::new(Owners::of_config(&config));
         let policy = Policy::new(config.issuers[0].mappings[0].policy.clone(), Bytes::new());
         let membership = Arc::new(Membership { organisation: None, workspace: workspace.map(Into::into) });
-        let token = Caller::of_token(&ann.id.usage_key("company"), Some(Arc::clone(&ann)), policy, membership).charged(&owners).unwrap();
+        let token = Principal::of_token(&ann.id.usage_key("company"), Some(Arc::clone(&ann)), policy, membership).charged(&owners).unwrap();
         let key = key_of(&ann).charged(&owners).unwrap();
         assert_eq!((counters(&token).len(), counters(&key).len()), (shared, 3));
         assert!(counters(&token).iter().all(|counter| counters(&key).contains(counter)), "{:?} {:?}", counters(&token), counters(&key));

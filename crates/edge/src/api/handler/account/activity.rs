@@ -7,13 +7,13 @@ use tidegate_ledger::{Facet, Filter, Period, Row, UnixMillis};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 
 use super::{Reading, of_key, totals};
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Principal;
 use crate::api::handler::json_response;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 
 /// The last 30 whole days of UTC, or the day that `date` names, today included. Newest first.
-pub(super) async fn daily(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result<Reply, EdgeError> {
+pub(super) async fn daily(reading: &Reading<'_>, principal: &Arc<Principal>) -> Result<Reply, EdgeError> {
     let today = Period::day_of(reading.shared.clock.unix_millis()).number();
     let (from, until) = match reading.query.get("date") {
         None => (today.saturating_sub(DAYS), today),
@@ -24,13 +24,13 @@ pub(super) async fn daily(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result
             (day, day + 1)
         }
     };
-    if reading.query.get("api_key_hash").is_some_and(|hash| hash != caller.hash()) {
+    if reading.query.get("api_key_hash").is_some_and(|hash| hash != principal.hash()) {
         return Err(EdgeError::BadParameter { name: "api_key_hash", reason: "a key sees its own activity only" });
     }
     // An `until` of 0 would mean no end; nobody asks for the first day of 1970.
-    let filter = Filter { from, until: until.max(1), ..of_key(caller) };
+    let filter = Filter { from, until: until.max(1), ..of_key(principal) };
     let by = [Facet::Model, Facet::Endpoint, Facet::Provider];
-    let used = totals(reading.shared, caller, &[UsageQuestion::new(RollupPeriod::Day, &filter, &by)]).await?;
+    let used = totals(reading.shared, principal, &[UsageQuestion::new(RollupPeriod::Day, &filter, &by)]).await?;
     let mut rows = Row::grouped(used.rows.into_iter().flatten(), &by);
     rows.retain(|row| row.totals.requests > 0);
     rows.reverse();

@@ -10,7 +10,7 @@ use tidegate_quota::{Dimension, Funding, Limit, Period, Remaining, Scope, Window
 use tidegate_routing::ModelIndex;
 
 use super::{Reading, of_key, totals};
-use crate::active_config::auth::{Caller, Restrictions};
+use crate::active_config::auth::{Principal, Restrictions};
 use crate::active_config::state::RoutingState;
 use crate::api::handler::json_response;
 use crate::error::EdgeError;
@@ -19,14 +19,14 @@ use crate::pipeline::user::own_account;
 use crate::shared::Shared;
 
 /// Describes the calling key in OpenRouter's fields; every limit with its use stands in `tidegate`.
-pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result<Reply, EdgeError> {
+pub(super) async fn current(reading: &Reading<'_>, principal: &Arc<Principal>) -> Result<Reply, EdgeError> {
     let shared = reading.shared;
     let now_ms = shared.clock.unix_millis();
-    let used = Used::read(shared, caller, now_ms).await?;
-    let account = caller.account();
+    let used = Used::read(shared, principal, now_ms).await?;
+    let account = principal.account();
     // A person's counters learn what was spent before a restart at their first request, which may be this one.
-    if caller.is_person() {
-        Box::pin(own_account(shared, reading.state, caller, &account, None)).await?;
+    if principal.is_person() {
+        Box::pin(own_account(shared, reading.state, principal, &account, None)).await?;
     }
     let preferences = &account.restrictions.preferences;
     // A store that gives no response leaves out what is left; what was used comes from the ledger.
@@ -45,9 +45,9 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
     let free = configured.iter().find(|limit| limit.dimension == Dimension::FreeRequestsPerDay);
     let free_left = free.and_then(|limit| left(limit)).map(|left| u64::try_from(left).unwrap_or(0));
     Ok(json_response(&json!({ "data": {
-        "label": caller.name.as_ref(),
-        "name": caller.name.as_ref(),
-        "hash": caller.hash(),
+        "label": principal.name.as_ref(),
+        "name": principal.name.as_ref(),
+        "hash": principal.hash(),
         "disabled": false,
         "limit": spend.map(|limit| usd(limit.amount)),
         "limit_remaining": spend.and_then(|limit| left(limit)).map(|left| usd(u64::try_from(left).unwrap_or(0))),
@@ -62,9 +62,9 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
         "byok_usage_weekly": used.week.own_key_cost,
         "byok_usage_monthly": used.month.own_key_cost,
         "is_free_tier": false,
-        "is_management_key": caller.management,
-        "is_provisioning_key": caller.management,
-        "creator_user_id": caller.person.as_ref().filter(|_| caller.is_personal_key).map(|person| person.id.as_str()),
+        "is_management_key": principal.management,
+        "is_provisioning_key": principal.management,
+        "creator_user_id": principal.person.as_ref().filter(|_| principal.is_personal_key).map(|person| person.id.as_str()),
         "organization_id": account.organisation.as_deref(),
         "workspace_id": account.workspace.as_deref(),
         "effective_budget": null,
@@ -75,7 +75,7 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
             "remaining": free_left.unwrap_or(0),
             "used": free.map_or(0, |limit| limit.amount.saturating_sub(free_left.unwrap_or(limit.amount))),
         },
-        "expires_at": (caller.expires_at != 0).then(|| UnixMillis(caller.expires_at.saturating_mul(1000)).to_string()),
+        "expires_at": (principal.expires_at != 0).then(|| UnixMillis(principal.expires_at.saturating_mul(1000)).to_string()),
         "allowed_models": allowed_models(&account.restrictions, reading.state),
         "rate_limit": match per_minute {
             Some(limit) => json!({ "requests": limit.amount, "interval": "1m", "note": "Requests per minute." }),
@@ -88,7 +88,7 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
             "spend_remaining": limits.as_deref().and_then(spend_remaining),
             "limits": limits.map(|limits| limits.iter().map(|limit| shown(limit, now_ms)).collect::<Vec<Value>>()),
             "on_store_down": account.limits.as_ref().map(|limits| limits.on_store_down()),
-            "stores_content": caller.stores_content() && shared.content.is_on(),
+            "stores_content": principal.stores_content() && shared.content.is_on(),
         },
     }})))
 }
@@ -133,14 +133,15 @@ pub(in crate::api::handler) struct Used {
 }
 
 impl Used {
-    pub(in crate::api::handler) async fn read(shared: &Shared, caller: &Caller, now_ms: u64) -> Result<Self, EdgeError> {
+    pub(in crate::api::handler) async fn read(shared: &Shared, principal: &Principal, now_ms: u64) -> Result<Self, EdgeError> {
         let since = |window| SumPeriod::day_of(Period::containing(now_ms * 1_000, window, 0).start / 1_000).number();
         let day = since(Window::Day);
         let week = since(Window::Week);
         let month = since(Window::Month);
-        let filter = Filter { from: week.min(month), ..of_key(caller) };
-        let used = totals(shared, caller, &[RollupPeriod::Day, RollupPeriod::Total].map(|period| UsageQuestion::new(period, &filter, &[])))
-            .await?;
+        let filter = Filter { from: week.min(month), ..of_key(principal) };
+        let used =
+            totals(shared, principal, &[RollupPeriod::Day, RollupPeriod::Total].map(|period| UsageQuestion::new(period, &filter, &[])))
+                .await?;
         let sum = |wanted: &dyn Fn(SumPeriod) -> bool| Row::sum(used.rows.iter().flatten().filter(|row| wanted(row.period)));
         let from = |first: u32| sum(&|period| matches!(period, SumPeriod::Day(number) if number >= first));
         let total = sum(&|period| period == SumPeriod::Total);

@@ -76,7 +76,7 @@ pub(super) async fn may_create(asked: &Asked<'_>) -> Result<(), EdgeError> {
 
 /// A batch of Messages with every option at its default.
 pub(super) fn usual(
-    Asked { shared, head, caller, account, owner, now, .. }: &Asked<'_>,
+    Asked { shared, head, principal, account, owner, now, .. }: &Asked<'_>,
     id: String,
     format: Format,
     input: Content,
@@ -91,8 +91,8 @@ pub(super) fn usual(
         format,
         endpoint: "/v1/messages".to_owned(),
         owner: owner.clone(),
-        key: caller.public_id.to_string(),
-        key_name: caller.name.to_string(),
+        key: principal.public_id.to_string(),
+        key_name: principal.name.to_string(),
         workspace: account.workspace.as_deref().map(str::to_owned),
         headers: headers.collect(),
         metadata: None,

@@ -8,7 +8,7 @@ use tidegate_proto::{Digest, FeatureLevel, Kind};
 
 use super::super::last_good::StoreError;
 use super::{Link, micros};
-use crate::active_config::auth::{Caller, Person};
+use crate::active_config::auth::{Person, Principal};
 
 #[derive(Default)]
 pub(super) struct Kept {
@@ -67,7 +67,7 @@ impl Link {
             confirmed_ms,
             // People are where an older binary has them, which takes them for a part of the configuration.
             mesh: good.iter().cloned().chain(keys.people().iter().filter_map(|person| resource_of_person(person))).collect(),
-            keys: keys.iter().map(|caller| resource_of(caller)).collect(),
+            keys: keys.iter().map(|principal| resource_of(principal)).collect(),
             revoked,
             build: BUILD.to_owned(),
             feature_level,
@@ -118,9 +118,9 @@ impl Link {
     }
 }
 
-fn resource_of(caller: &Caller) -> Resource {
-    let id = ResourceId { kind: Kind::Key.as_str().to_owned(), name: caller.public_id.to_string() };
-    Resource { id: Some(id), body: caller.to_agreed().encode_to_vec().into(), revision: caller.revision }
+fn resource_of(principal: &Principal) -> Resource {
+    let id = ResourceId { kind: Kind::Key.as_str().to_owned(), name: principal.public_id.to_string() };
+    Resource { id: Some(id), body: principal.to_agreed().encode_to_vec().into(), revision: principal.revision }
 }
 
 /// `None` for one who was disabled ahead of their resource.

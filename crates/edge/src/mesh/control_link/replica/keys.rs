@@ -8,7 +8,7 @@ use tidegate_identity::PersonId;
 use tidegate_proto::v1::{self, Key, Resource, ResourceId};
 use tidegate_proto::{Digest, Kind};
 
-use crate::active_config::auth::{Caller, Keys, Person, Policies};
+use crate::active_config::auth::{Keys, Person, Policies, Principal};
 
 /// All keys, with the digest that shows whether one is missing.
 #[derive(Clone)]
@@ -40,14 +40,14 @@ impl KeySet {
         }
         let read = Key::decode(resource.body).map_err(|error| error.to_string()).and_then(|mut key| {
             key.public_id.clone_from(&id.name);
-            Caller::of_agreed(&key, resource.revision, policies, self.table.people())
+            Principal::of_agreed(&key, resource.revision, policies, self.table.people())
         });
         let mut fault = None;
         match read {
-            Ok(mut caller) => {
+            Ok(mut principal) => {
                 // The key was sent in a version from before its revocation.
-                caller.disabled |= revoked.get(&id.name).is_some_and(|index| resource.revision < *index);
-                if !self.table.put(&Arc::new(caller)) {
+                principal.disabled |= revoked.get(&id.name).is_some_and(|index| resource.revision < *index);
+                if !self.table.put(&Arc::new(principal)) {
                     fault = Some("another key has the same secret".to_owned());
                 }
             }
@@ -65,7 +65,7 @@ impl KeySet {
             self.table.remove_person(&id.name);
             known
         } else {
-            let known = self.table.by_id(&id.name).map(|caller| caller.revision);
+            let known = self.table.by_id(&id.name).map(|principal| principal.revision);
             self.table.remove(&id.name);
             known.or_else(|| self.unusable.remove(&id.name))
         };

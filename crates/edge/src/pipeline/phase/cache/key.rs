@@ -18,14 +18,14 @@ use crate::pipeline::phase::ModelRequest;
 use crate::storage::Name;
 
 pub(super) fn of(request: &ModelRequest<'_>) -> impl Future<Output = Name> + use<> {
-    let ModelRequest { worker, state, caller, account, arrived, hints, call, models, policy, .. } = request;
+    let ModelRequest { worker, state, principal, account, arrived, hints, call, models, policy, .. } = request;
     let mut context = Context {
-        caller: caller.counted_as(),
+        principal: principal.counted_as(),
         organization: account.organisation.as_deref(),
         workspace: account.workspace.as_deref(),
         restrictions: &policy.restrictions,
         preferences: policy.preferences(),
-        mode: caller.policy.own.mode,
+        mode: principal.policy.own.mode,
         guardrails: account.rules.as_ref().and_then(|rules| rules.guardrails.as_ref()).map(|guardrails| guardrails.fingerprint),
         models: models.iter().map(|model| &*state.model(*model).slug).collect(),
         preset: request.preset.as_deref().and_then(|slug| state.preset(slug)).map_or("", |preset| &preset.fields),
@@ -49,7 +49,7 @@ pub(super) fn of(request: &ModelRequest<'_>) -> impl Future<Output = Name> + use
 /// The inputs of the key, apart from the body, the `anthropic-beta` header and a Bedrock guardrail.
 struct Context<'a> {
     /// The API key or the person.
-    caller: &'a str,
+    principal: &'a str,
     organization: Option<&'a str>,
     workspace: Option<&'a str>,
     restrictions: &'a Restrictions,
@@ -74,7 +74,7 @@ impl Context<'_> {
         };
         let allowed_models: Vec<&[String]> = self.restrictions.model_lists().collect();
         let fields = (
-            (self.caller, self.organization, self.workspace),
+            (self.principal, self.organization, self.workspace),
             (allowed_models, self.restrictions.deny_premium_tiers, self.restrictions.deny_paid_tools),
             encode_preferences(self.preferences),
             self.mode.map(Mode::as_str),
@@ -161,7 +161,7 @@ mod tests {
             "preferred_max_latency": {"p99": 1.5}, "max_price": {"prompt": 2}, "data_region": "eu"
         }"#;
         let context = Context {
-            caller: "k1",
+            principal: "k1",
             organization: Some("acme"),
             workspace: None,
             restrictions: &Restrictions::of_defaults(&Preferences::default()).with_owner(&owner),

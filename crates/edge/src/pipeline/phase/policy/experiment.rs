@@ -58,7 +58,7 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
         request.policy.default_to(experiment.candidate, &mut request.call, &state);
     }
     let enrollment = Enrollment { model: request.models[0], ..enrollment };
-    if let Some(id) = enrollment.stamp(&request.arrived.id, &state, &request.caller) {
+    if let Some(id) = enrollment.stamp(&request.arrived.id, &state, &request.principal) {
         request.rename(id.into());
     }
     let variant = if is_chosen { "candidate" } else { "baseline" };
@@ -68,9 +68,9 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
 }
 
 /// The ID of the conversation as releases before 0.4.0 have it.
-fn earlier_conversation(ModelRequest { call, hints, caller, .. }: &ModelRequest<'_>) -> u64 {
+fn earlier_conversation(ModelRequest { call, hints, principal, .. }: &ModelRequest<'_>) -> u64 {
     let session = call.session_id().or(hints.session.as_deref());
-    session.map_or_else(|| Identity::Content(call.earlier_conversation_hash()), Identity::Session).id(caller.salt)
+    session.map_or_else(|| Identity::Content(call.earlier_conversation_hash()), Identity::Session).id(principal.salt)
 }
 
 /// `auto/NAME`, if the request names a class.

@@ -28,7 +28,7 @@ async fn the_cached_share_is_within_5_points_of_a_native_session() {
         assert!((85.0..99.0).contains(&native), "a native session at {model} reads {native:.1} % from the cache");
         write!(table, "\n{model:<30}{:<10}{native:>10.1}", format!("{dialect:?}")).unwrap();
         for api in Api::ALL {
-            let session = Session::through_edge(&stage.caller, &stage.fleet, &CatalogEndpoint::new(provider, model), api).await;
+            let session = Session::through_edge(&stage.client, &stage.fleet, &CatalogEndpoint::new(provider, model), api).await;
             assert_eq!(session.dialect, dialect, "{api:?} at {model}");
             write!(table, "{:>10.1}", session.cached_share).unwrap();
             widest_gap = widest_gap.max((session.cached_share - native).abs());

@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 
 /// Speaks HTTP to one address, one connection per request unless told otherwise.
 #[derive(Clone)]
-pub struct Caller {
+pub struct TestClient {
     address: SocketAddr,
     key: Option<String>,
     headers: HeaderMap,
@@ -54,7 +54,7 @@ pub enum Event {
     Comment(String),
 }
 
-impl Caller {
+impl TestClient {
     /// A caller without a key, over plain HTTP/1.1.
     #[must_use]
     pub fn new(address: SocketAddr) -> Self {
