@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 pub use activity::{Activity, FindingKind, PolicyEvent, ToolName, ToolUse};
 pub use budgets::{Budget, BudgetList, Owner, RateLimit};
 pub use capacity::{
-    BatchList, BatchSummary, CapacityReport, ClassUse, FileDeletion, FileList, FileSummary, PoolUse, RegionUse, WorkspaceStorage,
+    BatchList, BatchSummary, CapacityReport, FileDeletion, FileList, FileSummary, PoolUse, PriorityClassUse, RegionUse, WorkspaceStorage,
     WorkspaceUse,
 };
 pub use connection::{ConnectionTest, CredentialTest, TestResult};

@@ -64,8 +64,8 @@ pub struct Fleet {
     summaries: Summaries,
     /// Every declared endpoint.
     observed: BTreeMap<EndpointId, StateTimes>,
-    /// The pool of every declared endpoint.
-    pools: BTreeMap<EndpointId, u64>,
+    /// The failure domain of every declared endpoint.
+    domains: BTreeMap<EndpointId, u64>,
     /// Whether the log may carry outages.
     shares_outages: bool,
     /// First tick.
@@ -196,7 +196,7 @@ impl Fleet {
             outages: RegionOutages::default(),
             failure_rates: FailureRates::default(),
             failing: Default::default(),
-            pools: BTreeMap::new(),
+            domains: BTreeMap::new(),
             shares_outages: false,
             summaries: Summaries::default(),
             observed: BTreeMap::new(),
@@ -331,9 +331,9 @@ impl Fleet {
             }
             if !report.suspect && age != Age::Old {
                 state.heard(cell, now);
-                if let Some(pool) = self.pools.get(&id) {
+                if let Some(domain) = self.domains.get(&id) {
                     let (ok, failed) = report::uptime_of(cell);
-                    self.failure_rates.add(*pool, id.0, edge, Tally { attempts: ok + failed, loss: cell.loss });
+                    self.failure_rates.add(*domain, id.0, edge, Tally { attempts: ok + failed, loss: cell.loss });
                 }
             }
             if state.add(&name, &reported, age, now) {
@@ -429,7 +429,7 @@ impl Fleet {
             self.agreed = Agreed { leader_time_ms: agreed.leader_time_ms(), moved: now };
         }
         let now_ms = self.agreed.now_ms(now);
-        let mut said = digest::said_elsewhere(agreed, &self.region, &self.pools, now_ms);
+        let mut said = digest::said_elsewhere(agreed, &self.region, &self.domains, now_ms);
         for (id, state) in &mut self.endpoints {
             state.elsewhere = said.remove(id).and_then(|regions| tidegate_routing::elsewhere(&regions));
         }

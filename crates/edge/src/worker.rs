@@ -20,13 +20,13 @@ use crate::net::draining::Draining;
 use crate::net::open_connections::Arrival;
 use crate::net::placement::place;
 use crate::net::spare::Spares;
-use crate::net::upstream::Pool;
+use crate::net::upstream::ConnectionPool;
 use crate::shared::Shared;
 
 /// What one worker's requests share.
 pub(crate) struct Worker {
     pub(crate) shared: Arc<Shared>,
-    pub(crate) pool: Arc<Pool>,
+    pub(crate) pool: Arc<ConnectionPool>,
     /// For large request bodies.
     pub(crate) spares: Arc<Spares>,
     /// Owns the tasks of the downstream connections.
@@ -102,7 +102,7 @@ impl Workers {
         for number in 0..lanes {
             let worker = Arc::new(Worker {
                 shared: Arc::clone(shared),
-                pool: Pool::new(Tasks::new()),
+                pool: ConnectionPool::new(Tasks::new()),
                 spares: Arc::default(),
                 connections: Tasks::new(),
                 open: AtomicUsize::new(0),

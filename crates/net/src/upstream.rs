@@ -1,6 +1,6 @@
 //! Connections to providers: origins, connection pools, and one request over a connection.
 //!
-//! Every worker thread has its own [`Pool`], so that taking and returning a connection never crosses threads. There is no retry and no
+//! Every worker thread has its own [`ConnectionPool`], so that taking and returning a connection never crosses threads. There is no retry and no
 //! choice here: the plan decides where the next attempt goes. The one exception is a kept-alive connection that the provider closed
 //! while we were writing to it; that says nothing about the provider, and the request goes out once more on a fresh connection.
 
@@ -20,6 +20,6 @@ pub use connect::{connect_for_upgrade, resolve};
 pub use http1::Broken;
 pub use origin::Origin;
 pub use outgoing::Outgoing;
-pub use pool::{Pool, SendError};
+pub use pool::{ConnectionPool, SendError};
 pub use replicas::{Replica, Replicas};
 pub use segments::SegmentBody;

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use tidegate_routing::{
-    CourseReport, Elsewhere, EndpointId, FailureClass, Histogram, HistogramError, Increment, ObservedState, Opening, RegionEvidence,
+    CourseReport, Elsewhere, EndpointId, FailureCause, Histogram, HistogramError, Increment, ObservedState, Opening, RegionEvidence,
     RegionVerdict, RemoteEvidence, Rule, StateReason, Timestamp, combine,
 };
 
@@ -14,16 +14,16 @@ impl ReportCell {
     /// One endpoint's increment as an edge reports it.
     #[must_use]
     pub fn of(endpoint: EndpointId, increment: &Increment, in_flight: u32) -> ReportCell {
-        let failed = |class: FailureClass| increment.failed[class as usize];
+        let failed = |class: FailureCause| increment.failed[class as usize];
         ReportCell {
             endpoint: endpoint.0,
             ok: increment.ok,
-            connect: failed(FailureClass::Connect),
-            first_token_timeout: failed(FailureClass::FirstTokenTimeout),
-            server_error: failed(FailureClass::Server),
-            overloaded: failed(FailureClass::Overloaded),
-            cut: failed(FailureClass::Cut),
-            malformed: failed(FailureClass::Malformed),
+            connect: failed(FailureCause::Connect),
+            first_token_timeout: failed(FailureCause::FirstTokenTimeout),
+            server_error: failed(FailureCause::Server),
+            overloaded: failed(FailureCause::Overloaded),
+            cut: failed(FailureCause::Cut),
+            malformed: failed(FailureCause::Malformed),
             rate_limited: increment.rate_limited,
             in_flight,
             first_token: increment.first_token.encode().into(),
@@ -51,13 +51,13 @@ impl ReportCell {
     pub fn increment(&self) -> Result<Increment, HistogramError> {
         Ok(Increment {
             ok: self.ok,
-            failed: FailureClass::ALL.map(|class| match class {
-                FailureClass::Connect => self.connect,
-                FailureClass::FirstTokenTimeout => self.first_token_timeout,
-                FailureClass::Server => self.server_error,
-                FailureClass::Overloaded => self.overloaded,
-                FailureClass::Cut => self.cut,
-                FailureClass::Malformed => self.malformed,
+            failed: FailureCause::ALL.map(|class| match class {
+                FailureCause::Connect => self.connect,
+                FailureCause::FirstTokenTimeout => self.first_token_timeout,
+                FailureCause::Server => self.server_error,
+                FailureCause::Overloaded => self.overloaded,
+                FailureCause::Cut => self.cut,
+                FailureCause::Malformed => self.malformed,
             }),
             loss: self.loss,
             rate_limited: self.rate_limited,

@@ -36,7 +36,7 @@ pub struct Experiment {
     /// When a split stops.
     pub limits: StopLimits,
     /// `None` for a split.
-    pub shadow: Option<Shadow>,
+    pub shadow: Option<ShadowTraffic>,
 }
 
 /// By how much a candidate may be worse.
@@ -54,7 +54,7 @@ pub struct StopLimits {
 
 /// The bounds of shadow traffic.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Shadow {
+pub struct ShadowTraffic {
     /// Micro-dollars for candidate and judge.
     pub budget: u64,
     /// Its end, in Unix seconds.

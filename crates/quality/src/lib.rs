@@ -19,8 +19,8 @@ mod validity;
 
 pub use analysis::{Analysis, Directives, Report};
 pub use experiment::{
-    Assignment, Comparison, ComparisonResult, Conclusion, Experiment, ExperimentReport, Feedback, Saving, Shadow, Slice, Status, Stop,
-    StopLimits, Tally, TurnOutcome, Unit, Variant, VariantSize,
+    Assignment, Comparison, ComparisonResult, Conclusion, Experiment, ExperimentReport, Feedback, Saving, ShadowTraffic, Slice, Status,
+    Stop, StopLimits, Tally, TurnOutcome, Unit, Variant, VariantSize,
 };
 pub use finding::{Action, Example, Finding};
 pub use hash::mix;

@@ -129,7 +129,7 @@ impl<'a> Ask<'a> {
             key: self.limits.holder.clone(),
             selection: self.selection,
             entries: entries.collect(),
-            shadowed: 0,
+            unenforced: 0,
             spared: 0,
         }
     }
@@ -138,10 +138,10 @@ impl<'a> Ask<'a> {
     pub(crate) fn decision(&self, verdict: StoreDecision, now: Micros, mode: Mode) -> Decision {
         match verdict {
             StoreDecision::Granted(given) => {
-                let mut shadowed = 0;
+                let mut unenforced = 0;
                 let entries = self.rows.iter().zip(given).enumerate().map(|(index, (row, given))| {
                     if row.bucket.limit.shadow && given.left < 0 {
-                        shadowed |= 1 << index;
+                        unenforced |= 1 << index;
                     }
                     Entry {
                         bucket: row.bucket.clone(),
@@ -162,7 +162,7 @@ impl<'a> Ask<'a> {
                     key: self.limits.holder.clone(),
                     selection: self.selection,
                     entries,
-                    shadowed,
+                    unenforced,
                     spared: 0,
                 })
             }

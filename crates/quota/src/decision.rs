@@ -66,7 +66,8 @@ pub struct Reservation {
     /// One per limit that applies.
     pub entries: Vec<Entry>,
     /// One bit per entry, set for a shadow limit that would have refused.
-    pub(crate) shadowed: u64,
+    #[serde(rename = "shadowed")]
+    pub(crate) unenforced: u64,
     /// One bit per entry, set for a limit of a model that did not serve the request.
     #[serde(default)]
     pub(crate) spared: u64,
@@ -115,8 +116,8 @@ impl Reservation {
     }
 
     /// The shadow limits that would have refused.
-    pub fn shadowed(&self) -> impl Iterator<Item = &Arc<Bucket>> {
-        self.entries.iter().enumerate().filter(|(index, _)| self.shadowed >> index & 1 == 1).map(|(_, entry)| &entry.bucket)
+    pub fn unenforced(&self) -> impl Iterator<Item = &Arc<Bucket>> {
+        self.entries.iter().enumerate().filter(|(index, _)| self.unenforced >> index & 1 == 1).map(|(_, entry)| &entry.bucket)
     }
 
     /// The limits whose soft threshold is reached.

@@ -66,7 +66,7 @@ impl Metrics {
 
     pub(crate) fn decided(&self, decision: &Decision) {
         let (kind, word, mode) = match decision {
-            Decision::Allowed(reservation) if reservation.shadowed != 0 => (ALL, "shadowed", reservation.mode),
+            Decision::Allowed(reservation) if reservation.unenforced != 0 => (ALL, "shadowed", reservation.mode),
             Decision::Allowed(reservation) => {
                 if let Some(index) = MODES.iter().position(|mode| *mode == reservation.mode) {
                     self.allowed[index].inc();

@@ -43,14 +43,14 @@ pub(crate) use cell::{Context, EndpointCell, State};
 pub use failure_rate::{FailureRate, FailureRates, Tally};
 pub(crate) use failure_rate::{NOTICED, loss_of};
 pub use histogram::{Histogram, HistogramError};
-pub use increment::{FailureClass, Increment};
+pub use increment::{FailureCause, Increment};
 pub use log8::Log8;
 pub use observed::{
     Backdated, Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime,
     UptimeWindow,
 };
 pub(crate) use outage::{Access, Response, Scope};
-pub use outage::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, pool_id};
+pub use outage::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, domain_id};
 pub(crate) use outages::Scopes;
 pub use quality::Quality;
 pub use remote::{RegionEvidence, RemoteEvidence, RemoteVerdict, combine};
@@ -82,7 +82,7 @@ pub struct Health {
     accounts: Box<[Accounts]>,
     /// Position of each endpoint's provider.
     provider_of: Box<[u32]>,
-    pools: outage::Pools,
+    domains: outage::FailureDomains,
     names: Names,
     hedges: Arc<HedgeBudget>,
     /// The most serious [`News`] since the last [`Health::take_news`], as its number; 0 for none.
@@ -150,7 +150,7 @@ impl Health {
                 })
                 .collect(),
             provider_of: snapshot.endpoints().iter().map(|endpoint| endpoint.provider().0).collect(),
-            pools: outage::Pools::new(snapshot, previous.map(|health| &health.pools)),
+            domains: outage::FailureDomains::new(snapshot, previous.map(|health| &health.domains)),
             names,
             hedges: previous.map_or_else(Arc::default, |health| Arc::clone(&health.hedges)),
             news: previous.map_or_else(Arc::default, |health| Arc::clone(&health.news)),

@@ -73,14 +73,14 @@ pub use explain::{Candidate, Summary};
 pub use filter::{Constraint, Excluded, Exclusion, NoRoute, NoRouteCode};
 pub use gate::Gate;
 pub use health::{
-    Backdated, BreakerState, Course, CourseReport, CredentialView, Elsewhere, EndpointView, FailureClass, Finding, Health, Histogram,
+    Backdated, BreakerState, Course, CourseReport, CredentialView, Elsewhere, EndpointView, FailureCause, Finding, Health, Histogram,
     HistogramError, Increment, Judge, Log8, News, Observations, ObservedState, Observer, Opening, Percentiles, Probes, Quality,
     RecentResponses, RegionEvidence, RegionReport, RegionVerdict, RemoteEvidence, RemoteVerdict, Reporter, ResponseCounts, Rule, Seen,
     SelfTest, SelfVerdict, Sight, SlowEndpoints, StateReason, StateTimes, Symptoms, UpTime, UptimeWindow, VerdictRules, combine, elsewhere,
     judge, judge_windows,
 };
 pub use health::{
-    Evidence, EvidenceReport, FailureRate, FailureRates, Outage, OutageNotice, OutageReason, Phase, RegionOutages, Tally, pool_id,
+    Evidence, EvidenceReport, FailureRate, FailureRates, Outage, OutageNotice, OutageReason, Phase, RegionOutages, Tally, domain_id,
 };
 pub use id::{CredentialIndex, EndpointId, EndpointIndex, ModelIndex, ProviderIndex, Timestamp};
 pub use intent::{Affinity, Intent, Mode, Needs, Placement, PoorQuality, ReasoningEffort, Strategy, TierChoice};

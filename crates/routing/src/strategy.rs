@@ -78,17 +78,17 @@ impl Strategy {
         }
     }
 
-    /// Chooses one candidate of the pool. The pool is not empty and holds positions in the table.
-    pub(crate) fn pick(self, table: &Table<'_>, pool: &Pool, rng: &mut Rng) -> usize {
+    /// Chooses one candidate of the shortlist. The shortlist is not empty and holds positions in the table.
+    pub(crate) fn pick(self, table: &Table<'_>, shortlist: &Shortlist, rng: &mut Rng) -> usize {
         match self.mode {
-            Mode::Balanced => balanced::pick(table, pool, rng),
-            Mode::Simple => simple::pick(table, pool, rng),
-            Mode::Price => price::pick(table, pool, rng, self.strict),
-            Mode::Latency => latency::pick(table, pool, rng, self.strict),
-            Mode::Throughput => throughput::pick(table, pool, rng, self.strict),
-            Mode::Order => order::pick(pool),
-            Mode::Sticky => sticky::pick(table, pool),
-            Mode::Exacto => exacto::pick(table, pool, rng),
+            Mode::Balanced => balanced::pick(table, shortlist, rng),
+            Mode::Simple => simple::pick(table, shortlist, rng),
+            Mode::Price => price::pick(table, shortlist, rng, self.strict),
+            Mode::Latency => latency::pick(table, shortlist, rng, self.strict),
+            Mode::Throughput => throughput::pick(table, shortlist, rng, self.strict),
+            Mode::Order => order::pick(shortlist),
+            Mode::Sticky => sticky::pick(table, shortlist),
+            Mode::Exacto => exacto::pick(table, shortlist, rng),
         }
     }
 }
@@ -108,35 +108,35 @@ pub(crate) struct Table<'a> {
 }
 
 /// Positions of the candidates that may be chosen.
-pub(crate) type Pool = SmallVec<[usize; 8]>;
+pub(crate) type Shortlist = SmallVec<[usize; 8]>;
 
 impl Table<'_> {
-    /// Draws one candidate of the pool, each with a probability in proportion to its weight. A hashed conversation always draws the same.
-    pub(crate) fn draw(&self, pool: &Pool, rng: &mut Rng) -> usize {
-        if self.is_hashed(pool) {
-            return sticky::draw(self, pool, 0);
+    /// Draws one candidate of the shortlist, each with a probability in proportion to its weight. A hashed conversation always draws the same.
+    pub(crate) fn draw(&self, shortlist: &Shortlist, rng: &mut Rng) -> usize {
+        if self.is_hashed(shortlist) {
+            return sticky::draw(self, shortlist, 0);
         }
-        let total: f64 = pool.iter().map(|at| self.considered[*at].weight).sum();
+        let total: f64 = shortlist.iter().map(|at| self.considered[*at].weight).sum();
         let mut mark = rng.f64() * total;
-        for at in pool {
+        for at in shortlist {
             mark -= self.considered[*at].weight;
             if mark < 0.0 {
                 return *at;
             }
         }
         // Because of rounding, the loop can end slightly above zero without a choice.
-        pool[pool.len() - 1]
+        shortlist[shortlist.len() - 1]
     }
 
     /// Whether the hash of a conversation takes the place of random draws.
-    fn is_hashed(&self, pool: &Pool) -> bool {
-        self.considered[pool[0]].affinity != 0
+    fn is_hashed(&self, shortlist: &Shortlist) -> bool {
+        self.considered[shortlist[0]].affinity != 0
     }
 
     /// Draws two *different* candidates by weight, and returns the one with the lower cost.
-    pub(crate) fn better_of_two(&self, pool: &Pool, rng: &mut Rng) -> usize {
-        let first = self.draw(pool, rng);
-        let others: Pool = pool.iter().copied().filter(|at| *at != first).collect();
+    pub(crate) fn better_of_two(&self, shortlist: &Shortlist, rng: &mut Rng) -> usize {
+        let first = self.draw(shortlist, rng);
+        let others: Shortlist = shortlist.iter().copied().filter(|at| *at != first).collect();
         if others.is_empty() {
             return first;
         }
@@ -149,10 +149,10 @@ impl Table<'_> {
     }
 
     /// The candidate with the lowest key. If keys are equal, the earlier one, so that the order of configuration decides.
-    pub(crate) fn lowest(&self, pool: &Pool, key: impl Fn(&Considered) -> f64) -> usize {
-        let mut best = pool[0];
-        let mut lowest = key(&self.considered[pool[0]]);
-        for at in &pool[1..] {
+    pub(crate) fn lowest(&self, shortlist: &Shortlist, key: impl Fn(&Considered) -> f64) -> usize {
+        let mut best = shortlist[0];
+        let mut lowest = key(&self.considered[shortlist[0]]);
+        for at in &shortlist[1..] {
             let key = key(&self.considered[*at]);
             if key < lowest {
                 best = *at;

@@ -13,7 +13,7 @@ use crate::process::{
     Operations, QuotaConfig, StorageConfig, Telemetry, WorkerConfig, default_region,
 };
 use crate::resource::{
-    Class, Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, JsonObject, KeyConfig, ModelConfig,
+    Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, JsonObject, KeyConfig, ModelClass, ModelConfig,
     OrganisationConfig, PoolConfig, ProviderConfig, WorkspaceConfig,
 };
 use crate::value::{Checked, Named, SecretRef};
@@ -89,7 +89,7 @@ pub struct File {
     /// Named request fragments, by slug, for `@preset/slug` and the `preset` field. The request's own fields win.
     pub presets: Named<JsonObject>,
     /// Classes of interchangeable models, by name, for `auto/NAME`.
-    pub classes: Named<Class>,
+    pub classes: Named<ModelClass>,
     /// Splits and shadow traffic that compare two models, by name.
     pub experiments: Named<ExperimentConfig>,
     /// The rate limits of vendor accounts, by name. Regions, priority classes and workspaces share each of them.

@@ -24,7 +24,7 @@ pub use experiment::ExperimentConfig;
 pub use guardrail::{ExternalCheck, GuardrailConfig, OnError, Scan};
 pub use issuer::{ClaimMapping, IssuerConfig, KeySource, LoginClient};
 pub use key::{KeyConfig, KeyPolicy};
-pub use model::{Class, DefaultParameters, ModelConfig};
+pub use model::{DefaultParameters, ModelClass, ModelConfig};
 pub use owner::{OrganisationConfig, WorkspaceConfig};
 pub use pool::{Overflow, PoolConfig};
 pub use preset::{JsonObject, PresetConfig};

@@ -23,7 +23,7 @@ pub struct PoolUse {
     /// Sorted by workspace and region.
     pub workspaces: Vec<WorkspaceUse>,
     /// From the highest to the lowest.
-    pub classes: Vec<ClassUse>,
+    pub classes: Vec<PriorityClassUse>,
     /// What the requests have cost that went to other endpoints, in millionths of a US dollar.
     pub spillover_micro_usd: u64,
 }
@@ -58,7 +58,8 @@ pub struct WorkspaceUse {
 
 /// The requests of one priority class.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
-pub struct ClassUse {
+#[schemars(rename = "ClassUse")]
+pub struct PriorityClassUse {
     /// The class.
     pub priority: Priority,
     /// Those in the queue now.
@@ -125,7 +126,7 @@ impl PoolUse {
     }
 }
 
-impl ClassUse {
+impl PriorityClassUse {
     /// The mean wait of the requests that were sent, in milliseconds.
     #[must_use]
     pub fn mean_wait_ms(&self) -> Option<f64> {

@@ -113,7 +113,7 @@ pub(crate) fn run(scenario: &Scenario, seed: u64) -> SimulationResult {
     let edge = |_| {
         let mut limiter = Limiter::new(Pool::default(), Duration::ZERO);
         if scenario.has_pool {
-            limiter.configure(pool_of(scenario, &account));
+            limiter.configure(domain_of(scenario, &account));
         }
         if scenario.edges == 1 {
             limiter.own_whole_pool();
@@ -146,7 +146,7 @@ pub(crate) fn run(scenario: &Scenario, seed: u64) -> SimulationResult {
 }
 
 /// What an operator declares for the account.
-fn pool_of(scenario: &Scenario, account: &Account) -> Pool {
+fn domain_of(scenario: &Scenario, account: &Account) -> Pool {
     let tokens = Some(scenario.tokens_per_minute);
     let output_tokens = Some(account.output_per_minute() as u64);
     let pool = match scenario.vendor {

@@ -8,7 +8,7 @@ use prost::Message;
 use serde::Deserialize;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Override, OverrideAction, Resource};
-use tidegate_routing::{EndpointId, pool_id};
+use tidegate_routing::{EndpointId, domain_id};
 
 use crate::discovered::Discovered;
 use crate::state::State;
@@ -21,7 +21,7 @@ pub struct ConfiguredEndpoint {
     /// Slug of its provider.
     pub provider: String,
     /// Id of the endpoints that fail together with it.
-    pub pool: u64,
+    pub domain: u64,
     /// No new requests go there from this region.
     pub drained: bool,
 }
@@ -58,11 +58,11 @@ impl ConfiguredFleet {
                 })
             };
             let drained = body.drained || is_forced(OverrideAction::Drain);
-            let pool = pool_id(&body.provider, body.region.as_deref());
+            let domain = domain_id(&body.provider, body.region.as_deref());
             (!is_forced(OverrideAction::Disable)).then(|| ConfiguredEndpoint {
                 name: name.to_owned(),
                 provider: body.provider,
-                pool,
+                domain,
                 drained,
             })
         });

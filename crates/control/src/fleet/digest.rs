@@ -36,7 +36,7 @@ impl Fleet {
             let is_everyones =
                 |scope: u64| Some((scope, self.outages.outage(scope).filter(|one| one.is_confirmed && one.tenant.is_none())?));
             if self.shares_outages
-                && let Some((scope, outage)) = self.pools.get(id).copied().into_iter().chain([id.0]).find_map(is_everyones)
+                && let Some((scope, outage)) = self.domains.get(id).copied().into_iter().chain([id.0]).find_map(is_everyones)
             {
                 // As with samples, one edge has a third of the weight of three.
                 let confidence = (self.edges.active * 100 / 3).min(100).max(cell.confidence);
@@ -127,15 +127,15 @@ pub(crate) fn movement(cell: &HealthCell, known: Option<&HealthCell>) -> u32 {
     success + limited + latency.saturating_mul(6)
 }
 
-/// What the other regions say of each endpoint. The outage of a pool counts for all its endpoints, also those that its region does not use.
+/// What the other regions say of each endpoint. The outage of a failure domain counts for all its endpoints, also those that its region does not use.
 pub(super) fn said_elsewhere(
     agreed: &Health,
     here: &str,
-    pools: &BTreeMap<EndpointId, u64>,
+    domains: &BTreeMap<EndpointId, u64>,
     now_ms: u64,
 ) -> BTreeMap<EndpointId, Vec<RegionReport>> {
     let mut said: BTreeMap<EndpointId, Vec<RegionReport>> = BTreeMap::new();
-    // By pool and region. The cells of one pool differ in age, and the newest counts.
+    // By failure domain and region. The cells of one failure domain differ in age, and the newest counts.
     let mut pooled: BTreeMap<u64, BTreeMap<&str, RegionReport>> = BTreeMap::new();
     for (region, cell, at_ms) in agreed.cells().filter(|(region, cell, _)| ![0, cell.endpoint].contains(&cell.outage) && *region != here) {
         if let Some(report) = says(cell, now_ms.saturating_sub(at_ms)) {
@@ -143,15 +143,16 @@ pub(super) fn said_elsewhere(
             known.confidence = known.confidence.max(report.confidence);
         }
     }
-    let is_pooled =
-        |id, region| !pooled.is_empty() && pools.get(&id).and_then(|pool| pooled.get(pool)).is_some_and(|all| all.contains_key(region));
+    let is_pooled = |id, region| {
+        !pooled.is_empty() && domains.get(&id).and_then(|domain| pooled.get(domain)).is_some_and(|all| all.contains_key(region))
+    };
     for (region, cell, at_ms) in agreed.cells().filter(|(region, _, _)| *region != here) {
         let id = EndpointId(cell.endpoint);
         if let Some(report) = says(cell, now_ms.saturating_sub(at_ms)).filter(|_| !is_pooled(id, region)) {
             said.entry(id).or_default().push(report);
         }
     }
-    for (id, regions) in pools.iter().filter_map(|(id, pool)| Some((id, pooled.get(pool)?))) {
+    for (id, regions) in domains.iter().filter_map(|(id, domain)| Some((id, pooled.get(domain)?))) {
         said.entry(*id).or_default().extend(regions.values());
     }
     said

@@ -14,17 +14,17 @@ impl Fleet {
     /// Notes the present state of every endpoint. Call it after each tick.
     pub fn observe(&mut self, configured: &ConfiguredFleet, unix_ms: u64, now: Timestamp) {
         self.observed.retain(|id, _| configured.get(*id).is_some());
-        self.pools.retain(|id, _| configured.get(*id).is_some());
+        self.domains.retain(|id, _| configured.get(*id).is_some());
         let mut suspected_for = None;
         let hears_edges = self.edges() != (0, 0);
         let is_blind = self.minutes.look(hears_edges, unix_ms);
         let up = self.observed.iter().filter(|(_, times)| times.state().is_uptime() == Some(true));
-        let responding: BTreeSet<u64> = up.filter_map(|(id, _)| self.pools.get(id).copied()).collect();
+        let responding: BTreeSet<u64> = up.filter_map(|(id, _)| self.domains.get(id).copied()).collect();
         for (id, endpoint) in configured.iter() {
-            self.pools.insert(id, endpoint.pool);
+            self.domains.insert(id, endpoint.domain);
             let seen = self.endpoints.get_mut(&id).map(|state| {
                 state.drained = endpoint.drained;
-                let outages = [id.0, endpoint.pool].into_iter().filter_map(|scope| self.outages.outage(scope));
+                let outages = [id.0, endpoint.domain].into_iter().filter_map(|scope| self.outages.outage(scope));
                 state.set_outage(outages.reduce(Outage::with));
                 state.observed()
             });
@@ -38,15 +38,15 @@ impl Fleet {
             if is_blind && times.state().is_uptime() == Some(true) {
                 times.lose_sight();
             }
-            let pool = match self.outages.outage(endpoint.pool) {
+            let domain = match self.outages.outage(endpoint.domain) {
                 _ if is_blind || !times.was_known() => ObservedState::Unknown,
                 Some(outage) if outage.is_confirmed => ObservedState::Down,
-                _ if responding.contains(&endpoint.pool) => ObservedState::Up,
+                _ if responding.contains(&endpoint.domain) => ObservedState::Up,
                 _ => ObservedState::Unknown,
             };
             let before = times.look(state, now).filter(|(_, length)| *length <= LONGEST_LOOK);
             if let Some((held, length)) = before {
-                self.minutes.add_time(id, UpTime::of(held.or_pool(pool), length), unix_ms);
+                self.minutes.add_time(id, UpTime::of(held.or_domain(domain), length), unix_ms);
             }
             let Some(known) = self.endpoints.get(&id) else { continue };
             if let Some(reason) = known.reason(now).filter(|_| state != ObservedState::Degraded) {
@@ -55,7 +55,7 @@ impl Fleet {
             match known.outage {
                 Some(outage) if outage.is_confirmed => {
                     if let Some(earlier) = times.backdate(outage.since) {
-                        // The pool responded until the outage began, so an idle endpoint has counted as up too.
+                        // The failure domain responded until the outage began, so an idle endpoint has counted as up too.
                         let earlier = Backdated { state: ObservedState::Up, ..earlier };
                         self.minutes.backdate(id, earlier, known.reason(now), unix_ms, now);
                     }

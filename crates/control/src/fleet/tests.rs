@@ -394,7 +394,7 @@ fn uptime_comes_back_from_the_log_as_a_summary() {
 
 /// One endpoint.
 fn configured(drained: bool) -> ConfiguredFleet {
-    ConfiguredFleet::from_iter([ConfiguredEndpoint { pool: 0, name: "acme-model".to_owned(), provider: "acme".to_owned(), drained }])
+    ConfiguredFleet::from_iter([ConfiguredEndpoint { domain: 0, name: "acme-model".to_owned(), provider: "acme".to_owned(), drained }])
 }
 
 #[test]

@@ -18,7 +18,7 @@ use super::state::{Credential, Provider};
 use crate::config::{CredentialConfig, ProviderConfig};
 use crate::net::io::GuardedIo;
 use crate::net::upgrade::Io;
-use crate::net::upstream::{Origin, Outgoing, Pool, ResponseBody, SegmentBody, SendError, connect_for_upgrade};
+use crate::net::upstream::{ConnectionPool, Origin, Outgoing, ResponseBody, SegmentBody, SendError, connect_for_upgrade};
 use crate::net::websocket::{self, WebSocket};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +27,7 @@ const MAX_RESPONSE: usize = 16 * 1024 * 1024;
 
 /// Asks with one credential, over the same kind of connection as a model's requests.
 pub(crate) struct Inquiry<'a> {
-    pool: &'a Arc<Pool>,
+    pool: &'a Arc<ConnectionPool>,
     pub(crate) provider: &'a Provider,
     credential: Credential,
     /// Unix seconds.
@@ -57,7 +57,12 @@ pub(crate) enum NotUpgraded {
 }
 
 impl<'a> Inquiry<'a> {
-    pub(crate) fn new(pool: &'a Arc<Pool>, provider: &'a Provider, credential: &CredentialConfig, now: u64) -> Result<Self, String> {
+    pub(crate) fn new(
+        pool: &'a Arc<ConnectionPool>,
+        provider: &'a Provider,
+        credential: &CredentialConfig,
+        now: u64,
+    ) -> Result<Self, String> {
         Ok(Self {
             pool,
             provider,
@@ -69,19 +74,19 @@ impl<'a> Inquiry<'a> {
         })
     }
 
-    pub(crate) fn of_service(pool: &'a Arc<Pool>, service: &'a Service, now: u64) -> Result<Self, String> {
+    pub(crate) fn of_service(pool: &'a Arc<ConnectionPool>, service: &'a Service, now: u64) -> Result<Self, String> {
         Self::new(pool, &service.provider, service.config.provider.credentials.first().ok_or("it has no credential")?, now)
     }
 
     /// With the provider's first credential. `providers` is the configuration that it was compiled from.
-    pub(crate) fn of(pool: &'a Arc<Pool>, provider: &'a Provider, providers: &[ProviderConfig], now: u64) -> Option<Self> {
+    pub(crate) fn of(pool: &'a Arc<ConnectionPool>, provider: &'a Provider, providers: &[ProviderConfig], now: u64) -> Option<Self> {
         let config = providers.iter().find(|config| config.info.slug == provider.info.slug)?;
         Self::new(pool, provider, config.credentials.first()?, now).ok()
     }
 
     /// With the provider's credential of this name.
     pub(crate) fn with_credential(
-        pool: &'a Arc<Pool>,
+        pool: &'a Arc<ConnectionPool>,
         provider: &'a Provider,
         providers: &[ProviderConfig],
         name: &str,

@@ -12,7 +12,7 @@ use secrecy::ExposeSecret;
 use serde::Deserialize;
 
 use crate::config::{ProviderConfig, TokenExchange};
-use crate::net::upstream::{Origin, Outgoing, Pool, SegmentBody};
+use crate::net::upstream::{ConnectionPool, Origin, Outgoing, SegmentBody};
 
 /// The client of one server's token endpoint.
 pub(crate) struct Exchanger {
@@ -55,7 +55,7 @@ impl Exchanger {
     }
 
     /// The `Authorization` header for the holder of `token`, which the edge has verified.
-    pub(crate) async fn authorization(&self, pool: &Arc<Pool>, token: &[u8], now: u64) -> Result<HeaderValue, NoToken> {
+    pub(crate) async fn authorization(&self, pool: &Arc<ConnectionPool>, token: &[u8], now: u64) -> Result<HeaderValue, NoToken> {
         #[derive(Deserialize)]
         struct Response {
             access_token: Option<String>,
@@ -90,7 +90,7 @@ impl Exchanger {
         self.tokens.invalidate(blake3::hash(token).as_bytes());
     }
 
-    async fn ask(&self, pool: &Arc<Pool>, token: &[u8]) -> Result<(u16, Vec<u8>), String> {
+    async fn ask(&self, pool: &Arc<ConnectionPool>, token: &[u8]) -> Result<(u16, Vec<u8>), String> {
         let types = [(CONTENT_TYPE, "application/x-www-form-urlencoded"), (ACCEPT, "application/json")];
         let mut headers = types.map(|(name, value)| (name, HeaderValue::from_static(value))).to_vec();
         headers.extend(self.client_secret.clone().map(|secret| (AUTHORIZATION, secret)));

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{GaugeVec, Opts};
-use tidegate_admin::read::{CapacityReport, ClassUse, PoolUse, RegionUse, WorkspaceUse};
+use tidegate_admin::read::{CapacityReport, PoolUse, PriorityClassUse, RegionUse, WorkspaceUse};
 use tidegate_capacity::{Priority, Status};
 
 use crate::active_config::state::workspace_id;
@@ -32,7 +32,7 @@ fn use_of(shared: &Shared, pool: &ActivePool, names: &HashMap<u64, &str>) -> Poo
         let [sent, spilled, rejected] =
             [PoolOutcome::Sent, PoolOutcome::Spilled, PoolOutcome::Rejected].map(|one| metrics.requests(&pool.name, priority, one).get());
         let waited_seconds = metrics.waits(&pool.name, priority).get_sample_sum();
-        ClassUse { priority, waiting: waiting[priority as usize] as u64, sent, waited_seconds, spilled, rejected }
+        PriorityClassUse { priority, waiting: waiting[priority as usize] as u64, sent, waited_seconds, spilled, rejected }
     };
     let workspace = |(id, used): &(u64, f64)| {
         let name = names.get(id).copied().unwrap_or_default();

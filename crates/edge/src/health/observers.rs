@@ -55,12 +55,12 @@ impl Observers {
         let is_up = |index: &EndpointIndex| {
             known.get(&state.endpoint(*index).id()).is_some_and(|observer| observer.times().state().is_uptime() == Some(true))
         };
-        let responding: HashSet<Option<u64>> = endpoints().filter(is_up).map(|index| state.health.pool_of(index)).collect();
+        let responding: HashSet<Option<u64>> = endpoints().filter(is_up).map(|index| state.health.domain_of(index)).collect();
         for index in endpoints() {
             let endpoint = state.endpoint(index);
             let judge = region.state(endpoint.id(), now).map_or(Judge::Here, Judge::Region);
             let observer = known.entry(endpoint.id()).or_default();
-            observer.pool_responds(responding.contains(&state.health.pool_of(index)));
+            observer.domain_responds(responding.contains(&state.health.domain_of(index)));
             observer.look(&state.health, index, endpoint.drained, judge, now);
         }
     }

@@ -243,11 +243,11 @@ const LEAST_SAMPLED_STREAMS: usize = 64;
 
 #[cfg(test)]
 mod tests {
-    use tidegate_quality::{Defect, Inspected, Shadow, StopLimits};
+    use tidegate_quality::{Defect, Inspected, ShadowTraffic, StopLimits};
 
     use super::*;
 
-    fn experiment(shadow: Option<Shadow>) -> Experiment {
+    fn experiment(shadow: Option<ShadowTraffic>) -> Experiment {
         let limits = StopLimits { errors: 0.0, invalid: 0.0, latency: 1.0, cost: 1.0 };
         Experiment {
             name: "e".into(),
@@ -265,7 +265,7 @@ mod tests {
     fn an_edge_follows_the_leader_and_judges_by_itself_without_one() {
         let (quality, _) = Quality::new(true);
         let split = experiment(None);
-        let shadow = experiment(Some(Shadow { budget: 1, until: u64::MAX, judge: None }));
+        let shadow = experiment(Some(ShadowTraffic { budget: 1, until: u64::MAX, judge: None }));
         let state = || (quality.moves_traffic(), quality.steering().runs(1, &split, 0), quality.steering().runs(2, &shadow, 0));
         quality.step(&[], Timestamp(0), 0);
         assert_eq!(state(), (false, false, false));

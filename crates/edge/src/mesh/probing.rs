@@ -16,7 +16,7 @@ use tidegate_routing::{EndpointIndex, Timestamp};
 use tidegate_runtime::{Shutdown, Tasks};
 
 use crate::active_config::state::RoutingState;
-use crate::net::upstream::Pool;
+use crate::net::upstream::ConnectionPool;
 use crate::shared::Shared;
 use crate::worker::Workers;
 pub(crate) use paid::payer;
@@ -26,7 +26,7 @@ use turns::Turns;
 /// Looks once a second, until `stop`.
 pub(crate) async fn run(shared: Arc<Shared>, workers: Arc<Workers>, stop: Shutdown) {
     // A connection pool of its own: the pools of the workers never cross threads.
-    let pool = Pool::new(Tasks::new());
+    let pool = ConnectionPool::new(Tasks::new());
     let mut turns = Turns::default();
     let mut paid = Paid::default();
     loop {

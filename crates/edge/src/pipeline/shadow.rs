@@ -23,7 +23,7 @@ use crate::error::EdgeError;
 use crate::worker::Worker;
 
 /// One original with everything that is sent on its behalf.
-struct Shadow {
+struct ShadowRequest {
     worker: Arc<Worker>,
     context: Arc<RequestContext>,
     enrollment: Enrollment,
@@ -35,7 +35,7 @@ pub(crate) fn start(worker: &Arc<Worker>, context: &Arc<RequestContext>, enrollm
     let (Ok(place), Some(recording)) = (Arc::clone(&worker.shared.quality.shadows).try_acquire_owned(), original.recording) else {
         return enrollment.tally(&worker.shared, &context.state, |tally| tally.skipped += 1);
     };
-    let shadow = Shadow { worker: Arc::clone(worker), context: Arc::clone(context), enrollment, original: recording };
+    let shadow = ShadowRequest { worker: Arc::clone(worker), context: Arc::clone(context), enrollment, original: recording };
     worker.spawn_beside("shadow", async move {
         let experiment = shadow.experiment();
         let assignment = shadow.enrollment.assignment;
@@ -58,7 +58,7 @@ pub(crate) fn start(worker: &Arc<Worker>, context: &Arc<RequestContext>, enrollm
     });
 }
 
-impl Shadow {
+impl ShadowRequest {
     fn tally(&self, change: impl FnOnce(&mut Tally)) {
         self.enrollment.tally(&self.worker.shared, &self.context.state, change);
     }

@@ -9,7 +9,7 @@ use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::Provider;
 use crate::config::{CredentialConfig, ProviderConfig};
 use crate::health::failure::end_of;
-use crate::net::upstream::Pool;
+use crate::net::upstream::ConnectionPool;
 
 /// The provider's names of its models, or `None` if it was reached and has no list that says what can be called. `now` is in Unix seconds.
 ///
@@ -17,7 +17,7 @@ use crate::net::upstream::Pool;
 /// What is wrong: the name, the proxy, the connection, TLS, the identity or the credential.
 pub async fn probe(config: &ProviderConfig, credential: &CredentialConfig, now: u64) -> Result<Option<Vec<String>>, String> {
     let provider = Provider::of(config, None)?;
-    let pool = Pool::new(Tasks::new());
+    let pool = ConnectionPool::new(Tasks::new());
     let vendor = config.info.inherits.as_deref().unwrap_or(&config.info.slug);
     // The clouds list other things than deployments and inference profiles, and listing needs rights that calling does not.
     let is_cloud = ["amazon-bedrock", "azure", "google-vertex"].iter().any(|cloud| vendor.starts_with(cloud));

@@ -16,7 +16,7 @@ use crate::active_config::discovery::{Server, mark_ambiguous};
 use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::{Provider, RoutingState};
 use crate::net::shortage::Shortage;
-use crate::net::upstream::{Origin, Pool, Replica, resolve};
+use crate::net::upstream::{ConnectionPool, Origin, Replica, resolve};
 use crate::shared::Shared;
 
 /// How often queues are read, and discovery is repeated while a replica is down.
@@ -25,7 +25,7 @@ const MAX_REPLICAS: usize = 256;
 
 /// Runs until `tasks` shut down. `first` is dropped when the servers of the first configuration have all been asked once.
 pub(crate) async fn run(shared: Arc<Shared>, tasks: Tasks, first: oneshot::Sender<()>) {
-    let pool = Pool::new(tasks.clone());
+    let pool = ConnectionPool::new(tasks.clone());
     let mut first = Some(Arc::new(first));
     // Each server has a task of its own, so that a slow one delays no other. The task holds a clone of the value while it runs.
     let mut watched: HashMap<String, Arc<()>> = HashMap::new();
@@ -53,7 +53,7 @@ pub(crate) async fn run(shared: Arc<Shared>, tasks: Tasks, first: oneshot::Sende
 }
 
 /// Ends when the configuration no longer has this server.
-async fn watch(shared: Arc<Shared>, pool: Arc<Pool>, slug: String, mut first: Option<Arc<oneshot::Sender<()>>>) {
+async fn watch(shared: Arc<Shared>, pool: Arc<ConnectionPool>, slug: String, mut first: Option<Arc<oneshot::Sender<()>>>) {
     let mut discovered_at = Instant::now();
     let mut problem = None;
     let mut has_metrics = true;

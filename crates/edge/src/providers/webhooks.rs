@@ -21,14 +21,14 @@ use super::renewal::until_shutdown;
 use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::RoutingState;
 use crate::config::StoreConfig;
-use crate::net::upstream::Pool;
+use crate::net::upstream::ConnectionPool;
 use crate::shared::Shared;
 use crate::spend::alerts::{Alert, BudgetEvent, Event, Level};
 use crate::spend::unusual::{Growth, UnusualSpend};
 
 pub(super) struct Sender {
     pub(super) shared: Arc<Shared>,
-    pool: Arc<Pool>,
+    pool: Arc<ConnectionPool>,
     /// Names this process in claims.
     claimant: String,
 }
@@ -36,7 +36,7 @@ pub(super) struct Sender {
 /// Starts the task, which runs until `tasks` shut down.
 pub(crate) fn start(shared: Arc<Shared>, tasks: &Tasks) {
     let Some(mut alerts) = shared.quotas.alerts.take_receiver() else { return };
-    let sender = Arc::new(Sender { shared, pool: Pool::new(tasks.clone()), claimant: format!("{:032x}", fastrand::u128(..)) });
+    let sender = Arc::new(Sender { shared, pool: ConnectionPool::new(tasks.clone()), claimant: format!("{:032x}", fastrand::u128(..)) });
     super::outage_alerts::start(Arc::clone(&sender), tasks);
     let places = Arc::new(Semaphore::new(AT_ONCE));
     let each = tasks.clone();
@@ -119,10 +119,10 @@ impl Sender {
 pub(crate) async fn send_test(shared: &Shared, state: &RoutingState, webhook: &str) -> Result<(), String> {
     let id = format!("evt_{:032x}", fastrand::u128(..));
     let body = envelope("test", &id, "This is a test of the webhook.", &json!({}), shared.clock.unix_millis());
-    post(&Pool::new(Tasks::new()), state, shared.clock.unix_seconds(), webhook, &id, &body).await
+    post(&ConnectionPool::new(Tasks::new()), state, shared.clock.unix_seconds(), webhook, &id, &body).await
 }
 
-async fn post(pool: &Arc<Pool>, state: &RoutingState, now: u64, webhook: &str, id: &str, body: &str) -> Result<(), String> {
+async fn post(pool: &Arc<ConnectionPool>, state: &RoutingState, now: u64, webhook: &str, id: &str, body: &str) -> Result<(), String> {
     let service = state.services.get(webhook).ok_or("there is no such webhook")?;
     let credentials = &service.config.provider.credentials;
     let secret = |name: &str| Some(credentials.iter().find(|one| one.name == name)?.secret.as_ref()?.expose_secret());

@@ -272,7 +272,7 @@ impl Quotas {
 
     /// Shadow limits that would have refused, and soft thresholds that are reached: counted each time, logged once in a while.
     fn notice(&self, reservation: &Reservation, request: &ReserveRequest<'_>, principal: &Principal) {
-        for bucket in reservation.shadowed() {
+        for bucket in reservation.unenforced() {
             self.metrics.noticed("shadow", bucket.limit.dimension.as_str());
             if self.metrics.may_say(&bucket.key) {
                 let limit = &bucket.limit;

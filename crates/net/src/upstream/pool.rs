@@ -45,7 +45,7 @@ impl SendError {
 }
 
 /// Connections of one worker. The mutex is only contended when the runtime is shared; it is never held across an await.
-pub struct Pool {
+pub struct ConnectionPool {
     /// Owns the tasks that drive the connections.
     tasks: Tasks,
     origins: Mutex<HashMap<u32, Connections>>,
@@ -57,7 +57,7 @@ struct Connections {
     http1: Vec<Idle>,
     /// Busy and idle ones. A request takes the first that has room, so that the last ones expire.
     http2: Vec<Multiplexed>,
-    /// See [`Pool::distrust`].
+    /// See [`ConnectionPool::distrust`].
     is_distrusted: bool,
 }
 
@@ -77,7 +77,7 @@ struct Idle {
 
 /// The pool to which an HTTP/1.1 connection in use returns; see [`ResponseBody`] for when.
 pub(super) struct PoolReturn {
-    pool: Arc<Pool>,
+    pool: Arc<ConnectionPool>,
     origin: Arc<Origin>,
 }
 
@@ -87,7 +87,7 @@ impl std::fmt::Debug for PoolReturn {
     }
 }
 
-impl Pool {
+impl ConnectionPool {
     pub fn new(tasks: Tasks) -> Arc<Self> {
         Arc::new(Self { tasks, origins: Mutex::default() })
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use tidegate_quality::{
-    Analysis, ComparisonResult, Conclusion, Experiment, ExperimentReport, Feedback, Report, Shadow, Status, StopLimits, TurnOutcome,
+    Analysis, ComparisonResult, Conclusion, Experiment, ExperimentReport, Feedback, Report, ShadowTraffic, Status, StopLimits, TurnOutcome,
     Variant,
 };
 
@@ -23,7 +23,7 @@ fn split(share: f64) -> Experiment {
 }
 
 fn shadow(budget: u64) -> Experiment {
-    Experiment { shadow: Some(Shadow { budget, until: 1_000, judge: Some("a/judge".into()) }), ..split(1.0) }
+    Experiment { shadow: Some(ShadowTraffic { budget, until: 1_000, judge: Some("a/judge".into()) }), ..split(1.0) }
 }
 
 /// The means of a variant.

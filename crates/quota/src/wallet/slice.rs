@@ -88,7 +88,7 @@ impl Slice {
             key: self.reservation.key.clone(),
             selection: self.reservation.selection,
             entries: entries.collect(),
-            shadowed: self.reservation.shadowed,
+            unenforced: self.reservation.unenforced,
             spared: 0,
         })
     }

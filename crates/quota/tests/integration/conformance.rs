@@ -288,7 +288,7 @@ impl<'a> History<'a> {
             assert_eq!(memory.expires_at, redis.expires_at, "{what}");
             let resets = |reservation: &Reservation| reservation.entries.iter().map(|entry| entry.reset_after).collect::<Vec<_>>();
             assert_eq!(resets(&memory), resets(&redis), "{what}");
-            assert_eq!(memory.shadowed().count(), redis.shadowed().count(), "{what}");
+            assert_eq!(memory.unenforced().count(), redis.unenforced().count(), "{what}");
             self.open.push((memory, redis));
         }
     }

@@ -16,7 +16,7 @@ use super::breaker::{Breaker, BreakerState, Evidence, Failure, Opening, Transiti
 use super::ewma::{Ewma, PeakEwma};
 use super::failure_rate::Unjudged;
 use super::history::History;
-use super::increment::{FailureClass, Pending};
+use super::increment::{FailureCause, Pending};
 use super::limiter::Limiter;
 use super::observed::UptimeWindow;
 use super::outage::Scope;
@@ -387,7 +387,7 @@ impl State {
         now: Timestamp,
     ) -> Transition {
         let evidence = Evidence { counts: self.window.counts(now), degraded: self.remote.is_degraded(settings, now) };
-        let points_at_us = FailureClass::of(outcome.end).is_some_and(FailureClass::points_at_us);
+        let points_at_us = FailureCause::of(outcome.end).is_some_and(FailureCause::points_at_us);
         let failure = Failure { hard, points_at_us, probe: context.probe };
         let transition = self.breaker.failed(failure, &evidence, context.jitter, settings, now);
         self.measured.get_or_insert_default().history.count(false, now);

@@ -10,17 +10,17 @@ use super::{Health, ResponseCounts};
 use crate::id::stable_hash;
 use crate::{AttemptEnd, EndpointIndex, Snapshot, Timestamp};
 
-/// Recent attempts and their losses, by pool and endpoint.
+/// Recent attempts and their losses, by failure domain and endpoint.
 #[derive(Debug, Default)]
 pub struct FailureRates {
-    pools: BTreeMap<u64, Pool>,
+    domains: BTreeMap<u64, DomainRates>,
     aged: Option<Timestamp>,
 }
 
-/// The failure rate of an endpoint, or of those endpoints of a pool that have none of their own.
+/// The failure rate of an endpoint, or of those endpoints of a failure domain that have none of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FailureRate {
-    /// The endpoint's or the pool's id.
+    /// The endpoint's or the failure domain's id.
     pub scope: u64,
     /// 0 to 100.
     pub percent: u8,
@@ -36,7 +36,7 @@ pub struct Tally {
 }
 
 #[derive(Debug, Default)]
-struct Pool {
+struct DomainRates {
     endpoints: BTreeMap<u64, Counts>,
     /// Failures by the edge that saw them.
     edges: BTreeMap<u64, f64>,
@@ -56,29 +56,29 @@ pub(super) struct Unjudged {
 }
 
 impl FailureRates {
-    /// Adds what an edge saw at an endpoint of a pool.
-    pub fn add(&mut self, pool: u64, endpoint: u64, edge: &str, tally: Tally) {
-        let pool = self.pools.entry(pool).or_default();
+    /// Adds what an edge saw at an endpoint of a failure domain.
+    pub fn add(&mut self, domain: u64, endpoint: u64, edge: &str, tally: Tally) {
+        let domain = self.domains.entry(domain).or_default();
         let failures = f64::from(tally.loss) / f64::from(NOTICED);
-        let counts = pool.endpoints.entry(endpoint).or_default();
+        let counts = domain.endpoints.entry(endpoint).or_default();
         counts.attempts += tally.attempts as f64;
         counts.failures = (counts.failures + failures).max(0.0);
         if tally.loss != 0 {
-            let of_edge = pool.edges.entry(stable_hash(&[edge])).or_default();
+            let of_edge = domain.edges.entry(stable_hash(&[edge])).or_default();
             *of_edge = (*of_edge + failures).max(0.0);
         }
     }
 
-    /// The rates of the pools in which any is notable. `edges` is how many edges report.
+    /// The rates of the failure domains in which any is notable. `edges` is how many edges report.
     pub fn notable(&mut self, edges: u32, now: Timestamp) -> Vec<FailureRate> {
         let elapsed = self.aged.replace(now).map_or(0.0, |before| now.seconds_since(before));
         let kept = (-elapsed / MEMORY.as_secs_f64()).exp();
-        self.pools.retain(|_, pool| pool.age(kept));
+        self.domains.retain(|_, domain| domain.age(kept));
         let mut rates = Vec::new();
-        for (id, pool) in self.pools.iter().filter(|(_, pool)| !pool.edges.is_empty()) {
-            let trust = if edges > 1 { pool.trust() } else { 1.0 };
-            let pooled = pool.without_the_worst().rate(trust, 0.0);
-            let of_endpoints = pool.endpoints.iter().map(|(scope, counts)| (*scope, counts.rate(trust, pooled)));
+        for (id, domain) in self.domains.iter().filter(|(_, domain)| !domain.edges.is_empty()) {
+            let trust = if edges > 1 { domain.trust() } else { 1.0 };
+            let pooled = domain.without_the_worst().rate(trust, 0.0);
+            let of_endpoints = domain.endpoints.iter().map(|(scope, counts)| (*scope, counts.rate(trust, pooled)));
             let notable = of_endpoints.chain([(*id, pooled)]).filter(|(_, rate)| rate.max(pooled) >= NOTABLE);
             rates.extend(notable.map(|(scope, rate)| FailureRate { scope, percent: (rate.min(1.0) * 100.0).round() as u8 }));
         }
@@ -89,22 +89,22 @@ impl FailureRates {
     pub fn judge(&mut self, snapshot: &Snapshot, health: &Health, region: &[FailureRate], now: Timestamp) {
         let endpoints = || {
             let indexed = (0..).map(EndpointIndex::new).zip(snapshot.endpoints());
-            indexed.filter_map(|(index, endpoint)| Some((health.pool_of(index)?, endpoint.hash, health.cell(index)?)))
+            indexed.filter_map(|(index, endpoint)| Some((health.domain_of(index)?, endpoint.hash, health.cell(index)?)))
         };
-        for (pool, endpoint, cell) in endpoints() {
+        for (domain, endpoint, cell) in endpoints() {
             let tally = cell.with(|state| state.measured.as_mut().map(|all| all.unjudged.take(all.history.total())));
-            tally.into_iter().filter(|tally| *tally != Tally::default()).for_each(|tally| self.add(pool, endpoint, "", tally));
+            tally.into_iter().filter(|tally| *tally != Tally::default()).for_each(|tally| self.add(domain, endpoint, "", tally));
         }
         let by_scope = |rates: &[FailureRate]| rates.iter().map(|rate| (rate.scope, rate.percent)).collect::<HashMap<u64, u8>>();
         let sources = [by_scope(&self.notable(1, now)), by_scope(region)];
-        for (pool, endpoint, cell) in endpoints() {
-            let percent = sources.iter().filter_map(|rates| rates.get(&endpoint).or_else(|| rates.get(&pool))).max();
+        for (domain, endpoint, cell) in endpoints() {
+            let percent = sources.iter().filter_map(|rates| rates.get(&endpoint).or_else(|| rates.get(&domain))).max();
             cell.with(|state| state.failing = percent.copied().unwrap_or(0));
         }
     }
 }
 
-impl Pool {
+impl DomainRates {
     /// Returns whether anything is left.
     fn age(&mut self, kept: f64) -> bool {
         self.endpoints.retain(|_, counts| {
@@ -164,9 +164,9 @@ impl Health {
 
 /// The [loss](Tally::loss) of an attempt that ends so after this long.
 pub(crate) fn loss_of(end: AttemptEnd, elapsed: Duration) -> i32 {
-    match super::FailureClass::of(end) {
+    match super::FailureCause::of(end) {
         None => 0,
-        Some(super::FailureClass::Cut) => NOTICED,
+        Some(super::FailureCause::Cut) => NOTICED,
         Some(_) if elapsed >= NOTICED_DELAY => NOTICED,
         Some(_) => 1,
     }
@@ -180,7 +180,7 @@ const NOTICED_DELAY: Duration = Duration::from_secs(10);
 const MEMORY: Duration = Duration::from_secs(60);
 /// So many failures more than expected can be chance.
 const BY_CHANCE: f64 = 2.0;
-/// The pool's rate counts as this many attempts at each of its endpoints.
+/// The failure domain's rate counts as this many attempts at each of its endpoints.
 const PRIOR_ATTEMPTS: f64 = 20.0;
 /// No traffic moves for a lower rate.
 const NOTABLE: f64 = 0.015;
@@ -190,17 +190,17 @@ const FORGOTTEN: f64 = 0.01;
 mod tests {
     use super::*;
 
-    const POOL: u64 = 100;
+    const DOMAIN: u64 = 100;
 
     /// The percent of endpoints 0, 1 and an unused one, after `seconds`. Each row has an endpoint, an edge, attempts and cut streams.
     fn rates(seen: &[(u64, u64, u64, i32)], edges: u32, seconds: u64) -> [u8; 3] {
         let mut rates = FailureRates::default();
         for (endpoint, edge, attempts, cuts) in seen {
-            rates.add(POOL, *endpoint, &edge.to_string(), Tally { attempts: *attempts, loss: cuts * NOTICED });
+            rates.add(DOMAIN, *endpoint, &edge.to_string(), Tally { attempts: *attempts, loss: cuts * NOTICED });
         }
         rates.notable(edges, Timestamp(0));
         let notable = rates.notable(edges, Timestamp(seconds * 1_000_000));
-        [0, 1, POOL].map(|scope| notable.iter().find(|rate| rate.scope == scope).map_or(0, |rate| rate.percent))
+        [0, 1, DOMAIN].map(|scope| notable.iter().find(|rate| rate.scope == scope).map_or(0, |rate| rate.percent))
     }
 
     #[test]

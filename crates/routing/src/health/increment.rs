@@ -7,7 +7,7 @@ use crate::outcome::AttemptOutcome;
 
 /// Classes of failures that count against an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FailureClass {
+pub enum FailureCause {
     /// Name resolution, TCP, TLS.
     Connect,
     /// No first byte in time.
@@ -22,42 +22,42 @@ pub enum FailureClass {
     Malformed,
 }
 
-impl FailureClass {
+impl FailureCause {
     /// Every class, in the order of [`Increment::failed`].
-    pub const ALL: [FailureClass; 6] = [
-        FailureClass::Connect,
-        FailureClass::FirstTokenTimeout,
-        FailureClass::Server,
-        FailureClass::Overloaded,
-        FailureClass::Cut,
-        FailureClass::Malformed,
+    pub const ALL: [FailureCause; 6] = [
+        FailureCause::Connect,
+        FailureCause::FirstTokenTimeout,
+        FailureCause::Server,
+        FailureCause::Overloaded,
+        FailureCause::Cut,
+        FailureCause::Malformed,
     ];
 
     /// How much one failure counts: 1, or a half if the account or the response may be the cause. The local window does the same.
     #[must_use]
     pub const fn weight(self) -> f64 {
         match self {
-            FailureClass::Connect | FailureClass::FirstTokenTimeout | FailureClass::Server | FailureClass::Cut => 1.0,
-            FailureClass::Overloaded | FailureClass::Malformed => 0.5,
+            FailureCause::Connect | FailureCause::FirstTokenTimeout | FailureCause::Server | FailureCause::Cut => 1.0,
+            FailureCause::Overloaded | FailureCause::Malformed => 0.5,
         }
     }
 
     /// Whether it says as much about the observer's own network as about the provider.
     #[must_use]
     pub const fn points_at_us(self) -> bool {
-        matches!(self, FailureClass::Connect)
+        matches!(self, FailureCause::Connect)
     }
 
     /// The failure class of the end of an attempt; `None` if that end does not count against an endpoint.
     #[must_use]
-    pub const fn of(end: AttemptEnd) -> Option<FailureClass> {
+    pub const fn of(end: AttemptEnd) -> Option<FailureCause> {
         match end {
-            AttemptEnd::Connect => Some(FailureClass::Connect),
-            AttemptEnd::FirstTokenTimeout => Some(FailureClass::FirstTokenTimeout),
-            AttemptEnd::Server(_) => Some(FailureClass::Server),
-            AttemptEnd::Overloaded => Some(FailureClass::Overloaded),
-            AttemptEnd::Cut | AttemptEnd::IdleTimeout => Some(FailureClass::Cut),
-            AttemptEnd::Malformed | AttemptEnd::Empty => Some(FailureClass::Malformed),
+            AttemptEnd::Connect => Some(FailureCause::Connect),
+            AttemptEnd::FirstTokenTimeout => Some(FailureCause::FirstTokenTimeout),
+            AttemptEnd::Server(_) => Some(FailureCause::Server),
+            AttemptEnd::Overloaded => Some(FailureCause::Overloaded),
+            AttemptEnd::Cut | AttemptEnd::IdleTimeout => Some(FailureCause::Cut),
+            AttemptEnd::Malformed | AttemptEnd::Empty => Some(FailureCause::Malformed),
             AttemptEnd::Success
             | AttemptEnd::RateLimited
             | AttemptEnd::CreditExhausted
@@ -80,8 +80,8 @@ impl FailureClass {
 pub struct Increment {
     /// Attempts that worked.
     pub ok: u32,
-    /// Failures by class, in the order of [`FailureClass::ALL`].
-    pub failed: [u32; FailureClass::ALL.len()],
+    /// Failures by class, in the order of [`FailureCause::ALL`].
+    pub failed: [u32; FailureCause::ALL.len()],
     /// See [`Tally::loss`](super::Tally::loss).
     pub loss: i32,
     /// 429s: no failure, but worth knowing.
@@ -138,13 +138,13 @@ impl Increment {
     /// Failures; a soft failure counts half.
     #[must_use]
     pub fn weighted_failures(&self) -> f64 {
-        FailureClass::ALL.iter().zip(self.failed).map(|(class, count)| class.weight() * f64::from(count)).sum()
+        FailureCause::ALL.iter().zip(self.failed).map(|(class, count)| class.weight() * f64::from(count)).sum()
     }
 
     /// Failures of classes that point at the observer itself.
     #[must_use]
     pub fn maybe_own_fault(&self) -> f64 {
-        let own = FailureClass::ALL.iter().zip(self.failed).filter(|(class, _)| class.points_at_us());
+        let own = FailureCause::ALL.iter().zip(self.failed).filter(|(class, _)| class.points_at_us());
         own.map(|(_, count)| f64::from(count)).sum()
     }
 }
@@ -170,7 +170,7 @@ impl Pending {
     pub(crate) fn count(&mut self, outcome: &AttemptOutcome, context: &Context, by_token: bool) {
         let probe = context.probe && by_token;
         let add = |count: &mut u32| *count = count.saturating_add(1);
-        match (outcome.end, FailureClass::of(outcome.end)) {
+        match (outcome.end, FailureCause::of(outcome.end)) {
             (AttemptEnd::Success, _) => {
                 add(&mut self.counts.ok);
                 if probe {
@@ -245,11 +245,11 @@ mod tests {
             AttemptEnd::Malformed,
             AttemptEnd::Empty,
         ] {
-            let weight = FailureClass::of(end).unwrap().weight();
+            let weight = FailureCause::of(end).unwrap().weight();
             assert_eq!(weight == 1.0, end.verdict() == AttemptEvidence::Hard, "{end:?}");
         }
         for end in [AttemptEnd::Rejected(400), AttemptEnd::Cancelled, AttemptEnd::RateLimited, AttemptEnd::ModelNotFound] {
-            assert_eq!(FailureClass::of(end), None, "{end:?}");
+            assert_eq!(FailureCause::of(end), None, "{end:?}");
         }
     }
 }

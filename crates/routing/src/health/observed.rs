@@ -61,11 +61,11 @@ impl ObservedState {
         }
     }
 
-    /// The state that uptime counts. An endpoint without requests counts as its pool does: otherwise it would share the pool's outages, but not its
+    /// The state that uptime counts. An endpoint without requests counts as its failure domain does: otherwise it would share the failure domain's outages, but not its
     /// uptime.
     #[must_use]
-    pub const fn or_pool(self, pool: ObservedState) -> ObservedState {
-        if matches!(self, ObservedState::Unknown) { pool } else { self }
+    pub const fn or_domain(self, domain: ObservedState) -> ObservedState {
+        if matches!(self, ObservedState::Unknown) { domain } else { self }
     }
 
     /// Whether time in this state is uptime; `None` if it counts as neither uptime nor downtime.

@@ -1,10 +1,10 @@
 //! Detects outages of an endpoint or of a whole provider from failed and overdue attempts.
 //!
-//! One rule serves an endpoint, a pool of endpoints, a replica and a region: a [`Tracker`] collects the failures that no response contradicts. A few of
+//! One rule serves an endpoint, a failure domain of endpoints, a replica and a region: a [`Tracker`] collects the failures that no response contradicts. A few of
 //! them move new requests, which is cheap and easy to undo. Only errors or failed probes *confirm* the outage, and only a confirmed outage counts as
 //! downtime or aborts waiting attempts. Failure ratios are not handled here; they are the circuit breaker's job.
 
-mod pool;
+mod domain;
 mod region;
 mod scope;
 
@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use pool::Pools;
-pub use pool::pool_id;
+pub(crate) use domain::FailureDomains;
+pub use domain::domain_id;
 pub use region::{EvidenceReport, OutageNotice, RegionOutages};
 pub(crate) use scope::{Access, Response, Scope};
 

@@ -12,24 +12,24 @@ use crate::{EndpointIndex, Snapshot, Timestamp};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scopes<'a> {
     pub(crate) endpoint: &'a Scope,
-    pub(crate) pool: &'a Scope,
+    pub(crate) domain: &'a Scope,
     pub(crate) group: u64,
-    /// How many groups of the pool must fail together.
+    /// How many groups of the failure domain must fail together.
     pub(crate) groups: usize,
 }
 
 impl<'a> Scopes<'a> {
     pub(crate) fn both(&self) -> [&'a Scope; 2] {
-        [self.endpoint, self.pool]
+        [self.endpoint, self.domain]
     }
 
-    /// The endpoint's outage and the pool's together.
+    /// The endpoint's outage and the failure domain's together.
     pub(crate) fn outage(&self, now: Timestamp) -> Option<Outage> {
         self.both().into_iter().filter_map(|scope| scope.outage(self.group, now)).reduce(Outage::with)
     }
 
     pub(crate) fn access(&self, tenant: u64, now: Timestamp) -> Access {
-        self.endpoint.access(self.group, tenant, now).max(self.pool.access(self.group, tenant, now))
+        self.endpoint.access(self.group, tenant, now).max(self.domain.access(self.group, tenant, now))
     }
 }
 
@@ -46,23 +46,23 @@ impl Health {
         Some(scopes.endpoint.oldest_overdue(now).map_or(outage.since, |started| started.min(outage.since)))
     }
 
-    /// The id of an endpoint's pool.
-    pub fn pool_of(&self, endpoint: EndpointIndex) -> Option<u64> {
-        Some(self.pools.of(endpoint)?.0.id)
+    /// The id of an endpoint's failure domain.
+    pub fn domain_of(&self, endpoint: EndpointIndex) -> Option<u64> {
+        Some(self.domains.of(endpoint)?.0.id)
     }
 
     /// The evidence since the last call, for the region.
     pub fn take_evidence(&self, snapshot: &Snapshot, now: Timestamp) -> Vec<EvidenceReport> {
         let cells = snapshot.endpoints().iter().zip(&self.endpoints);
         let endpoints = cells.filter_map(|(endpoint, cell)| cell.outages.take_report(endpoint.hash, 1, now));
-        endpoints.chain(self.pools.all.iter().filter_map(|pool| pool.scope.take_report(pool.id, pool.groups, now))).collect()
+        endpoints.chain(self.domains.all.iter().filter_map(|domain| domain.scope.take_report(domain.id, domain.groups, now))).collect()
     }
 
     /// Stores all outages that the region knows of.
     pub fn set_outages(&self, snapshot: &Snapshot, notices: &[OutageNotice], now: Timestamp) {
         let notices: HashMap<u64, OutageNotice> = notices.iter().map(|notice| (notice.scope, *notice)).collect();
         let endpoints = snapshot.endpoints().iter().zip(&self.endpoints).map(|(endpoint, cell)| (endpoint.hash, &cell.outages));
-        for (id, scope) in endpoints.chain(self.pools.all.iter().map(|pool| (pool.id, &*pool.scope))) {
+        for (id, scope) in endpoints.chain(self.domains.all.iter().map(|domain| (domain.id, &*domain.scope))) {
             scope.set_notice(notices.get(&id).copied(), now);
         }
     }
@@ -76,8 +76,8 @@ impl Health {
 
     #[inline]
     pub(crate) fn scopes(&self, endpoint: EndpointIndex) -> Option<Scopes<'_>> {
-        let (pool, group) = self.pools.of(endpoint)?;
-        Some(Scopes { endpoint: &self.cell(endpoint)?.outages, pool: &pool.scope, group, groups: pool.groups })
+        let (domain, group) = self.domains.of(endpoint)?;
+        Some(Scopes { endpoint: &self.cell(endpoint)?.outages, domain: &domain.scope, group, groups: domain.groups })
     }
 
     /// The usual wait at an endpoint.

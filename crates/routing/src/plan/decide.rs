@@ -9,7 +9,7 @@ use super::candidate::Rank;
 use crate::gate::Gate;
 use crate::id::mix;
 use crate::record::{Considered, Pick};
-use crate::strategy::{Pool, Table, chance, is_worth_staying};
+use crate::strategy::{Shortlist, Table, chance, is_worth_staying};
 use crate::{EndpointIndex, Mode, ProviderIndex, Settings, Strategy};
 
 /// Everything that a choice depends on besides its candidates.
@@ -46,35 +46,35 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
     scene.strategy.weigh(scene.settings, scene.expected_output, considered);
     let considered = &*considered;
     let panicking = panicking(scene.settings, considered);
-    // Each rule narrows this one pool in place.
-    let mut pool = Pool::new();
-    add_usable(considered, panicking, &mut pool);
-    let has_alternative = pool.len() > 1;
+    // Each rule narrows this one shortlist in place.
+    let mut shortlist = Shortlist::new();
+    add_usable(considered, panicking, &mut shortlist);
+    let has_alternative = shortlist.len() > 1;
     let ruling = |pick| Ruling { pick, panicked: panicking != 0, has_alternative };
-    if pool.is_empty() {
+    if shortlist.is_empty() {
         return ruling(None);
     }
-    if let Some(at) = position(considered, &pool, scene.same_endpoint) {
+    if let Some(at) = position(considered, &shortlist, scene.same_endpoint) {
         return ruling(Some((at, Pick::OtherCredential)));
     }
     let table = Table { settings: scene.settings, considered };
     let mut rng = Rng::with_seed(mix(scene.seed ^ u64::from(scene.number).wrapping_mul(CHOICE_STRIDE)));
-    if pool.iter().any(|at| considered[*at].poor | considered[*at].failing > 0) {
-        pool = without_worse(considered, &pool, &mut rng, given_up_for_quality);
+    if shortlist.iter().any(|at| considered[*at].poor | considered[*at].failing > 0) {
+        shortlist = without_worse(considered, &shortlist, &mut rng, given_up_for_quality);
         if !scene.strategy.is_strict() {
-            pool = without_worse(considered, &pool, &mut rng, given_up_for_failures);
+            shortlist = without_worse(considered, &shortlist, &mut rng, given_up_for_failures);
         }
     }
-    let best = pool.iter().map(|at| considered[*at].rank).min();
-    prefer(considered, &mut pool, |one| Some(one.rank) == best);
-    let stale = stale(scene, considered, &pool, &mut rng);
-    if pool.iter().any(|at| considered[*at].slow > 0) && !scene.strategy.is_strict() {
-        pool = without_slow(scene.settings, considered, &pool, &mut rng);
+    let best = shortlist.iter().map(|at| considered[*at].rank).min();
+    prefer(considered, &mut shortlist, |one| Some(one.rank) == best);
+    let stale = stale(scene, considered, &shortlist, &mut rng);
+    if shortlist.iter().any(|at| considered[*at].slow > 0) && !scene.strategy.is_strict() {
+        shortlist = without_slow(scene.settings, considered, &shortlist, &mut rng);
     }
     if scene.number == 1
-        && let Some(at) = position(considered, &pool, scene.sticky)
+        && let Some(at) = position(considered, &shortlist, scene.sticky)
         && considered[at].gate == Gate::Open
-        && is_worth_staying(scene.settings, considered, &pool, at)
+        && is_worth_staying(scene.settings, considered, &shortlist, at)
     {
         return ruling(Some((at, Pick::Sticky)));
     }
@@ -82,19 +82,19 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
         return ruling(Some((at, Pick::Exploration)));
     }
     if scene.strategy.is_strict() {
-        return ruling(Some((scene.strategy.pick(&table, &pool, &mut rng), Pick::Strategy)));
+        return ruling(Some((scene.strategy.pick(&table, &shortlist, &mut rng), Pick::Strategy)));
     }
-    if let Some(at) = probe(scene, considered, &pool, &mut rng) {
+    if let Some(at) = probe(scene, considered, &shortlist, &mut rng) {
         return ruling(Some((at, Pick::Probe)));
     }
     // A half-open endpoint that is not being probed gets no request, unless there is no other endpoint.
-    prefer(considered, &mut pool, |one| one.gate != Gate::HalfOpen);
+    prefer(considered, &mut shortlist, |one| one.gate != Gate::HalfOpen);
     // The provider may be the reason why its endpoint failed, so a retry goes to another one.
-    prefer(considered, &mut pool, |one| !scene.used_providers.contains(&one.provider));
-    if let Some(at) = exploration(scene, considered, &pool, &mut rng) {
+    prefer(considered, &mut shortlist, |one| !scene.used_providers.contains(&one.provider));
+    if let Some(at) = exploration(scene, considered, &shortlist, &mut rng) {
         return ruling(Some((at, Pick::Exploration)));
     }
-    ruling(Some((scene.strategy.pick(&table, &pool, &mut rng), Pick::Strategy)))
+    ruling(Some((scene.strategy.pick(&table, &shortlist, &mut rng), Pick::Strategy)))
 }
 
 /// The models, one bit each, of which health ejected more than `ejection_share` of the providers that this plan could still use.
@@ -139,38 +139,43 @@ fn bit(model: u8) -> u64 {
 
 /// Adds the candidates that may be chosen: the open ones, and the ejected ones of a panicking model. The crowded ones are used only if there is no
 /// other, because a learned limit is an estimate, and refusing a caller because of an estimate is worse than waiting at the provider.
-fn add_usable(considered: &[Considered], panicking: u64, pool: &mut Pool) {
+fn add_usable(considered: &[Considered], panicking: u64, shortlist: &mut Shortlist) {
     for (at, one) in considered.iter().enumerate() {
         if matches!(one.gate, Gate::Open | Gate::HalfOpen) || (panicking & bit(one.model) != 0 && one.gate.is_ejected()) {
-            pool.push(at);
+            shortlist.push(at);
         }
     }
-    if pool.is_empty() {
-        pool.extend((0..considered.len()).filter(|at| considered[*at].gate == Gate::Crowded));
+    if shortlist.is_empty() {
+        shortlist.extend((0..considered.len()).filter(|at| considered[*at].gate == Gate::Crowded));
     }
 }
 
-fn position(considered: &[Considered], pool: &Pool, endpoint: Option<EndpointIndex>) -> Option<usize> {
+fn position(considered: &[Considered], shortlist: &Shortlist, endpoint: Option<EndpointIndex>) -> Option<usize> {
     let endpoint = endpoint?;
-    pool.iter().copied().find(|at| considered[*at].endpoint == endpoint)
+    shortlist.iter().copied().find(|at| considered[*at].endpoint == endpoint)
 }
 
 /// Keeps only the candidates that fit, if there are any.
-fn prefer(considered: &[Considered], pool: &mut Pool, fits: impl Fn(&Considered) -> bool) {
-    if pool.len() > 1 && pool.iter().any(|at| fits(&considered[*at])) {
-        pool.retain(|at| fits(&considered[*at]));
+fn prefer(considered: &[Considered], shortlist: &mut Shortlist, fits: impl Fn(&Considered) -> bool) {
+    if shortlist.len() > 1 && shortlist.iter().any(|at| fits(&considered[*at])) {
+        shortlist.retain(|at| fits(&considered[*at]));
     }
 }
 
 /// Leaves out each endpoint for the percent of the requests that it `gives_up` to a better one of the same model.
 #[cold]
-fn without_worse(considered: &[Considered], pool: &Pool, rng: &mut Rng, gives_up: fn(&Considered, &Considered) -> f64) -> Pool {
+fn without_worse(
+    considered: &[Considered],
+    shortlist: &Shortlist,
+    rng: &mut Rng,
+    gives_up: fn(&Considered, &Considered) -> f64,
+) -> Shortlist {
     let mut stays = |one: &Considered| {
         let is_peer = |other: &&Considered| other.gate == Gate::Open && other.model == one.model;
-        let percent = pool.iter().map(|at| &considered[*at]).filter(is_peer).map(|other| gives_up(one, other)).fold(0.0, f64::max);
+        let percent = shortlist.iter().map(|at| &considered[*at]).filter(is_peer).map(|other| gives_up(one, other)).fold(0.0, f64::max);
         percent == 0.0 || chance(one, rng) * 100.0 >= percent
     };
-    pool.iter().copied().filter(|at| stays(&considered[*at])).collect()
+    shortlist.iter().copied().filter(|at| stays(&considered[*at])).collect()
 }
 
 fn given_up_for_quality(one: &Considered, other: &Considered) -> f64 {
@@ -186,8 +191,8 @@ fn given_up_for_failures(one: &Considered, other: &Considered) -> f64 {
 
 /// Leaves out each slow endpoint for its share of the requests, if an endpoint that is not slow costs at most `slow_price_multiple` times as much.
 #[cold]
-fn without_slow(settings: &Settings, considered: &[Considered], pool: &Pool, rng: &mut Rng) -> Pool {
-    let alternatives = pool.iter().map(|at| &considered[*at]).filter(|one| one.slow == 0 && one.gate == Gate::Open);
+fn without_slow(settings: &Settings, considered: &[Considered], shortlist: &Shortlist, rng: &mut Rng) -> Shortlist {
+    let alternatives = shortlist.iter().map(|at| &considered[*at]).filter(|one| one.slow == 0 && one.gate == Gate::Open);
     let cheapest = alternatives.map(|one| one.price).fold(f64::INFINITY, f64::min);
     let mut stays = |one: &Considered| {
         one.slow == 0
@@ -195,12 +200,12 @@ fn without_slow(settings: &Settings, considered: &[Considered], pool: &Pool, rng
             || cheapest > settings.slow_price_multiple * one.price
             || chance(one, rng) * 100.0 >= f64::from(one.slow)
     };
-    pool.iter().copied().filter(|at| stays(&considered[*at])).collect()
+    shortlist.iter().copied().filter(|at| stays(&considered[*at])).collect()
 }
 
 /// An endpoint whose latency and speed this request is to measure again. An order by price or by configuration is kept.
-fn stale(scene: &Scene<'_>, considered: &[Considered], pool: &Pool, rng: &mut Rng) -> Option<usize> {
-    let mut stale = pool.iter().copied().filter(|at| considered[*at].stale && considered[*at].gate == Gate::Open);
+fn stale(scene: &Scene<'_>, considered: &[Considered], shortlist: &Shortlist, rng: &mut Rng) -> Option<usize> {
+    let mut stale = shortlist.iter().copied().filter(|at| considered[*at].stale && considered[*at].gate == Gate::Open);
     let count = stale.clone().count();
     let keeps_order = || scene.strategy.is_strict() && matches!(scene.strategy.mode, Mode::Price | Mode::Order);
     if count == 0 || !scene.may_probe || keeps_order() {
@@ -210,23 +215,23 @@ fn stale(scene: &Scene<'_>, considered: &[Considered], pool: &Pool, rng: &mut Rn
 }
 
 /// The first half-open endpoint, if the request could still be retried at a healthy one after a failure.
-fn probe(scene: &Scene<'_>, considered: &[Considered], pool: &Pool, rng: &mut Rng) -> Option<usize> {
+fn probe(scene: &Scene<'_>, considered: &[Considered], shortlist: &Shortlist, rng: &mut Rng) -> Option<usize> {
     if !scene.may_probe || scene.number > 1 {
         return None;
     }
-    let half_open = pool.iter().copied().find(|at| considered[*at].gate == Gate::HalfOpen)?;
-    pool.iter().find(|at| considered[**at].gate == Gate::Open)?;
+    let half_open = shortlist.iter().copied().find(|at| considered[*at].gate == Gate::HalfOpen)?;
+    shortlist.iter().find(|at| considered[**at].gate == Gate::Open)?;
     (rng.f64() < scene.settings.probe_probability).then_some(half_open)
 }
 
 /// Now and then chooses an endpoint with too little recent data, so that an improvement is noticed. A conversation would lose its cache.
-fn exploration(scene: &Scene<'_>, considered: &[Considered], pool: &Pool, rng: &mut Rng) -> Option<usize> {
-    let is_hashed = considered[pool[0]].affinity != 0;
-    if !scene.strategy.explores() || is_hashed || scene.number > 1 || pool.len() < 2 || rng.f64() >= scene.settings.exploration_share {
+fn exploration(scene: &Scene<'_>, considered: &[Considered], shortlist: &Shortlist, rng: &mut Rng) -> Option<usize> {
+    let is_hashed = considered[shortlist[0]].affinity != 0;
+    if !scene.strategy.explores() || is_hashed || scene.number > 1 || shortlist.len() < 2 || rng.f64() >= scene.settings.exploration_share {
         return None;
     }
     let least = scene.settings.exploration_samples;
-    let unknown: Pool = pool.iter().copied().filter(|at| f64::from(considered[*at].samples) < least).collect();
+    let unknown: Shortlist = shortlist.iter().copied().filter(|at| f64::from(considered[*at].samples) < least).collect();
     if unknown.is_empty() { None } else { Some(unknown[rng.usize(..unknown.len())]) }
 }
 

@@ -179,7 +179,7 @@ impl Plan {
             Err(gate) => gate,
         };
         if let Some(scopes) = health.scopes(entry.endpoint)
-            && (state.was_out || scopes.endpoint.has_outage() || scopes.pool.has_outage())
+            && (state.was_out || scopes.endpoint.has_outage() || scopes.domain.has_outage())
             && !snapshot.endpoint(entry.endpoint).pinned
         {
             entry.gate = self.outage_gate(entry.gate, state, &scopes, now);
@@ -302,7 +302,7 @@ struct Reading {
 /// Whether a suspected outage may be mere slowness, which never overrides a fixed order: it is new, or overdue attempts still succeed.
 fn may_be_slow(scopes: &Scopes<'_>, now: Timestamp) -> bool {
     let suspected = scopes.outage(now).filter(|outage| !outage.is_confirmed && outage.reason == OutageReason::NotResponding);
-    suspected.is_some_and(|outage| now.since(outage.since) < ORDER_GRACE || scopes.pool.responds_late(ORDER_GRACE, now))
+    suspected.is_some_and(|outage| now.since(outage.since) < ORDER_GRACE || scopes.domain.responds_late(ORDER_GRACE, now))
 }
 
 fn breaker_gate(state: BreakerState, probing: bool) -> Option<Gate> {

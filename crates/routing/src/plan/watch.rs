@@ -211,7 +211,7 @@ impl Plan {
         if waited >= overdue_after {
             self.count_overdue(watch, snapshot, health, attempt, Phase::Start, now);
             let lost_after = if self.intent.needs.buffered || watch.is_kept_alive { LOST_AFTER } else { FIRST_TOKEN_LOST_AFTER };
-            let is_lost = watch.is_lost || (waited >= lost_after && scopes.pool.is_silence_shared(self.intent.tenant, now));
+            let is_lost = watch.is_lost || (waited >= lost_after && scopes.domain.is_silence_shared(self.intent.tenant, now));
             watch.set_lost(is_lost, health, attempt, now);
         } else if waited >= first_check && !std::mem::replace(&mut watch.is_past_median, true) {
             let evidence = Evidence { is_weak: true, ..self.evidence(scopes, attempt, OutageReason::NotResponding, Phase::Start, now) };
@@ -265,7 +265,7 @@ impl Plan {
         }
         self.count_overdue(watch, snapshot, health, attempt, Phase::Stream, now);
         watch.set_lost(
-            silent >= LOST_AFTER && (watch.is_lost || scopes.pool.is_silence_shared(self.intent.tenant, now)),
+            silent >= LOST_AFTER && (watch.is_lost || scopes.domain.is_silence_shared(self.intent.tenant, now)),
             health,
             attempt,
             now,
@@ -304,7 +304,7 @@ impl Plan {
         if watch.is_probe
             && !watch.is_kept_alive
             && now.since(watch.since) >= wait
-            && !scopes.pool.responds_late(STILL_SLOW, now)
+            && !scopes.domain.responds_late(STILL_SLOW, now)
             && self.is_fair_probe(health, &scopes, alternative, now)
         {
             watch.is_probe = false;
@@ -317,13 +317,13 @@ impl Plan {
     /// must do well elsewhere. The probe counts later if the provider serves others meanwhile, or if an order has kept the requests from moving.
     fn is_fair_probe(&self, health: &Health, scopes: &Scopes<'_>, alternative: Alternative, now: Timestamp) -> bool {
         let Some(outage) = scopes.both().into_iter().find_map(|scope| scope.outage_of_one_tenant(now)) else { return true };
-        let serves_others = !scopes.pool.is_silent_since(&outage, now);
+        let serves_others = !scopes.domain.is_silent_since(&outage, now);
         let mut others = self
             .candidates
             .iter()
-            .filter_map(|one| Some(health.scopes(one.endpoint)?.pool))
-            .filter(|pool| !std::ptr::eq(*pool, scopes.pool));
-        let waits_elsewhere = others.any(|pool| pool.is_overdue_for(self.intent.tenant, outage.phase, now));
+            .filter_map(|one| Some(health.scopes(one.endpoint)?.domain))
+            .filter(|domain| !std::ptr::eq(*domain, scopes.domain));
+        let waits_elsewhere = others.any(|domain| domain.is_overdue_for(self.intent.tenant, outage.phase, now));
         let is_certain = (!serves_others && !self.has_fixed_order()) || now.since(outage.since) >= TENANT_DOUBT;
         match alternative {
             Alternative::Healthy => is_certain && !waits_elsewhere,
@@ -333,9 +333,9 @@ impl Plan {
     }
 
     fn count_silence(&self, scopes: &Scopes<'_>, evidence: Evidence, settings: &Settings) {
-        let is_shared = scopes.pool.is_shared(self.intent.tenant, evidence.at);
+        let is_shared = scopes.domain.is_shared(self.intent.tenant, evidence.at);
         scopes.endpoint.failed(evidence, 1, is_shared, settings);
-        scopes.pool.failed(evidence, scopes.groups, is_shared, settings);
+        scopes.domain.failed(evidence, scopes.groups, is_shared, settings);
     }
 
     /// The first token, or a response that is not streamed, has come. Returns the wait for it.
@@ -402,7 +402,7 @@ impl Plan {
             return AttemptEnd::Cancelled;
         }
         let end = self.count_evidence(running, snapshot, health, attempt, end, now);
-        let is_shared = |scopes: Scopes<'_>| scopes.pool.is_silence_shared(self.intent.tenant, now);
+        let is_shared = |scopes: Scopes<'_>| scopes.domain.is_silence_shared(self.intent.tenant, now);
         let was_given_up =
             end == AttemptEnd::Cancelled && running.watch.is_overdue && health.scopes(attempt.endpoint).is_some_and(is_shared);
         let loss = if was_given_up { NOTICED } else { loss_of(end, now.since(attempt.started)) };
@@ -428,7 +428,7 @@ impl Plan {
         match end {
             AttemptEnd::Connect | AttemptEnd::Server(_) | AttemptEnd::Overloaded | AttemptEnd::Cut => {
                 let evidence = self.evidence(&scopes, attempt, OutageReason::Errors, phase, now);
-                scopes.pool.failed(Evidence { is_connect: end == AttemptEnd::Connect, ..evidence }, scopes.groups, false, settings);
+                scopes.domain.failed(Evidence { is_connect: end == AttemptEnd::Connect, ..evidence }, scopes.groups, false, settings);
                 if watch.is_probe {
                     scopes.both().iter().for_each(|scope| scope.probe_failed(now));
                 }
@@ -461,7 +461,7 @@ impl Plan {
 
     /// Whether this tenant's silent attempt may count against the endpoint for all tenants.
     fn is_everyones(&self, scopes: &Scopes<'_>, now: Timestamp) -> bool {
-        !scopes.pool.is_shared(self.intent.tenant, now) || scopes.endpoint.fails_for_others(self.intent.tenant, now)
+        !scopes.domain.is_shared(self.intent.tenant, now) || scopes.endpoint.fails_for_others(self.intent.tenant, now)
     }
 
     pub(super) fn alternative(&self, health: &Health, attempt: &AttemptPlan, phase: Phase, now: Timestamp) -> Alternative {
@@ -469,7 +469,8 @@ impl Plan {
         let Some(own) = health.scopes(attempt.endpoint) else { return Alternative::None };
         // Silence here may mean that the requests have become long, above all if they are overdue at other providers too. Then an alternative
         // must show that it is quicker.
-        let elsewhere = others.clone().filter_map(|one| health.scopes(one.endpoint)).filter(|other| !std::ptr::eq(other.pool, own.pool));
+        let elsewhere =
+            others.clone().filter_map(|one| health.scopes(one.endpoint)).filter(|other| !std::ptr::eq(other.domain, own.domain));
         let is_late_elsewhere = elsewhere.map(|other| other.endpoint.overdue(phase, now)).sum::<usize>() >= LONG_REQUESTS;
         if is_late_elsewhere && phase == Phase::Stream {
             return Alternative::Troubled;
@@ -483,11 +484,11 @@ impl Plan {
         for (other, scopes) in others.filter_map(|one| Some((one.endpoint, health.scopes(one.endpoint)?))) {
             let is_usable =
                 scopes.access(self.intent.tenant, now) == Access::Open && health.breaker(other, now) == crate::BreakerState::Closed;
-            // The pool that keeps this attempt waiting is troubled by definition, so another endpoint of it is judged by itself.
-            let is_same_pool = std::ptr::eq(scopes.pool, own.pool);
-            let witness = if own.pool.has_outage() && !is_same_pool { scopes.pool } else { scopes.endpoint };
+            // The failure domain that keeps this attempt waiting is troubled by definition, so another endpoint of it is judged by itself.
+            let is_same_domain = std::ptr::eq(scopes.domain, own.domain);
+            let witness = if own.domain.has_outage() && !is_same_domain { scopes.domain } else { scopes.endpoint };
             let is_quicker = doubted_since.is_none_or(|since| witness.was_punctual_since(since));
-            if is_usable && is_quicker && !scopes.endpoint.is_troubled(now) && (is_same_pool || !scopes.pool.is_troubled(now)) {
+            if is_usable && is_quicker && !scopes.endpoint.is_troubled(now) && (is_same_domain || !scopes.domain.is_troubled(now)) {
                 return Alternative::Healthy;
             }
             found = Alternative::Troubled;

@@ -6,7 +6,7 @@
 
 use fastrand::Rng;
 
-use super::{Pool, Table, sticky};
+use super::{Shortlist, Table, sticky};
 use crate::record::Considered;
 use crate::{Settings, weight};
 
@@ -14,14 +14,14 @@ pub(super) fn weigh(settings: &Settings, output: u32, considered: &mut [Consider
     weight::weigh(settings, settings.price_exponent, output, considered);
 }
 
-pub(super) fn pick(table: &Table<'_>, pool: &Pool, rng: &mut Rng) -> usize {
-    if pool.len() == 1 {
-        return pool[0];
+pub(super) fn pick(table: &Table<'_>, shortlist: &Shortlist, rng: &mut Rng) -> usize {
+    if shortlist.len() == 1 {
+        return shortlist[0];
     }
-    if table.is_hashed(pool) {
-        return sticky::better_of_two(table, pool);
+    if table.is_hashed(shortlist) {
+        return sticky::better_of_two(table, shortlist);
     }
-    let one = table.draw(pool, rng);
-    let other = table.draw(pool, rng);
+    let one = table.draw(shortlist, rng);
+    let other = table.draw(shortlist, rng);
     table.faster(one, other)
 }

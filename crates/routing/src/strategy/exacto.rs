@@ -6,20 +6,20 @@
 use fastrand::Rng;
 use smallvec::SmallVec;
 
-use super::{Pool, Table, balanced, chance};
+use super::{Shortlist, Table, balanced, chance};
 use crate::Settings;
 use crate::health::median;
 use crate::record::Considered;
 
-pub(super) fn pick(table: &Table<'_>, pool: &Pool, rng: &mut Rng) -> usize {
-    let Some(bar) = bar(table.settings, table.considered, pool) else { return balanced::pick(table, pool, rng) };
-    let tiers: SmallVec<[Tier; 8]> = pool.iter().map(|at| tier(bar, &table.considered[*at])).collect();
+pub(super) fn pick(table: &Table<'_>, shortlist: &Shortlist, rng: &mut Rng) -> usize {
+    let Some(bar) = bar(table.settings, table.considered, shortlist) else { return balanced::pick(table, shortlist, rng) };
+    let tiers: SmallVec<[Tier; 8]> = shortlist.iter().map(|at| tier(bar, &table.considered[*at])).collect();
     let mut worst = tiers.iter().copied().min().unwrap_or(Tier::Good);
-    if worst == Tier::Good && tiers.contains(&Tier::Unknown) && chance(&table.considered[pool[0]], rng) < UNKNOWN_SHARE {
+    if worst == Tier::Good && tiers.contains(&Tier::Unknown) && chance(&table.considered[shortlist[0]], rng) < UNKNOWN_SHARE {
         worst = Tier::Unknown;
     }
-    let pool: Pool = pool.iter().zip(&tiers).filter(|(_, tier)| **tier <= worst).map(|(at, _)| *at).collect();
-    balanced::pick(table, &pool, rng)
+    let shortlist: Shortlist = shortlist.iter().zip(&tiers).filter(|(_, tier)| **tier <= worst).map(|(at, _)| *at).collect();
+    balanced::pick(table, &shortlist, rng)
 }
 
 /// Quality of an endpoint; the lower the better.
@@ -38,12 +38,12 @@ fn tier(bar: f64, one: &Considered) -> Tier {
     }
 }
 
-/// The lowest speed that is not poor for the pool's model; `None` if too few are known. A pool of several models is compared as a whole.
+/// The lowest speed that is not poor for the shortlist's model; `None` if too few are known. A shortlist of several models is compared as a whole.
 ///
 /// The deviation is estimated from the median distance to the median, which a single outlier cannot move.
-fn bar(settings: &Settings, considered: &[Considered], pool: &Pool) -> Option<f64> {
-    let model = pool.first().map(|at| considered[*at].model);
-    let is_mixed = pool.iter().any(|at| Some(considered[*at].model) != model);
+fn bar(settings: &Settings, considered: &[Considered], shortlist: &Shortlist) -> Option<f64> {
+    let model = shortlist.first().map(|at| considered[*at].model);
+    let is_mixed = shortlist.iter().any(|at| Some(considered[*at].model) != model);
     let peers = considered.iter().filter(|one| is_mixed || Some(one.model) == model);
     let mut values: SmallVec<[f64; 8]> = peers.filter_map(|one| one.quality.speed).map(f64::from).collect();
     if values.len() < settings.exacto_endpoints {

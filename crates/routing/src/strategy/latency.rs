@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use super::{Pool, Table};
+use super::{Shortlist, Table};
 use crate::Settings;
 use crate::record::Considered;
 use crate::weight::{self, median_of};
@@ -11,13 +11,13 @@ pub(super) fn weigh(settings: &Settings, output: u32, considered: &mut [Consider
     weight::weigh_by_capacity(settings, output, considered);
 }
 
-pub(super) fn pick(table: &Table<'_>, pool: &Pool, rng: &mut Rng, strict: bool) -> usize {
+pub(super) fn pick(table: &Table<'_>, shortlist: &Shortlist, rng: &mut Rng, strict: bool) -> usize {
     if !strict {
-        return table.better_of_two(pool, rng);
+        return table.better_of_two(shortlist, rng);
     }
-    let median = median_of(pool.iter().map(|at| table.considered[*at].first_token));
+    let median = median_of(shortlist.iter().map(|at| table.considered[*at].first_token));
     let unknown = median.map_or(f64::INFINITY, |median| median * OPTIMISM);
-    table.lowest(pool, |one| one.first_token.map_or(unknown, f64::from))
+    table.lowest(shortlist, |one| one.first_token.map_or(unknown, f64::from))
 }
 
 /// An endpoint that was never measured counts as a little faster than the median of its peers. So it is tried sooner or later; in a strict order,

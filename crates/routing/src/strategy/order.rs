@@ -1,7 +1,7 @@
 //! Always chooses the first usable endpoint in configuration order.
 
-use super::Pool;
+use super::Shortlist;
 
-pub(super) fn pick(pool: &Pool) -> usize {
-    pool[0]
+pub(super) fn pick(shortlist: &Shortlist) -> usize {
+    shortlist[0]
 }

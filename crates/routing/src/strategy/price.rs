@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use super::{Pool, Table};
+use super::{Shortlist, Table};
 use crate::record::Considered;
 use crate::{Settings, weight};
 
@@ -10,6 +10,6 @@ pub(super) fn weigh(settings: &Settings, output: u32, considered: &mut [Consider
     weight::weigh(settings, settings.steep_price_exponent, output, considered);
 }
 
-pub(super) fn pick(table: &Table<'_>, pool: &Pool, rng: &mut Rng, strict: bool) -> usize {
-    if strict { table.lowest(pool, |one| one.price) } else { table.draw(pool, rng) }
+pub(super) fn pick(table: &Table<'_>, shortlist: &Shortlist, rng: &mut Rng, strict: bool) -> usize {
+    if strict { table.lowest(shortlist, |one| one.price) } else { table.draw(shortlist, rng) }
 }

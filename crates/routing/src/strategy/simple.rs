@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use super::{Pool, Table};
+use super::{Shortlist, Table};
 use crate::record::Considered;
 use crate::{Settings, weight};
 
@@ -16,9 +16,9 @@ pub(super) fn weigh(settings: &Settings, output: u32, considered: &mut [Consider
     }
 }
 
-pub(super) fn pick(table: &Table<'_>, pool: &Pool, rng: &mut Rng) -> usize {
-    let stable: Pool = pool.iter().copied().filter(|at| !had_outage(table.settings, &table.considered[*at])).collect();
-    table.draw(if stable.is_empty() { pool } else { &stable }, rng)
+pub(super) fn pick(table: &Table<'_>, shortlist: &Shortlist, rng: &mut Rng) -> usize {
+    let stable: Shortlist = shortlist.iter().copied().filter(|at| !had_outage(table.settings, &table.considered[*at])).collect();
+    table.draw(if stable.is_empty() { shortlist } else { &stable }, rng)
 }
 
 /// Whether there was at least one whole failure in the window, and more than a few percent of the samples failed.

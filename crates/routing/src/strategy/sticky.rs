@@ -6,7 +6,7 @@
 
 use fastrand::Rng;
 
-use super::{Pool, Table};
+use super::{Shortlist, Table};
 use crate::Settings;
 use crate::id::mix;
 use crate::record::Considered;
@@ -22,36 +22,36 @@ pub(crate) fn chance(one: &Considered, rng: &mut Rng) -> f64 {
 }
 
 /// The conversation's draw with this number. Over many conversations, each candidate wins in proportion to its weight.
-pub(super) fn draw(table: &Table<'_>, pool: &Pool, number: u64) -> usize {
-    table.lowest(pool, |one| -uniform(one, number).ln() / one.weight)
+pub(super) fn draw(table: &Table<'_>, shortlist: &Shortlist, number: u64) -> usize {
+    table.lowest(shortlist, |one| -uniform(one, number).ln() / one.weight)
 }
 
 /// The conversation's first draw, unless its second is far faster. Edges measure slightly different costs, so a small difference must not decide.
-pub(super) fn better_of_two(table: &Table<'_>, pool: &Pool) -> usize {
-    let first = draw(table, pool, 0);
+pub(super) fn better_of_two(table: &Table<'_>, shortlist: &Shortlist) -> usize {
+    let first = draw(table, shortlist, 0);
     let is_far_faster = |at: &usize| is_far_slower(table.settings, table.considered[first].cost, table.considered[*at].cost);
-    if !pool.iter().any(is_far_faster) {
+    if !shortlist.iter().any(is_far_faster) {
         return first;
     }
-    Some(draw(table, pool, 1)).filter(is_far_faster).unwrap_or(first)
+    Some(draw(table, shortlist, 1)).filter(is_far_faster).unwrap_or(first)
 }
 
 /// The endpoint with the highest score; another one only if that one is too slow. Without a conversation, all scores are equal and the first
 /// endpoint wins.
-pub(super) fn pick(table: &Table<'_>, pool: &Pool) -> usize {
-    let mut ranked = pool.clone();
+pub(super) fn pick(table: &Table<'_>, shortlist: &Shortlist) -> usize {
+    let mut ranked = shortlist.clone();
     ranked.sort_by_key(|at| std::cmp::Reverse(table.considered[*at].affinity));
-    let worth = ranked.iter().find(|at| is_worth_staying(table.settings, table.considered, pool, **at));
+    let worth = ranked.iter().find(|at| is_worth_staying(table.settings, table.considered, shortlist, **at));
     *worth.unwrap_or(&ranked[0])
 }
 
 /// Whether a conversation should stay: the endpoint is fully back after trouble, and not far slower than the best.
-pub(crate) fn is_worth_staying(settings: &Settings, considered: &[Considered], pool: &Pool, at: usize) -> bool {
-    let best = pool.iter().map(|other| considered[*other].cost).fold(f64::INFINITY, f64::min);
+pub(crate) fn is_worth_staying(settings: &Settings, considered: &[Considered], shortlist: &Shortlist, at: usize) -> bool {
+    let best = shortlist.iter().map(|other| considered[*other].cost).fold(f64::INFINITY, f64::min);
     let one = &considered[at];
     // On an edge that has just started, all endpoints ramp up. Only an endpoint whose ramp is behind that of its peers is coming back from a
     // failure.
-    let ramped = pool.iter().all(|other| considered[*other].ramp <= one.ramp);
+    let ramped = shortlist.iter().all(|other| considered[*other].ramp <= one.ramp);
     (one.ramp >= 1.0 || ramped) && !is_far_slower(settings, one.cost, best)
 }
 

@@ -3,7 +3,7 @@
 
 use fastrand::Rng;
 
-use super::{Pool, Table};
+use super::{Shortlist, Table};
 use crate::Settings;
 use crate::record::Considered;
 use crate::weight::{self, median_of};
@@ -12,13 +12,13 @@ pub(super) fn weigh(settings: &Settings, considered: &mut [Considered]) {
     weight::weigh_by_capacity(settings, settings.throughput_output_tokens, considered);
 }
 
-pub(super) fn pick(table: &Table<'_>, pool: &Pool, rng: &mut Rng, strict: bool) -> usize {
+pub(super) fn pick(table: &Table<'_>, shortlist: &Shortlist, rng: &mut Rng, strict: bool) -> usize {
     if !strict {
-        return table.better_of_two(pool, rng);
+        return table.better_of_two(shortlist, rng);
     }
-    let median = median_of(pool.iter().map(|at| table.considered[*at].speed));
+    let median = median_of(shortlist.iter().map(|at| table.considered[*at].speed));
     let unknown = median.map_or(0.0, |median| median * OPTIMISM);
-    table.lowest(pool, |one| -one.speed.map_or(unknown, f64::from))
+    table.lowest(shortlist, |one| -one.speed.map_or(unknown, f64::from))
 }
 
 /// See the constant of the same name in `latency.rs`.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
-use tidegate_quality::{Experiment, Shadow, StopLimits};
+use tidegate_quality::{Experiment, ShadowTraffic, StopLimits};
 
 use super::limit::Dollars;
 use super::{EndpointConfig, ModelConfig, WorkspaceConfig};
@@ -72,7 +72,7 @@ impl ExperimentConfig {
     pub(crate) fn named(&self, name: &str) -> Experiment {
         let Self { model, candidate, provider, workspaces, share, limits, shadow } = self.clone();
         let SplitLimits { errors, invalid, latency, cost } = limits;
-        let shadow = shadow.map(|ShadowConfig { budget, until, judge }| Shadow { budget, until, judge });
+        let shadow = shadow.map(|ShadowConfig { budget, until, judge }| ShadowTraffic { budget, until, judge });
         Experiment {
             name: name.to_owned(),
             model,

@@ -105,7 +105,8 @@ impl ModelConfig {
 /// Interchangeable models. A request for `auto/NAME` gets the cheapest healthy one that can serve it.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Class {
+#[schemars(rename = "Class")]
+pub struct ModelClass {
     /// Slugs of its models.
     pub models: Vec<String>,
 }
@@ -201,7 +202,7 @@ impl Validator<'_> {
     }
 
     /// The slugs of the models of each class.
-    pub(crate) fn classes(&mut self, classes: &Named<Class>, names: &Names, section: Place<'_>) -> Vec<(String, Vec<String>)> {
+    pub(crate) fn classes(&mut self, classes: &Named<ModelClass>, names: &Names, section: Place<'_>) -> Vec<(String, Vec<String>)> {
         let each = classes.0.iter().map(|(name, class)| {
             self.slug_of(name, "a class", section);
             let place = section.get(name).get("models");

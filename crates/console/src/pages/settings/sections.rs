@@ -3,7 +3,7 @@
 use serde_json::Value;
 use tidegate_spec::process::console::Binding;
 use tidegate_spec::resource::{
-    Class, Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, ModelConfig, OrganisationConfig, PoolConfig,
+    Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, ModelClass, ModelConfig, OrganisationConfig, PoolConfig,
     ProviderConfig, WorkspaceConfig,
 };
 use tidegate_spec::schema::of;
@@ -111,7 +111,7 @@ pub(super) const SECTIONS: &[Section] = &[
         about: "Lists of models under one name, which clients ask for as `auto/NAME`.",
         kind: "class",
         file_key: "classes",
-        schema: of::<Class>,
+        schema: of::<ModelClass>,
         first: &["models"],
         examples: ("coding", &[]),
         ..OTHER

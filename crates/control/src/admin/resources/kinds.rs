@@ -53,7 +53,7 @@ kinds! {
     Model: resource::ModelConfig, "a model", "models";
     Endpoint: resource::EndpointConfig, "an endpoint", "endpoints";
     Preset: resource::JsonObject, "a preset", "presets";
-    Class: resource::Class, "a class of models", "classes of models";
+    Class: resource::ModelClass, "a class of models", "classes of models";
     Guardrail: resource::GuardrailConfig, "a guardrail", "guardrails";
     Issuer: resource::IssuerConfig, "an issuer of JWTs", "issuers of JWTs";
     Organisation: resource::OrganisationConfig, "an organization", "organizations";

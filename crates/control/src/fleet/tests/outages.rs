@@ -5,13 +5,13 @@ use tidegate_proto::v1::{Elsewhere, FailedAttempt, HealthBatch, RegionCells, Sco
 
 use super::*;
 
-const POOL: u64 = 7;
+const DOMAIN: u64 = 7;
 
 /// `busy` is used in the region with the outage, and `quiet` is not. `other` has another provider.
 fn configured() -> ConfiguredFleet {
     let endpoint =
-        |(name, pool): (&str, u64)| ConfiguredEndpoint { pool, name: name.to_owned(), provider: "acme".to_owned(), drained: false };
-    [("busy", POOL), ("quiet", POOL), ("other", 8)].into_iter().map(endpoint).collect()
+        |(name, domain): (&str, u64)| ConfiguredEndpoint { domain, name: name.to_owned(), provider: "acme".to_owned(), drained: false };
+    [("busy", DOMAIN), ("quiet", DOMAIN), ("other", 8)].into_iter().map(endpoint).collect()
 }
 
 fn step(fleet: &mut Fleet, agreed: &Health, millis: u64) {
@@ -27,7 +27,7 @@ fn publish(fleet: &mut Fleet, region: &str, agreed: &mut Health, millis: u64) {
     );
 }
 
-/// A region of 3 edges, at which 5 models of the pool fail like this, and then 2 probes.
+/// A region of 3 edges, at which 5 models of the failure domain fail like this, and then 2 probes.
 fn failing(region: &str, level: FeatureLevel, like: FailedAttempt, shared: bool) -> Fleet {
     let mut fleet = Fleet::new(region, 2, 2);
     fleet.tick(&Health::default(), Timestamp(0));
@@ -36,7 +36,7 @@ fn failing(region: &str, level: FeatureLevel, like: FailedAttempt, shared: bool)
     step(&mut fleet, &Health::default(), 0);
     for edge in 0..3 {
         let failures = (0..5).map(|group| FailedAttempt { attempt: edge * 5 + group, group, tenant: 1, ..like }).collect();
-        let evidence = vec![ScopeEvidence { scope: POOL, groups: 3, failures, shared, probes_failed: 1, ..ScopeEvidence::default() }];
+        let evidence = vec![ScopeEvidence { scope: DOMAIN, groups: 3, failures, shared, probes_failed: 1, ..ScopeEvidence::default() }];
         fleet.take_report(&format!("edge-{edge}"), HealthReport { evidence, ..report(2, Vec::new()) }, UNIX_MS, at(100));
     }
     step(&mut fleet, &Health::default(), 250);
@@ -78,7 +78,7 @@ fn an_outage_enters_the_log_once_and_its_end_does_not_wait() {
     let mut agreed = Health::default();
     publish(&mut fleet, "us", &mut agreed, 250);
     assert!(fleet.digest(&agreed, UNIX_MS, at(500)).is_none());
-    let evidence = vec![ScopeEvidence { scope: POOL, proofs: 3, ..ScopeEvidence::default() }];
+    let evidence = vec![ScopeEvidence { scope: DOMAIN, proofs: 3, ..ScopeEvidence::default() }];
     fleet.take_report("edge-0", HealthReport { evidence, ..report(3, Vec::new()) }, UNIX_MS, at(600));
     step(&mut fleet, &agreed, 750);
     assert!(fleet.digest(&agreed, UNIX_MS, at(750)).unwrap().urgent);

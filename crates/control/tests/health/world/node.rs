@@ -29,7 +29,7 @@ impl Node {
     pub(super) fn new(region: usize, number: usize, shape: &Shape, rng: &mut fastrand::Rng) -> Node {
         let name = (format!("region-{region}"), (region * shape.nodes + number) as u64 + 1);
         let endpoint = |number| ConfiguredEndpoint {
-            pool: 0,
+            domain: 0,
             name: format!("endpoint-{number}"),
             provider: format!("provider-{number}"),
             drained: false,

@@ -12,7 +12,7 @@ use tidegate_runtime::Tasks;
 use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::{Provider, RoutingState};
 use crate::config::{CredentialConfig, ProviderConfig, ServiceKind};
-use crate::net::upstream::Pool;
+use crate::net::upstream::ConnectionPool;
 use crate::providers::{probe, webhooks};
 use crate::shared::Shared;
 
@@ -60,7 +60,7 @@ async fn call_service(
     now: u64,
 ) -> Result<(TestResult, String), String> {
     let provider = Provider::of(config, None)?;
-    let pool = Pool::new(Tasks::new());
+    let pool = ConnectionPool::new(Tasks::new());
     let mut inquiry = Inquiry::new(&pool, &provider, credential, now)?;
     inquiry.headers.push((ACCEPT, HeaderValue::from_static("application/json, text/event-stream")));
     let client = json!({ "name": "tidegate", "version": env!("CARGO_PKG_VERSION") });

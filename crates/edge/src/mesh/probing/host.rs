@@ -11,11 +11,11 @@ use tidegate_routing::EndpointIndex;
 use tokio::task::JoinSet;
 
 use crate::active_config::state::RoutingState;
-use crate::net::upstream::{Origin, Outgoing, Pool, SegmentBody};
+use crate::net::upstream::{ConnectionPool, Origin, Outgoing, SegmentBody};
 use crate::shared::Shared;
 
 /// Asks each provider once, and notes the response for all of its endpoints.
-pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Pool>, endpoints: Vec<EndpointIndex>) {
+pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<ConnectionPool>, endpoints: Vec<EndpointIndex>) {
     let mut origins: BTreeMap<u32, (Arc<Origin>, Vec<EndpointIndex>)> = BTreeMap::new();
     for index in endpoints {
         let origin = &state.target(index).provider.origin;
@@ -39,7 +39,7 @@ pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Pool>,
 
 /// Whether the host responds. What it says does not matter: also a host that refuses us, or has no such list, is there. `None` if this
 /// machine could not ask.
-async fn probe_host(pool: &Arc<Pool>, origin: &Arc<Origin>) -> Option<bool> {
+async fn probe_host(pool: &Arc<ConnectionPool>, origin: &Arc<Origin>) -> Option<bool> {
     let Ok(uri) = Uri::try_from(format!("{}/models", origin.base_path)) else { return Some(false) };
     let headers = vec![
         (ACCEPT, HeaderValue::from_static("application/json")),

@@ -12,7 +12,7 @@ use serde_json::json;
 use tidegate_http::Fields;
 use tidegate_ledger::Ending;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
-use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, FailureClass, Intent, Plan, Settings, Timestamp};
+use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, FailureCause, Intent, Plan, Settings, Timestamp};
 use tidegate_wire::{Api, ClientApi, Media, ReadLimits, Task};
 use tokio::task::JoinSet;
 
@@ -47,7 +47,7 @@ pub(super) enum Found {
 
 impl Found {
     fn of(end: AttemptEnd) -> Self {
-        match (end, FailureClass::of(end)) {
+        match (end, FailureCause::of(end)) {
             (AttemptEnd::Success, _) => Self::Works,
             (_, Some(_)) => Self::Fails,
             (_, None) => Self::Nothing,

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http::HeaderValue;
-use tidegate_routing::{AttemptEnd, AttemptOutcome, AttemptPlan, BlockReason, BreakerState, FailureClass, Next, Phase, Timestamp};
+use tidegate_routing::{AttemptEnd, AttemptOutcome, AttemptPlan, BlockReason, BreakerState, FailureCause, Next, Phase, Timestamp};
 use tidegate_runtime::telemetry::TraceContext;
 use tidegate_wire::{Api, Change};
 
@@ -186,7 +186,7 @@ impl Generation {
             plan.ended(&self.context.state.snapshot, &self.context.state.health, &current.plan, &outcome, now);
             if end != AttemptEnd::Success {
                 let has_hung = end == AttemptEnd::Cancelled && current.first_token.is_none() && outcome.elapsed >= LONG_SILENCE;
-                if has_hung || FailureClass::of(end).is_some() {
+                if has_hung || FailureCause::of(end).is_some() {
                     self.worker.pool.distrust(&self.context.state.target(current.plan.endpoint).provider.origin);
                 }
                 log_opening(&self.context.state, &current.plan, end, now);

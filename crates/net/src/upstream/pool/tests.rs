@@ -40,7 +40,7 @@ impl Body for ChunkStream {
 }
 
 struct Provider {
-    pool: Arc<Pool>,
+    pool: Arc<ConnectionPool>,
     origin: Arc<Origin>,
     accepted: Arc<AtomicUsize>,
     /// Makes one connection take no further request (GOAWAY).
@@ -68,7 +68,7 @@ impl Provider {
         };
         let tasks = Tasks::new();
         let origin = Origin::of(&config, None).unwrap();
-        let provider = Self { pool: Pool::new(tasks.clone()), origin, accepted: Arc::default(), retire: Arc::default() };
+        let provider = Self { pool: ConnectionPool::new(tasks.clone()), origin, accepted: Arc::default(), retire: Arc::default() };
         let accepted = Arc::clone(&provider.accepted);
         let retire = Arc::clone(&provider.retire);
         tasks.clone().spawn("provider", async move {

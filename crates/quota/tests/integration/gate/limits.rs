@@ -64,7 +64,7 @@ async fn shadow_limits_count_and_warn_but_never_reject() {
         let mut seen = Vec::new();
         for _ in 0..5 {
             let Decision::Allowed(reservation) = bench.gate.reserve(&bench.request(&limits, usage(100))).await else { panic!("refused") };
-            seen.push((reservation.shadowed().count(), reservation.warnings().count()));
+            seen.push((reservation.unenforced().count(), reservation.warnings().count()));
             pause(1_000).await;
         }
         assert_eq!(seen, [(0, 0), (1, 0), (1, 0), (1, 1), (1, 1)]);

@@ -14,8 +14,8 @@ pub struct Observer {
     was_out: bool,
     host_answers: Option<bool>,
     reason: Option<StateReason>,
-    /// See [`ObservedState::or_pool`].
-    pool: ObservedState,
+    /// See [`ObservedState::or_domain`].
+    domain: ObservedState,
     times: StateTimes,
     /// 3 KiB, allocated as soon as something is known.
     history: Option<Box<Windows<UpTime>>>,
@@ -69,20 +69,20 @@ impl Observer {
             return;
         }
         if let Some((held, length)) = before
-            && held.or_pool(self.pool).is_uptime().is_some()
+            && held.or_domain(self.domain).is_uptime().is_some()
         {
-            self.history.get_or_insert_default().change(now, |slot| slot.add(UpTime::of(held.or_pool(self.pool), length)));
+            self.history.get_or_insert_default().change(now, |slot| slot.add(UpTime::of(held.or_domain(self.domain), length)));
         }
         if let Some(earlier) = confirmed.and_then(|outage| self.times.backdate(outage.since)) {
             let history = self.history.get_or_insert_default();
-            let state = earlier.state.or_pool(self.pool);
+            let state = earlier.state.or_domain(self.domain);
             earlier.seconds().for_each(|(at, length)| history.change(at, |slot| slot.backdate(state, length)));
         }
     }
 
-    /// Says whether any endpoint of the same pool is up. That counts only for an endpoint that has been used.
-    pub fn pool_responds(&mut self, responds: bool) {
-        self.pool = if responds && self.history.is_some() { ObservedState::Up } else { ObservedState::Unknown };
+    /// Says whether any endpoint of the same failure domain is up. That counts only for an endpoint that has been used.
+    pub fn domain_responds(&mut self, responds: bool) {
+        self.domain = if responds && self.history.is_some() { ObservedState::Up } else { ObservedState::Unknown };
     }
 
     /// A probe has shown whether the endpoint's host responds. The result counts until the next request has ended.

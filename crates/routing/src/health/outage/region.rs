@@ -9,10 +9,10 @@ use super::{Evidence, MAX_ENTRIES, MEMORY, Outage, Phase, TENANT_MEMORY, Thresho
 use crate::id::{mix, stable_hash};
 use crate::{Settings, Timestamp, VerdictRules};
 
-/// What one edge saw of one endpoint or pool since its last report.
+/// What one edge saw of one endpoint or failure domain since its last report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EvidenceReport {
-    /// The endpoint's or the pool's id.
+    /// The endpoint's or the failure domain's id.
     pub scope: u64,
     /// How many groups must fail together.
     pub groups: u32,
@@ -44,7 +44,7 @@ impl EvidenceReport {
 /// What the region tells one edge about an outage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutageNotice {
-    /// The endpoint's or the pool's id.
+    /// The endpoint's or the failure domain's id.
     pub scope: u64,
     /// The outage.
     pub outage: Outage,
@@ -117,7 +117,7 @@ impl RegionOutages {
         };
     }
 
-    /// The outage of an endpoint or a pool.
+    /// The outage of an endpoint or a failure domain.
     #[must_use]
     pub fn outage(&self, scope: u64) -> Option<Outage> {
         self.scopes.get(&scope)?.tracker.outage
@@ -151,7 +151,7 @@ impl RegionOutages {
     }
 }
 
-/// The most endpoints of a region, each in a pool of its own.
+/// The most endpoints of a region, each in a failure domain of its own.
 const MAX_SCOPES: usize = 40_000;
 /// An outage without any request or probe is forgotten after this long.
 const IDLE_OUTAGE: Duration = Duration::from_secs(3_600);

@@ -1,6 +1,6 @@
-//! One edge's outage state for an endpoint or pool: its own evidence, and the notice from its region.
+//! One edge's outage state for an endpoint or failure domain: its own evidence, and the notice from its region.
 //!
-//! All workers share a pool. While nothing is wrong, a request only reads a few atomics here and takes no lock.
+//! All workers share a failure domain. While nothing is wrong, a request only reads a few atomics here and takes no lock.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -101,7 +101,7 @@ impl Scope {
         if self.has_outage() { self.with(now, |state| state.access(group, tenant, now)) } else { Access::Open }
     }
 
-    /// Whether a probe is due, and this is the group that failed last. An idle pool needs one probe, not one for each model.
+    /// Whether a probe is due, and this is the group that failed last. An idle failure domain needs one probe, not one for each model.
     pub(crate) fn awaits_probe(&self, group: u64, now: Timestamp) -> bool {
         let failed_last = |state: &State| state.tracker.entries.last().is_none_or(|entry| entry.evidence.group == group);
         self.has_outage() && self.with(now, |state| failed_last(state) && state.access(group, 0, now) == Access::Probe)

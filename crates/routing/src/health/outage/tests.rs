@@ -104,7 +104,7 @@ fn a_models_own_success_exempts_it_and_three_end_the_outage() {
     (0..5).for_each(|model| end(&world, intent(&world, model % 3, 1), FAILS));
     world.pass(FIRST_PROBE);
     end(&world, intent(&world, 3, 1), FAILS);
-    assert!(!goes_to_a(&world, 5, 1), "the probe was the pool's");
+    assert!(!goes_to_a(&world, 5, 1), "the probe was the domain's");
     world.pass(SECOND_PROBE);
     end(&world, intent(&world, 4, 1), AttemptEnd::Success);
     let is_out = |world: &World, name| world.health.outage(world.index(name), world.now).is_some();

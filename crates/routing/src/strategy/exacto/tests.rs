@@ -12,7 +12,7 @@ fn by_speed(speeds: &[Option<f32>]) -> Vec<Considered> {
     speeds.iter().enumerate().map(one).collect()
 }
 
-fn everybody(considered: &[Considered]) -> Pool {
+fn everybody(considered: &[Considered]) -> Shortlist {
     (0..considered.len()).collect()
 }
 
@@ -40,7 +40,7 @@ fn models_are_compared_within_themselves_unless_they_are_chosen_from_together() 
     let mut considered = by_speed(&[Some(1.0), Some(1.0), Some(1.0), Some(0.5)]);
     considered[3].model = 1;
     let settings = Settings::default();
-    assert!(bar(&settings, &considered, &Pool::from_slice(&[0, 1, 2])).is_none());
+    assert!(bar(&settings, &considered, &Shortlist::from_slice(&[0, 1, 2])).is_none());
     assert!(bar(&settings, &considered, &everybody(&considered)).is_some());
 }
 
@@ -48,8 +48,8 @@ fn share(considered: &[Considered], of: usize) -> f64 {
     let mut weighed = considered.to_vec();
     weight::weigh(&Settings::default(), 2, 100, &mut weighed);
     let table = Table { settings: &Settings::default(), considered: &weighed };
-    let pool = everybody(considered);
-    let hits = (0..4_000).filter(|seed| pick(&table, &pool, &mut Rng::with_seed(*seed)) == of);
+    let shortlist = everybody(considered);
+    let hits = (0..4_000).filter(|seed| pick(&table, &shortlist, &mut Rng::with_seed(*seed)) == of);
     hits.count() as f64 / 4_000.0
 }
 

@@ -10,7 +10,7 @@ use tidegate_routing::{
     Affinity, AttemptEnd, AttemptOutcome, AttemptPlan, Check, CredentialSpec, EndpointIndex, EndpointSpec, FailureRate, FailureRates,
     Health, Intent, Judge, ModelIndex, ModelSpec, Needs, Next, Observer, Placement, Plan, Price, Progress, ProviderIndex, ProviderSpec,
     RegionOutages, SelfTest, SelfVerdict, Settings, Sight, SlowEndpoints, Snapshot, SnapshotSpec, Tally, Timestamp, UpTime, UptimeWindow,
-    pool_id,
+    domain_id,
 };
 
 use super::clients::{Gateway, Share, time};
@@ -92,7 +92,7 @@ impl<'a> Tidegate<'a> {
         let is_up = |observer: &Observer| observer.times().state().is_uptime() == Some(true);
         let responds = [0, 1, 2].map(|provider| self.observers.iter().skip(provider).step_by(PROVIDERS.len()).any(is_up));
         for (endpoint, observer) in (0..).map(EndpointIndex::new).zip(&mut self.observers) {
-            observer.pool_responds(responds[provider_of(endpoint)]);
+            observer.domain_responds(responds[provider_of(endpoint)]);
             observer.look(&self.edges[1].health, endpoint, false, Judge::Here, now);
             let is_observed = self.workload != Workload::FreshEdges || now >= time(FAULT);
             if provider_of(endpoint) == ALPHA && is_observed && now < time(END) && observer.uptime(UptimeWindow::Day, now).ratio().is_some()
@@ -150,8 +150,8 @@ impl Region {
         for edge in edges {
             for (index, endpoint) in (0..).map(EndpointIndex::new).zip(snapshot.endpoints()) {
                 let Some(new) = edge.health.take_increment(index).filter(|_| !edge.verdict.suspect) else { continue };
-                let pool = pool_id(PROVIDERS[provider_of(index)].0, None);
-                self.failure_rates.add(pool, endpoint.id().0, &edge.name, Tally { attempts: new.samples(), loss: new.loss });
+                let domain = domain_id(PROVIDERS[provider_of(index)].0, None);
+                self.failure_rates.add(domain, endpoint.id().0, &edge.name, Tally { attempts: new.samples(), loss: new.loss });
             }
         }
         self.failing = self.failure_rates.notable(edges.len() as u32, now);
