@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use tidegate_runtime::unwritable::with_remedy;
+use tidegate_runtime::file_errors::with_remedy;
 
 use crate::member::Member;
 

@@ -3,10 +3,11 @@
 //! Any node serves it. Reads are linearizable unless the caller passes `stale=true`. Writes go to the leader and return their revision. The
 //! audit log has the caller and the reason of every change.
 
+mod builtin_providers;
 mod change;
 mod cluster;
+mod configuration;
 mod credentials;
-mod declared;
 mod edge_queries;
 mod embedded;
 mod error;
@@ -14,7 +15,6 @@ mod feature_level;
 mod history;
 mod keys;
 mod management;
-mod offers;
 mod overrides;
 mod people;
 mod planning;
@@ -47,10 +47,10 @@ use tidegate_runtime::sealing::PublicKeyring;
 use tidegate_runtime::{Clock, Tasks};
 use tokio::time::timeout;
 
+pub use builtin_providers::OfferedProvider;
 pub(crate) use embedded::Embedded;
 pub use embedded::KnownKey;
 pub use history::audit_entry;
-pub use offers::OfferedProvider;
 pub use privileges::{Inspect, Inspection};
 pub use routes::openapi_document;
 pub use tidegate_admin::{Access, Certificate, Role, Token};

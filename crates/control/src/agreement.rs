@@ -1,12 +1,12 @@
 //! The log that orders commands: Raft, or an in-memory log of one node.
 
-mod alone;
+mod in_memory;
 
 use bytes::Bytes;
 use tidegate_consensus::{Committed, Consensus, ProposeError, ReadError, Room, Status};
 use tokio::sync::watch;
 
-pub use alone::Alone;
+pub use in_memory::Alone;
 
 /// Puts commands in order. Clones share one order.
 #[derive(Clone)]

@@ -2,10 +2,9 @@
 //!
 //! [`Fleet`] is pure. Its inputs are reports, the replicated health and the time. Its outputs are views for edges and digests for the
 //! leader. Every node of a region gets every report, directly or from its peers, and merges reports by addition, so all nodes compute the
-//! same view. A node that has missed reports catches up from its peers' verdicts (`courses`). [`FleetService`] is the I/O shell.
+//! same view. A node that has missed reports catches up from its peers' verdicts (`verdict_sync`). [`FleetService`] is the I/O shell.
 
 mod configured;
-mod courses;
 mod digest;
 mod endpoint;
 mod gauges;
@@ -17,6 +16,7 @@ mod ring;
 mod service;
 mod summary;
 mod table;
+mod verdict_sync;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +56,7 @@ pub struct Fleet {
     version: u64,
     /// Endpoints with reports that may change their verdict.
     unjudged: BTreeSet<EndpointId>,
-    courses: courses::Telling,
+    courses: verdict_sync::Telling,
     outages: RegionOutages,
     failure_rates: FailureRates,
     /// The notable ones, and when they were computed.
@@ -192,7 +192,7 @@ impl Fleet {
             changed: BTreeMap::new(),
             version: 0,
             unjudged: BTreeSet::new(),
-            courses: courses::Telling::default(),
+            courses: verdict_sync::Telling::default(),
             outages: RegionOutages::default(),
             failure_rates: FailureRates::default(),
             failing: Default::default(),

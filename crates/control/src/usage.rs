@@ -13,8 +13,8 @@
 //! | `progress` | which regions are behind |
 //! | `backup` | the store as part of a backup |
 
+mod alert_claim;
 mod backup;
-mod claim;
 mod metrics;
 mod node;
 mod progress;

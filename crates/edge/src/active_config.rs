@@ -1,16 +1,15 @@
 //! The configuration in use, compiled for requests: keys with their owners and limits; providers, models and endpoints.
 
 pub mod auth;
-pub(crate) mod ceiling;
 pub(crate) mod cluster_level;
 pub(crate) mod discovery;
 pub(crate) mod hash;
-pub(crate) mod inquiry;
 pub(crate) mod issuers;
 pub(crate) mod management;
+pub(crate) mod max_cost;
 pub(crate) mod problems;
 pub(crate) mod rules;
-pub(crate) mod sample;
+pub(crate) mod sample_rate;
 pub(crate) mod services;
 pub(crate) mod state;
 pub(crate) mod tags;

@@ -1,11 +1,11 @@
 //! The edge's HTTP APIs for clients and operators: routes, their descriptions, status and gauges.
 
-pub(crate) mod alarms;
+pub(crate) mod alert_gauges;
 pub(crate) mod gauges;
 pub(crate) mod handler;
 pub(crate) mod openapi;
 pub(crate) mod operations;
 pub(crate) mod pools;
-pub(crate) mod since;
+pub(crate) mod problem_times;
 
 pub use handler::routes;

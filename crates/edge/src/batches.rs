@@ -1,4 +1,4 @@
-//! Batches. Each line is a request of the batch's key, in the batch class, unless a vendor's own batch API serves it (`run/native.rs`).
+//! Batches. Each line is a request of the batch's key, in the batch class, unless a vendor's own batch API serves it (`run/vendor_jobs.rs`).
 //!
 //! One edge runs a batch at a time, and appends the results to its [`log`]. An edge that sees a batch make no progress continues it. Only the
 //! region's object store is needed for that.

@@ -17,7 +17,7 @@ use tidegate_wire::{ErrorType, RequestError, Task};
 
 use crate::active_config::auth::{AuthFailure, WINDOW};
 use crate::active_config::management::ManageError;
-use crate::net::unreadable::Unreadable;
+use crate::net::read_error::Unreadable;
 use crate::spend::quota::Rejected;
 use crate::spend::totals::TotalsUnavailable;
 

@@ -2,7 +2,6 @@
 
 pub(crate) mod affinity;
 pub(crate) mod conversations;
-pub(crate) mod copy_pace;
 pub(crate) mod failure;
 pub(crate) mod learned_quirks;
 mod missed_minutes;
@@ -10,3 +9,4 @@ pub(crate) mod observers;
 pub(crate) mod quality;
 pub(crate) mod region_health;
 pub(crate) mod sampler;
+pub(crate) mod shadow_pacing;

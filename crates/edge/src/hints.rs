@@ -11,7 +11,7 @@ use percent_encoding::percent_decode;
 use tidegate_capacity::Priority;
 use tidegate_http::{Fields, text};
 
-use crate::net::coding::Coding;
+use crate::net::content_encoding::Coding;
 
 /// Everything optional that headers can ask for or tell.
 #[derive(Debug, Default)]

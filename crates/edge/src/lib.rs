@@ -8,9 +8,9 @@
 //! listener > worker > net::connection > api::handler > pipeline::phase > pipeline::attempt > pipeline::relay
 //! ```
 //!
-//! Its rooms, each of which knows only those that stand below it (a test holds that):
+//! Its modules, each of which imports only those below it:
 //!
-//! | room | what is in it |
+//! | module | contents |
 //! |---|---|
 //! | `api` | routes of callers and operators |
 //! | `mcp` | the MCP gateway |
@@ -18,13 +18,15 @@
 //! | `pass_through` | the paths of vendors that are relayed unread |
 //! | `batches` | runs the lines of batches, and continues those of lost edges |
 //! | `mesh` | what comes from control nodes and the region, and what goes there |
-//! | `providers` | tokens, discovery, probes and webhooks, outside of requests |
+//! | `alerts` | webhooks about budgets, unusual spend and outages |
+//! | `providers` | tokens, discovery and probes, outside of requests |
 //! | `pipeline` | one request, from its admission to the end of its response |
 //! | `records` | what is kept of requests that have ended |
 //! | `files` | files and the records of batches, on disk or in a bucket |
 //! | `storage` | cached and stored responses, in memory, on disk or in Redis |
 //! | `spend` | limits, bills, and the ledger |
 //! | `health` | what is known of providers |
+//! | `provider_client` | the HTTP client for all that is not inference |
 //! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
 //! | `capacity` | vendor limits, and the requests that wait for them |
 //!
@@ -36,6 +38,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod active_config;
+mod alerts;
 mod api;
 mod batches;
 mod capacity;
@@ -52,6 +55,7 @@ mod mesh;
 mod metrics;
 mod pass_through;
 mod pipeline;
+mod provider_client;
 mod providers;
 mod records;
 mod shared;

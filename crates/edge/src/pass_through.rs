@@ -122,13 +122,13 @@ async fn outliving_client(worker: &Arc<Worker>, call: impl Future<Output = Reply
 async fn send(relayed: &Relayed, attempt: &AttemptPlan, head: &Head, uri: &str, body: &Bytes) -> Result<Upstream, Box<AttemptFailure>> {
     let state = &relayed.generation.context.state;
     let target = state.target(attempt.endpoint);
-    let mut inquiry = relayed.inquiry(attempt, state.credential_name(attempt.credential))?;
-    inquiry.on_sent = relayed.on_sent();
-    inquiry.headers = forwarded_headers(head);
-    inquiry.headers.retain(|(name, _)| target.provider.headers.iter().all(|(own, _)| own != name));
+    let mut http_client = relayed.http_client(attempt, state.credential_name(attempt.credential))?;
+    http_client.on_sent = relayed.on_sent();
+    http_client.headers = forwarded_headers(head);
+    http_client.headers.retain(|(name, _)| target.provider.headers.iter().all(|(own, _)| own != name));
     // The pool sends a request again if a kept-alive connection closes without a response.
     let origin = if head.method == Method::GET { &target.provider.origin } else { target.provider.unpooled() };
-    let opened = inquiry.open(origin, head.method.clone(), uri, Some(body.clone()).filter(|body| !body.is_empty())).await;
+    let opened = http_client.open(origin, head.method.clone(), uri, Some(body.clone()).filter(|body| !body.is_empty())).await;
     response::accept(opened.map_err(|error| attempt::not_inquired(&error, target))?)
 }
 

@@ -14,7 +14,7 @@
 //!
 //! A response with `background: true` goes on in a task of its own after admission: see `phase/background.rs`.
 //!
-//! After the delivery, a few requests go on to `inspection`, to `shadow`, or to a trace with content. `generation/observed.rs` hands them over.
+//! After the delivery, a few requests go on to `inspection`, to `shadow_traffic`, or to a trace with content. `generation/after_delivery.rs` hands them over.
 //!
 //! [`ModelRequest`]: phase::ModelRequest
 
@@ -23,9 +23,11 @@ pub(crate) mod admit;
 pub(crate) mod attempt;
 pub(crate) mod attempt_input;
 pub(crate) mod authentication;
-mod burst;
 mod capacity;
+mod coalescing;
 pub(crate) mod count_tokens;
+mod cpu_prefetch;
+mod delayed_ack;
 pub(crate) mod effective_policy;
 pub(crate) mod enrollment;
 pub(crate) mod explain;
@@ -33,10 +35,9 @@ pub(crate) mod generation;
 pub(crate) mod guarding;
 mod hedge;
 mod inspection;
-pub(crate) mod intake;
+pub(crate) mod load_shedding;
 pub(crate) mod model_name;
 mod phase;
-mod prefetching;
 pub(crate) mod receive;
 mod recording;
 pub(crate) mod rejection;
@@ -44,14 +45,13 @@ mod relay;
 pub(crate) mod relayed;
 mod sampling;
 pub(crate) mod session;
-mod shadow;
-mod steady;
+mod shadow_traffic;
 pub(crate) mod stored;
-pub(crate) mod terms;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trace;
 pub(crate) mod user;
+pub(crate) mod vendor_batch_terms;
 
 use std::sync::Arc;
 
@@ -59,19 +59,19 @@ use tidegate_wire::{Api, InPath, prefetch};
 
 use crate::context::Arrived;
 use crate::error::EdgeError;
+use crate::net::cohorts::next_stage_with;
 use crate::net::reply::Reply;
 use crate::net::request::Request;
-use crate::net::stages::next_stage_with;
-use crate::pipeline::prefetching::prefetching;
+use crate::pipeline::cpu_prefetch::prefetching;
 use crate::shared::Shared;
 use crate::worker::Worker;
 use admit::{Admitted, admit};
 use phase::admissible::Source;
 pub(crate) use phase::attempt::attempts;
-pub(crate) use phase::native;
 use phase::read::{self, Purpose};
 pub(crate) use phase::route::needs_of;
 pub(crate) use phase::settle::reject;
+pub(crate) use phase::vendor_batch;
 use phase::{Attempting, Begun, settle};
 use receive::Sender;
 

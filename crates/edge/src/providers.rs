@@ -3,8 +3,6 @@
 mod engines;
 mod issuer_keys;
 mod known_models;
-mod outage_alerts;
 pub(crate) mod probe;
 pub(crate) mod renewal;
 pub(crate) mod servers;
-pub(crate) mod webhooks;

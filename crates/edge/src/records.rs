@@ -2,12 +2,12 @@
 
 pub(crate) mod access_log;
 pub(crate) mod content;
-pub(crate) mod detours;
 pub(crate) mod errors;
+pub(crate) mod failovers;
 pub(crate) mod failures;
 pub(crate) mod finished;
 pub(crate) mod generations;
-pub(crate) mod missed;
+pub(crate) mod missing_models;
 pub(crate) mod notes;
 pub(crate) mod rejections;
 pub(crate) mod times;

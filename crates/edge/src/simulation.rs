@@ -40,7 +40,7 @@ use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::failures::Failures;
 use crate::records::generations::Generations;
-use crate::records::missed::Missed;
+use crate::records::missing_models::Missed;
 use crate::records::notes::Notes;
 use crate::records::rejections::Rejections;
 use crate::shared::Shared;

@@ -10,5 +10,5 @@ pub(crate) mod quota;
 pub(crate) mod share_link;
 pub(crate) mod thread_number;
 pub(crate) mod totals;
-pub(crate) mod unusual;
+pub(crate) mod unusual_spend;
 pub(crate) mod users;

@@ -15,11 +15,11 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
 use crate::config::{RuntimeModel, WorkerConfig};
+use crate::net::buffer_pool::Spares;
 use crate::net::connection;
 use crate::net::draining::Draining;
 use crate::net::open_connections::Arrival;
 use crate::net::placement::place;
-use crate::net::spare::Spares;
 use crate::net::upstream::ConnectionPool;
 use crate::shared::Shared;
 

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
-use tidegate_runtime::unwritable::{is_full, named};
+use tidegate_runtime::file_errors::{is_full, named};
 
 use crate::checkpoint;
 use crate::config::JournalConfig;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use tidegate_ledger::{Generation, Line};
 use tidegate_proto::v1::GenerationRecord;
 use tidegate_runtime::Clock;
-use tidegate_runtime::unwritable;
+use tidegate_runtime::file_errors;
 use tokio::sync::mpsc::Sender;
 
 use crate::config::ExportConfig;
@@ -57,9 +57,9 @@ pub fn start(
     progress: Arc<Progress>,
     metrics: LedgerMetrics,
 ) -> io::Result<JoinHandle<()>> {
-    let named = |error: io::Error| unwritable::named("ledger export directory", &config.directory, &error);
+    let named = |error: io::Error| file_errors::named("ledger export directory", &config.directory, &error);
     std::fs::create_dir_all(&config.directory).map_err(named)?;
-    let id = segment::journal_id(&journal).map_err(|error| unwritable::named(segment::WHAT, &journal, &error))?;
+    let id = segment::journal_id(&journal).map_err(|error| file_errors::named(segment::WHAT, &journal, &error))?;
     let from = begin(&journal.join(purpose.saved), &config.directory, &id).map_err(named)?;
     let tail = Tail::new(journal.clone(), purpose.reader, from, Arc::clone(&progress));
     let name = format!("ledger-{}", purpose.reader);
@@ -117,7 +117,7 @@ impl Export {
                 Err(error) => {
                     if !std::mem::replace(&mut self.failing, true) {
                         self.progress.fails(Destination::Files, true);
-                        let error = unwritable::named("ledger export directory", &self.config.directory, &error);
+                        let error = file_errors::named("ledger export directory", &self.config.directory, &error);
                         tracing::error!(%error, "records cannot be exported; they stay in the journal");
                     }
                     // The unfinished file is removed, because it takes room that is missing. Its records are written again.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use prost::Message;
 use tidegate_proto::v1::JournalEntry;
 use tidegate_proto::v1::journal_entry::Entry;
-use tidegate_runtime::unwritable;
+use tidegate_runtime::file_errors;
 
 use crate::frame::{self, Frame};
 
@@ -30,7 +30,7 @@ pub struct Directory {
 impl Directory {
     /// Makes the directory if there is none, and locks it against other processes.
     pub fn lock(path: &Path) -> io::Result<Self> {
-        let named = |error: io::Error| unwritable::named(WHAT, path, &error);
+        let named = |error: io::Error| file_errors::named(WHAT, path, &error);
         std::fs::create_dir_all(path).map_err(named)?;
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(path.join("lock")).map_err(named)?;
         match lock.try_lock() {

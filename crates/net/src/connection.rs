@@ -18,11 +18,11 @@ use tokio::net::TcpStream;
 use crate::http1;
 use crate::io::GuardedIo;
 use crate::open_connections::Arrival;
+use crate::read_error::Unreadable;
 use crate::request::{ConnectionInfo, Request, RequestBody};
 use crate::service::Service;
 use crate::stall::{Awaits, WatchedStreams};
 use crate::tls_stream::TlsStream;
-use crate::unreadable::Unreadable;
 
 /// Serves without TLS until the peer leaves, a limit is hit, or the edge drains and the connection is idle.
 pub async fn serve_plain(service: &Arc<impl Service>, arrival: Arrival) {

@@ -27,14 +27,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use crate::body::{ChunkStream, Kind};
+use crate::cohorts::next_stage;
 use crate::draining::Draining;
 use crate::io::GuardedIo;
+use crate::read_error::Unreadable;
 use crate::reply::Reply;
 use crate::request::{ConnectionInfo, Request, RequestBody};
 use crate::scratch;
 use crate::service::Service;
-use crate::stages::next_stage;
-use crate::unreadable::Unreadable;
 use response::Frame;
 use tidegate_spec::process::Limits;
 pub use upload::{Progress, Unread, Upload};

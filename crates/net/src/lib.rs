@@ -5,8 +5,10 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod body;
-pub mod coding;
+pub mod buffer_pool;
+pub mod cohorts;
 pub mod connection;
+pub mod content_encoding;
 pub mod deadline;
 pub mod draining;
 pub mod http1;
@@ -16,16 +18,14 @@ pub mod offload;
 pub mod open_connections;
 pub mod placement;
 pub mod public_url;
+pub mod read_error;
 pub mod reply;
 pub mod request;
 mod scratch;
 pub mod service;
 pub mod shortage;
-pub mod spare;
-pub mod stages;
 mod stall;
 mod tls_stream;
-pub mod unreadable;
 pub mod upgrade;
 pub mod upstream;
 pub mod websocket;

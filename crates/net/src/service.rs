@@ -4,9 +4,9 @@ use std::future::Future;
 use std::sync::Arc;
 
 use crate::draining::Draining;
+use crate::read_error::Unreadable;
 use crate::reply::Reply;
 use crate::request::{ConnectionInfo, Request};
-use crate::unreadable::Unreadable;
 use tidegate_spec::process::Limits;
 
 /// Handles requests, whichever version of HTTP brings them.

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::ask::Ask;
 use crate::bucket::{Cost, Meter};
 use crate::clock::Micros;
 use crate::decision::{Decision, Mode, Rejection, RejectionKind};
+use crate::store_request::Ask;
 
 /// The refusals of this edge that still hold.
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl Denials {
         if bucket.meter() != Meter::Rate {
             return;
         }
-        let wait = crate::ask::micros(*wait);
+        let wait = crate::store_request::micros(*wait);
         let mut shard = self.shard(&bucket.key).lock();
         if shard.len() >= MOST {
             shard.retain(|_, denial| denial.until > now);

@@ -19,7 +19,6 @@ use self::leases::Leases;
 use self::pending::PendingSettlements;
 pub use self::worker::GateWorker;
 use self::worker::Work;
-use crate::ask::{Ask, micros};
 use crate::clock::{Clock, Micros, monotonic};
 use crate::decision::{Decision, Mode, Rejection, RejectionKind, Reservation};
 use crate::denials::Denials;
@@ -30,6 +29,7 @@ use crate::set::{LimitSet, Selection};
 use crate::settlement::Settlement;
 use crate::share::{Share, Waiting};
 use crate::store::{QuotaStore, ReserveRequest, SliceRequest, Snapshot, StoreError};
+use crate::store_request::{Ask, micros};
 use crate::usage::Usage;
 use crate::wallet::{Duty, Owner, SPENDABLE, Taken, Wallets, slice_id};
 

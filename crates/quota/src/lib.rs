@@ -34,7 +34,6 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod ask;
 mod bucket;
 mod clock;
 mod decision;
@@ -54,6 +53,7 @@ mod set;
 mod settlement;
 mod share;
 mod store;
+mod store_request;
 mod usage;
 mod wallet;
 

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::ask::{Ask, Given, StoreDecision};
 use crate::bucket::{Bucket, Meter, Rule};
 use crate::clock::Micros;
 use crate::decision::{Decision, Mode, Rejection, RejectionKind};
@@ -19,6 +18,7 @@ use crate::limit::{Funding, StoreDown};
 use crate::memory::Cells;
 use crate::settlement::Settlement;
 use crate::store::ReserveRequest;
+use crate::store_request::{Ask, Given, StoreDecision};
 
 /// The edge's own counters.
 #[derive(Debug)]

@@ -15,13 +15,13 @@ use parking_lot::Mutex;
 
 pub(crate) use self::cells::Cells;
 use self::file::RatesFile;
-use crate::ask::{Ask, remaining, rule};
 use crate::bucket::Cost;
 use crate::clock::{Clock, SystemClock};
 use crate::decision::{Decision, Mode, Reservation};
 use crate::set::{LimitSet, Selection};
 use crate::settlement::{Settled, Settlement};
 use crate::store::{Pending, QuotaStore, ReserveRequest, SliceRequest, Snapshot, SpentEntry, StoreError};
+use crate::store_request::{Ask, remaining, rule};
 
 /// The store of a single edge, and of `dev`.
 pub struct MemoryStore {

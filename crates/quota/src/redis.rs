@@ -10,7 +10,7 @@
 
 mod breaker;
 mod commands;
-mod lines;
+mod connections;
 mod link;
 mod options;
 mod recent;
@@ -28,18 +28,18 @@ use ulid::Ulid;
 
 use self::breaker::Breaker;
 use self::commands::Reply;
-use self::lines::Lines;
+use self::connections::Lines;
 pub use self::link::{MOST_REDIS_ARGUMENTS, RedisLink};
 pub use self::options::{RedisAuth, RedisOptions, RedisTls, RedisTopology};
 use self::recent::Recent;
 use self::scripts::{Call, ClockSource, Scripts};
-use crate::ask::{Ask, remaining, rule};
 use crate::bucket::Cost;
 use crate::clock::{Clock, Micros, SystemClock};
 use crate::decision::{Decision, Mode, Reservation};
 use crate::set::{LimitSet, Selection};
 use crate::settlement::{Settled, Settlement};
 use crate::store::{Pending, QuotaStore, ReserveRequest, SliceRequest, Snapshot, SpentEntry, StoreError};
+use crate::store_request::{Ask, remaining, rule};
 
 /// The store of a region's edges.
 pub struct RedisStore {
@@ -101,7 +101,7 @@ impl RedisStore {
     }
 
     fn ticks(&self) -> Micros {
-        crate::ask::micros(self.began.elapsed())
+        crate::store_request::micros(self.began.elapsed())
     }
 
     /// One script call within the time-out, through the breaker.

@@ -17,13 +17,13 @@ use ulid::Ulid;
 
 use self::pace::Pace;
 use self::slice::Slice;
-use crate::ask::Ask;
 use crate::bucket::Cost;
 use crate::clock::Micros;
 use crate::decision::Reservation;
 use crate::set::Selection;
 use crate::settlement::Settlement;
 use crate::store::ReserveRequest;
+use crate::store_request::Ask;
 use crate::usage::Usage;
 
 /// The slices of this edge.
@@ -92,7 +92,7 @@ const EXACT_FOR: Micros = 1_000_000;
 /// A wallet without slices and requests is forgotten.
 const FORGET: Micros = 60_000_000;
 /// Slots are renewed at a third of their lease.
-const RENEW: Micros = crate::ask::LEASE / 3;
+const RENEW: Micros = crate::store_request::LEASE / 3;
 
 impl Owner {
     pub(crate) fn of(request: &ReserveRequest<'_>) -> Self {

@@ -19,7 +19,6 @@ mod log8;
 mod observed;
 mod outage;
 mod outages;
-mod quality;
 mod rejections;
 mod remote;
 mod ring;
@@ -27,6 +26,7 @@ mod self_test;
 mod sketch;
 mod slot;
 mod slowness;
+mod speed;
 mod tail;
 mod verdict;
 mod view;
@@ -52,12 +52,12 @@ pub use observed::{
 pub(crate) use outage::{Access, Response, Scope};
 pub use outage::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, domain_id};
 pub(crate) use outages::Scopes;
-pub use quality::Quality;
 pub use remote::{RegionEvidence, RemoteEvidence, RemoteVerdict, combine};
 pub use self_test::{SelfTest, SelfVerdict, Sight};
 pub use sketch::Percentiles;
 pub(crate) use slot::Slot;
 pub use slowness::SlowEndpoints;
+pub use speed::Quality;
 pub(crate) use tail::prompt_class;
 pub use verdict::{
     Course, CourseReport, Elsewhere, Finding, Probes, RegionReport, RegionVerdict, Reporter, Rule, Seen, VerdictRules, elsewhere, judge,
@@ -67,9 +67,9 @@ pub use view::{CredentialView, EndpointView};
 
 use breaker::Transition;
 
-use crate::budget::HedgeBudget;
-use crate::budget::RetryBudget;
 use crate::outcome::AttemptOutcome;
+use crate::retry_budget::HedgeBudget;
+use crate::retry_budget::RetryBudget;
 use crate::{AttemptEnd, BlockReason, CredentialIndex, EndpointId, EndpointIndex, ModelIndex, Snapshot, Timestamp};
 
 /// What one edge knows of the endpoints of one snapshot. Use it only with the snapshot it was made for.

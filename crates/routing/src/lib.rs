@@ -42,7 +42,6 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod budget;
 mod endpoint;
 mod explain;
 mod filter;
@@ -60,6 +59,7 @@ mod price;
 mod quantization;
 pub mod record;
 pub mod residency;
+mod retry_budget;
 mod settings;
 mod snapshot;
 mod strategy;

@@ -11,6 +11,7 @@ pub mod api_key;
 pub mod backoff;
 pub mod clock;
 pub mod dev_ca;
+pub mod file_errors;
 pub mod http_client;
 pub mod line_file;
 pub mod listen;
@@ -28,7 +29,6 @@ pub mod terminal;
 pub mod text_file;
 pub mod timestamps;
 pub mod tls;
-pub mod unwritable;
 
 pub use clock::Clock;
 pub use tasks::{Shutdown, Tasks};

@@ -4,10 +4,10 @@
 //! TLS for real meshes and plain TCP for development; the simulator brings its own pair. [`channel`] and [`incoming`] put gRPC on top of
 //! either.
 
-mod aging;
-mod carried;
+mod byte_count;
 mod grpc;
 mod identity;
+mod max_age;
 mod mtls;
 mod name;
 mod plain;
@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub use carried::Carried;
+pub use byte_count::Carried;
 pub use grpc::{ChannelOptions, Incoming, MeshIo, channel, dial_error, incoming, server};
 pub use identity::{Identity, IdentityFiles};
 pub use mtls::{MtlsDialer, MtlsListener, MtlsOptions};

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use openraft::storage::IOFlushed;
 use tidegate_proto::v1;
-use tidegate_runtime::unwritable::with_remedy;
+use tidegate_runtime::file_errors::with_remedy;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Shared;

@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidegate_runtime::unwritable::with_remedy;
+use tidegate_runtime::file_errors::with_remedy;
 
 use super::files::Files;
 use crate::snapshot::{self, Snapshot};

@@ -13,7 +13,7 @@ use tidegate_proto::{Kind, Problem};
 
 use super::Admin;
 use super::change::{PlanView, expect_revision};
-use super::declared::parse_kind;
+use super::configuration::parse_kind;
 use super::privileges::{Review, Staging, authorize};
 use super::request::{Consistency, Write};
 use super::validation::{RejectingEdge, Secrets};

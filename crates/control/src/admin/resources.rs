@@ -24,7 +24,7 @@ use versions::{Precondition, Versioned};
 
 use super::Admin;
 use super::change::{ChangeResponse, Conflicts, Options};
-use super::declared::{configuration_id, respell, writer};
+use super::configuration::{configuration_id, respell, writer};
 use super::planning::{CatalogUse, Intent, with_exact_fractions};
 use super::request::{Consistency, ReasonOnly, Write, WriteContext};
 use super::views::{IdView, ManagerView};

@@ -3,8 +3,8 @@
 use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
 use super::{
-    Admin, cluster, credentials, declared, edge_queries, feature_level, history, keys, offers, overrides, people, resources, rollouts,
-    status, usage,
+    Admin, builtin_providers, cluster, configuration, credentials, edge_queries, feature_level, history, keys, overrides, people,
+    resources, rollouts, status, usage,
 };
 
 const READ: Permission = Permission::Read;
@@ -37,11 +37,11 @@ pub(super) fn api() -> Routes<Admin> {
         .post("/cluster/finalize", feature_level::finalize, OPERATOR.to("finalizeUpgrade", "Raise the feature level after an upgrade"))
         .get("/cluster/backup", cluster::backup, OPERATOR.to("backup", "Download the state and the usage. Secrets stay encrypted"))
         .post("/cluster/restore", cluster::restore, OPERATOR.to("restore", "Bootstrap an empty node from a backup. Needs all roles"))
-        .get("/resources", declared::list, READ.to("listResources", "List resources"))
-        .get("/resources/{kind}/{*name}", declared::get, READ.to("getResource", "One resource of any kind"))
+        .get("/resources", configuration::list, READ.to("listResources", "List resources"))
+        .get("/resources/{kind}/{*name}", configuration::get, READ.to("getResource", "One resource of any kind"))
         .merge(resources::routes())
-        .post("/plan", declared::plan, READ.to("plan", "Validate a change and show what it would do"))
-        .post("/apply", declared::apply, READ.to("apply", "Apply a change as one revision. Needs `operator` unless `dry_run`"))
+        .post("/plan", configuration::plan, READ.to("plan", "Validate a change and show what it would do"))
+        .post("/apply", configuration::apply, READ.to("apply", "Apply a change as one revision. Needs `operator` unless `dry_run`"))
         .get("/history", history::list, READ.to("listHistory", "List revisions, newest first"))
         .get("/revisions/{revision}", history::revision, READ.to("getRevision", "What a revision changed"))
         .post("/rollback", history::rollback, READ.to("rollback", "Roll back to a revision. Needs `operator` unless `dry_run`"))
@@ -75,8 +75,8 @@ pub(super) fn api() -> Routes<Admin> {
         )
         .post("/batches/{id}/cancel", edge_queries::cancel_batch, OPERATOR.to("cancelBatch", "Cancel a batch of any API key"))
         .delete("/files/{id}", edge_queries::delete_file, OPERATOR.to("deleteFile", "Delete a file of any API key"))
-        .get("/offers", offers::list, READ.to("listOffers", "The built-in providers that `tidegate serve` offers"))
-        .post("/offers/{slug}", offers::accept, SECRETS.to("acceptOffer", "Add an offered provider. Also needs `operator`"))
+        .get("/offers", builtin_providers::list, READ.to("listOffers", "The built-in providers that `tidegate serve` offers"))
+        .post("/offers/{slug}", builtin_providers::accept, SECRETS.to("acceptOffer", "Add an offered provider. Also needs `operator`"))
         .get("/overrides", overrides::list, READ.to("listOverrides", "List overrides"))
         .put("/overrides", overrides::put, OPERATOR.to("putOverride", "Drain, pin or disable a provider or an endpoint"))
         .delete("/overrides", overrides::lift, OPERATOR.to("liftOverride", "Remove an override"))

@@ -1,11 +1,11 @@
 //! The sync service: one stream per edge.
 //!
 //! A stream is one task. It reads messages of the edge at any time. It makes the next message to the edge only when the connection has taken nearly
-//! all earlier ones, so that an edge that reads slowly takes no more memory than `pace` allows. The stream of an edge that reads nothing for a minute
+//! all earlier ones, so that an edge that reads slowly takes no more memory than `backpressure` allows. The stream of an edge that reads nothing for a minute
 //! ends.
 
 mod admission;
-mod pace;
+mod backpressure;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 pub use admission::SyncLimits;
 use admission::{Admission, Seat};
-use pace::Pace;
+use backpressure::Pace;
 
 use crate::admin::Admin;
 use crate::published::Published;

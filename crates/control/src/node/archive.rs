@@ -12,8 +12,8 @@ use prost::Message;
 use serde_json::{Value, json};
 use tidegate_proto::v1::AuditEntry;
 use tidegate_runtime::Shutdown;
+use tidegate_runtime::file_errors::named;
 use tidegate_runtime::line_file::LineFile;
-use tidegate_runtime::unwritable::named;
 
 use crate::published::Published;
 use crate::state::State;

@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 
 use super::node::{MeshUsage, UsageError};
 use super::store::{Question, Series};
-use super::{claim, progress};
+use super::{alert_claim, progress};
 use crate::publisher::stands_for;
 
 impl MeshUsage {
@@ -90,7 +90,7 @@ impl UsageStore for MeshUsage {
     async fn claim(&self, request: Request<AlertClaim>) -> Result<Response<AlertClaimed>, Status> {
         admit(&request, Role::Edge)?;
         self.require_cluster(&request.get_ref().cluster_id)?;
-        Ok(Response::new(AlertClaimed { is_granted: claim::decide(&self.0.parts, request.into_inner()).await? }))
+        Ok(Response::new(AlertClaimed { is_granted: alert_claim::decide(&self.0.parts, request.into_inner()).await? }))
     }
 
     async fn tail(&self, request: Request<UsageTailRequest>) -> Result<Response<UsageTail>, Status> {

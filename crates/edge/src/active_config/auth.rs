@@ -5,9 +5,9 @@
 //! unknown key costs the same work as a known one. Failed checks are counted per address, and a guesser is told to wait.
 
 mod account;
-mod contact;
+mod failure_limiter;
+mod freshness;
 mod keys;
-mod limiter;
 mod model_list;
 mod people;
 mod policy;
@@ -33,9 +33,9 @@ use crate::config::{KeyConfig, KeyPolicy};
 use account::Own;
 pub(crate) use account::{Account, Membership, Owners};
 pub use account::{UnknownKey, limits_of};
-pub(crate) use contact::Freshness;
+pub(crate) use failure_limiter::{FailureLimiter, WINDOW};
+pub(crate) use freshness::Freshness;
 pub(crate) use keys::Keys;
-pub(crate) use limiter::{FailureLimiter, WINDOW};
 pub(crate) use people::{People, Person};
 pub use policy::ReadPolicy;
 pub(crate) use policy::{Policies, Policy};

@@ -37,7 +37,7 @@ use names::BareNames;
 pub use tidegate_spec::StateProblem;
 
 pub use compile::check;
-pub(super) use credential::Credential;
+pub(crate) use credential::Credential;
 pub(crate) use experiment::ActiveExperiment;
 pub(crate) use model::ModelFacts;
 pub(crate) use names::{NameKind, VendorName};

@@ -21,9 +21,9 @@ use crate::net::reply::Reply;
 use crate::net::request::{Request, RequestBody};
 use crate::pipeline;
 use crate::pipeline::generation::{Deferral, Setback, Uncharged};
-use crate::pipeline::native::{self, Encoded};
 use crate::pipeline::receive::{BatchLine, Sender};
-use crate::pipeline::terms::Agreed;
+use crate::pipeline::vendor_batch::{self, Encoded};
+use crate::pipeline::vendor_batch_terms::Agreed;
 use crate::shared::Shared;
 use crate::worker::Worker;
 
@@ -116,7 +116,7 @@ pub(super) async fn send(worker: &Arc<Worker>, batch: &Batch, body: Bytes, progr
 pub(super) async fn encode(worker: &Arc<Worker>, batch: &Batch, body: &Bytes) -> Option<Encoded> {
     for _ in 0..MOST_ENCODING_TRIES {
         let (line, _) = line_of(principal(&worker.shared, batch).ok()??, || false);
-        match Box::pin(native::encode(worker, &line, request_of(worker, batch, body.clone()))).await {
+        match Box::pin(vendor_batch::encode(worker, &line, request_of(worker, batch, body.clone()))).await {
             Err(error) if matches!(error.plain_fault(false).status, 429 | 503) => tokio::time::sleep(Duration::from_secs(1)).await,
             encoded => return encoded.ok()?,
         }
@@ -131,7 +131,7 @@ pub(super) async fn collect(worker: &Arc<Worker>, batch: &Batch, body: Bytes, ag
     let http = request_of(worker, batch, body);
     let api = http.0.api;
     let id = Arc::clone(&http.0.id);
-    let reply = Box::pin(native::collect(worker, &line, http, agreed, result)).await;
+    let reply = Box::pin(vendor_batch::collect(worker, &line, http, agreed, result)).await;
     let is_rejected = reply.is_err();
     let (response, _) = response_of(reply, api, &id, &mut generation);
     if response.uncharged.is_none() && is_rejected && response.status >= 500 {

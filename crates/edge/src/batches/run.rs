@@ -2,7 +2,7 @@
 //!
 //! Two futures work together. One reads and sends lines, and the other writes their results to the log and decides when to stop.
 
-mod native;
+mod vendor_jobs;
 
 use std::collections::HashSet;
 use std::pin::pin;
@@ -195,7 +195,7 @@ impl Run<'_> {
         }
         self.place.set_waiting(false);
         if !jobs.is_empty() {
-            jobs.into_iter().for_each(native::Job::hand_over);
+            jobs.into_iter().for_each(vendor_jobs::Job::hand_over);
             return Ok(false);
         }
         self.send_lines(&HashSet::new()).await?;

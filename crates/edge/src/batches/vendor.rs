@@ -16,7 +16,7 @@ use super::record::Format;
 use crate::active_config::state::Provider;
 use crate::files::{self, Line, StoreError};
 use crate::net::upstream::{Outgoing, ResponseBody, SegmentBody};
-use crate::pipeline::terms::Access;
+use crate::pipeline::vendor_batch_terms::Access;
 use crate::worker::Worker;
 
 pub(super) struct Vendor<'a> {

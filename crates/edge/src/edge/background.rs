@@ -6,11 +6,12 @@ use std::time::Duration;
 use tidegate_runtime::Tasks;
 use tidegate_runtime::ops::Readiness;
 
+use crate::alerts::{unusual_spend, webhooks};
 use crate::api::operations::EdgeSource;
 use crate::config::ControlLinkConfig;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload};
-use crate::mesh::{observing, probing, quality, restored, shares, spend_alerts, usage};
-use crate::providers::{renewal, servers, webhooks};
+use crate::mesh::{observing, probing, quality, quota_restore, shares, usage};
+use crate::providers::{renewal, servers};
 use crate::shared::Shared;
 use crate::spend::ledger;
 use crate::worker::Workers;
@@ -63,7 +64,7 @@ impl Background<'_> {
         let Self { shared, tasks, .. } = *self;
         tasks.spawn("tokens", renewal::run(Arc::clone(shared), tasks.clone()));
         webhooks::start(Arc::clone(shared), tasks);
-        tasks.spawn("spend-alerts", spend_alerts::run(Arc::clone(shared), tasks.shutdown().clone()));
+        tasks.spawn("spend-alerts", unusual_spend::run(Arc::clone(shared), tasks.shutdown().clone()));
         let (first_discovery, discovered) = tokio::sync::oneshot::channel();
         tasks.spawn("servers", servers::run(Arc::clone(shared), tasks.clone(), first_discovery));
         if !shared.state.load().servers.is_empty() {
@@ -94,7 +95,7 @@ impl Background<'_> {
         let Self { shared, workers, tasks, .. } = *self;
         tasks.spawn("observers", observing::run(Arc::clone(shared), tasks.shutdown().clone()));
         tasks.spawn("probes", probing::run(Arc::clone(shared), Arc::clone(workers), tasks.shutdown().clone()));
-        tasks.spawn("spent", restored::keep_restored(Arc::clone(shared), tasks.shutdown().clone()));
+        tasks.spawn("spent", quota_restore::keep_restored(Arc::clone(shared), tasks.shutdown().clone()));
     }
 }
 

@@ -130,7 +130,7 @@ impl Fault {
         }
         headers.extend(self.limit_headers);
         if self.status == 415 {
-            headers.insert(http::header::ACCEPT_ENCODING, HeaderValue::from_static(crate::net::coding::READABLE));
+            headers.insert(http::header::ACCEPT_ENCODING, HeaderValue::from_static(crate::net::content_encoding::READABLE));
         }
         if let Some(allow) = self.allow {
             headers.insert(http::header::ALLOW, HeaderValue::from_static(allow));

@@ -16,8 +16,8 @@ use tidegate_routing::{CredentialIndex, Timestamp};
 use tokio::sync::{Semaphore, mpsc};
 
 use super::conversations::Conversations;
-use super::copy_pace::CopyPace;
 use super::sampler::Sampler;
+use super::shadow_pacing::CopyPace;
 use crate::active_config::hash;
 
 pub(crate) struct Quality {

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tidegate_quality::mix;
 use tidegate_routing::Timestamp;
 
-use crate::active_config::sample::{Rate, Sample};
+use crate::active_config::sample_rate::{Rate, Sample};
 
 pub(crate) struct Sampler {
     edge: Sample,

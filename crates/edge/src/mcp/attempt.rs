@@ -10,13 +10,13 @@ use tidegate_wire::{Api, InPath};
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::upstream::Headers;
-use crate::active_config::inquiry::OnSent;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::health::failure::AttemptDetails;
 use crate::pipeline::admit::Admitted;
 use crate::pipeline::receive::hints_of;
 use crate::pipeline::relayed::{Relayed, RelayedRequest};
+use crate::provider_client::OnSent;
 use crate::records::finished::End;
 use crate::records::times::Times;
 

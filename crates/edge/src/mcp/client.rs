@@ -12,7 +12,7 @@ use super::access::Access;
 use super::failure::{Failure, Result};
 use crate::active_config::auth::{Account, Principal, key_of};
 use crate::active_config::state::{RoutingState, Target};
-use crate::pipeline::intake::InFlight;
+use crate::pipeline::load_shedding::InFlight;
 use crate::shared::Shared;
 use crate::storage::Name;
 use crate::worker::Worker;

@@ -11,11 +11,11 @@ use tidegate_wire::mcp::message::{CALL, METHOD, Message, NAME, Object, SESSION, 
 
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
-use crate::active_config::inquiry::{Inquiry, NotSent, OnSent};
 use crate::active_config::token_exchange::NoToken;
 use crate::net::offload::{LARGE_DOCUMENT, offload_if_large};
 use crate::net::upstream::{ResponseBody, SendError};
 use crate::pipeline::admit::Permit;
+use crate::provider_client::{NotSent, OnSent, ProviderClient};
 
 /// Names and values.
 pub(super) type Headers = Vec<(String, String)>;
@@ -67,9 +67,9 @@ pub(super) async fn send_reporting(
     let failed = |end, problem: &str| Failure::of_server(&server.target, end, problem);
     let provider = &server.target.provider;
     let shared = client.shared();
-    let inquiry = Inquiry::of(&client.worker.pool, provider, &client.state.config.providers, shared.clock.unix_seconds());
-    let mut inquiry = inquiry.ok_or_else(|| failed(AttemptEnd::Unauthorized, "has no usable credential"))?;
-    inquiry.on_sent = on_sent;
+    let http_client = ProviderClient::of(&client.worker.pool, provider, &client.state.config.providers, shared.clock.unix_seconds());
+    let mut http_client = http_client.ok_or_else(|| failed(AttemptEnd::Unauthorized, "has no usable credential"))?;
+    http_client.on_sent = on_sent;
     if let Some(message) = message.filter(|message| !message.method.is_empty()) {
         headers.push((METHOD.to_owned(), encode_header(&message.method)));
         headers.extend(message.subject().map(|name| (NAME.to_owned(), encode_header(&name))));
@@ -77,18 +77,18 @@ pub(super) async fn send_reporting(
     headers.push(("accept".to_owned(), "application/json, text/event-stream".to_owned()));
     headers.push(("user-agent".to_owned(), concat!("tidegate/", env!("CARGO_PKG_VERSION")).to_owned()));
     let typed = |(name, value): (String, String)| HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
-    inquiry.headers = headers.into_iter().filter_map(typed).collect();
+    http_client.headers = headers.into_iter().filter_map(typed).collect();
     let exchange =
         provider.exchanger.as_deref().map(|exchanger| client.token().map(|token| (exchanger, token)).ok_or_else(|| needs_token(server)));
     let exchange = exchange.transpose()?;
     if let Some((exchanger, token)) = exchange {
         let exchanged = Box::pin(exchanger.authorization(&client.worker.pool, token, shared.clock.unix_seconds())).await;
-        inquiry.headers.push((http::header::AUTHORIZATION, exchanged.map_err(|problem| not_exchanged(client, server, problem))?));
+        http_client.headers.push((http::header::AUTHORIZATION, exchanged.map_err(|problem| not_exchanged(client, server, problem))?));
     }
     // The pool sends a request again if a kept-alive connection closes without a response. A tool may have run by then.
     let origin = if message.is_some_and(|message| message.method == CALL) { provider.unpooled() } else { &provider.origin };
     let body = message.map(|message| Bytes::from(message.to_json()));
-    let (head, mut body) = Box::pin(inquiry.open(origin, method, &provider.own_path(), body)).await.map_err(|error| {
+    let (head, mut body) = Box::pin(http_client.open(origin, method, &provider.own_path(), body)).await.map_err(|error| {
         tracing::debug!(%error, server = server.name(), "no response from an MCP server");
         match error {
             NotSent::Unprepared(_) => failed(AttemptEnd::Connect, "cannot be called, because the gateway's identity has no token"),

@@ -4,16 +4,16 @@
 //! has been validated. While no control node is reachable, the edge keeps serving, and after a restart it loads its saved state
 //! ([`last_good`](self)).
 //!
-//! `nodes` chooses a control node. [`Replica`] holds the received state. `trial` compiles and tests it. `guard` prevents a configuration
+//! `nodes` chooses a control node. [`Replica`] holds the received state. `validation` compiles and tests it. `crash_loop` prevents a configuration
 //! that crashed the process from crashing the next one.
 
+mod crash_loop;
 mod follow;
-mod guard;
 mod last_good;
 mod nodes;
 mod replica;
 mod stream;
-mod trial;
+mod validation;
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use crate::config::{Defaults, MeshConfig, Policies};
 pub(crate) use follow::{Attached, Link, Offload, RunQuery};
 pub(super) use nodes::Nodes;
 pub use replica::{Divergence, Replica, Taken};
-pub use trial::{check_resources, compile_resources};
+pub use validation::{check_resources, compile_resources};
 
 /// Turns the resources of a cluster into the configuration of an edge. Opens sealed credentials on the way; their seal also authenticates the
 /// cluster's id. Keys are not among the resources.

@@ -4,12 +4,12 @@
 
 mod balanced;
 mod media;
-pub(crate) mod native;
 mod next;
 pub(crate) mod overdue;
 mod resend;
 mod signed;
 pub(crate) mod unfinished;
+pub(crate) mod vendor_batch;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -28,21 +28,21 @@ use tidegate_wire::{
 };
 use tokio::time::Instant;
 
-use crate::active_config::inquiry::NotSent;
 use crate::active_config::state::{RoutingState, Target};
 use crate::context::RequestContext;
 use crate::error::FailedAttempts;
 use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
+use crate::net::cohorts::{next_stage, next_stage_with};
 use crate::net::deadline::before;
 use crate::net::memory::{Room, Urgency};
 use crate::net::offload::{LARGE_DOCUMENT, offload};
-use crate::net::stages::{next_stage, next_stage_with};
 use crate::net::upstream::{Broken, Outgoing, ResponseBody, SegmentBody, SendError};
 use crate::pipeline::attempt_input::AttemptInput;
+use crate::pipeline::cpu_prefetch::prefetching;
 use crate::pipeline::generation::Generation;
 use crate::pipeline::hedge;
-use crate::pipeline::prefetching::prefetching;
 use crate::pipeline::sampling::Sampling;
+use crate::provider_client::NotSent;
 use crate::shared::Shared;
 use crate::worker::Worker;
 pub(crate) use next::next;

@@ -16,12 +16,12 @@ use super::admit::{Admissible, Admitted, Permit, Subject, admit};
 use super::phase::read::{self, Purpose};
 use super::phase::{GUARDRAILS, ModelRequest, reserve};
 use crate::active_config::auth::Account;
-use crate::active_config::inquiry::Inquiry;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::receive::Sender;
+use crate::provider_client::ProviderClient;
 use crate::spend::quota::ReservationGuard;
 use crate::worker::Worker;
 
@@ -114,8 +114,8 @@ async fn ask(_: Permit, ModelRequest { worker, state, call, .. }: &ModelRequest<
     let request = serde_json::to_vec(&request).ok()?;
     let origin = &target.provider.origin;
     let now = worker.shared.clock.unix_seconds();
-    let inquiry = Inquiry::of(&worker.pool, &target.provider, &state.config.providers, now)?;
-    let response = inquiry.body(origin, &format!("{}/messages/count_tokens", origin.base_path), Some(request.into())).await;
+    let http_client = ProviderClient::of(&worker.pool, &target.provider, &state.config.providers, now)?;
+    let response = http_client.body(origin, &format!("{}/messages/count_tokens", origin.base_path), Some(request.into())).await;
     let response = response.inspect_err(|problem| tracing::debug!(problem, "tokens are estimated")).ok()?;
     tidegate_json::from_slice::<BTreeMap<String, &RawValue>>(&response).ok()?.get("input_tokens")?.get().parse().ok()
 }

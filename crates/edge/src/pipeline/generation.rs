@@ -3,12 +3,12 @@
 //! A [`Generation`] is a guard: however the request ends, also when the caller's connection simply vanishes and everything is dropped,
 //! the attempt in progress is reported to health, the cost is computed, one line is logged and one record kept. Nothing here waits.
 
+mod abandoned_billing;
+mod after_delivery;
 mod attempts;
-mod observed;
-mod passes;
+mod capacity_passes;
 mod review;
 mod settle;
-mod stopped;
 mod uncharged;
 mod watch;
 
@@ -22,7 +22,7 @@ use tidegate_wire::{Facts, Stamp, Task, prefetch};
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
 use crate::health::failure::AttemptDetails;
-use crate::pipeline::intake::InFlight;
+use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::content::Captured;
 use crate::records::finished::AttemptNote;
@@ -30,11 +30,11 @@ use crate::records::times::Times;
 use crate::spend::ledger::{Opening, Ticket};
 use crate::spend::quota::ReservationGuard;
 use crate::worker::Worker;
+pub(crate) use abandoned_billing::{LONGEST_READ, LONGEST_READ_IN_DRAIN};
+pub(crate) use after_delivery::{Ended, Part};
 use attempts::Current;
-pub(crate) use observed::{Ended, Part};
 pub(crate) use review::{Completed, Review, Reviewer};
 use settle::Unrecorded;
-pub(crate) use stopped::{LONGEST_READ, LONGEST_READ_IN_DRAIN};
 pub(crate) use uncharged::{Deferral, Setback, Uncharged};
 
 /// The guard.
@@ -59,11 +59,11 @@ pub(crate) struct Generation {
     unrecorded: Option<Box<Unrecorded>>,
     /// What is reserved for the attempt that ended last alone; it is settled together with the request.
     held_by_last: Option<Box<ReservationGuard>>,
-    observed: Option<Box<observed::Observed>>,
-    passes: Option<Box<passes::Passes>>,
+    observed: Option<Box<after_delivery::Observed>>,
+    passes: Option<Box<capacity_passes::Passes>>,
     /// Set for a line of a batch, until it is charged.
     deferred: Option<Arc<Deferral>>,
-    stops: Option<Box<stopped::Stops>>,
+    stops: Option<Box<abandoned_billing::Stops>>,
 }
 
 /// What a request got when it was let in, and keeps until it is settled.

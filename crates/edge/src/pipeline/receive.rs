@@ -10,7 +10,7 @@ use tidegate_routing::Timestamp;
 use tidegate_wire::{Api, Media, RequestError};
 
 use super::authentication::authenticate_for_models;
-use super::intake::{InFlight, is_large, read_body, read_large};
+use super::load_shedding::{InFlight, is_large, read_body, read_large};
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::active_config::tags::CostTags;

@@ -21,15 +21,15 @@ use crate::context::Remainder;
 use crate::error::EdgeError;
 use crate::health::failure::{AttemptDetails, seen};
 use crate::net::body::ChunkStream;
+use crate::net::cohorts::note_chunk;
 use crate::net::reply::CHANGED;
-use crate::net::stages::note_chunk;
 use crate::net::upstream::ResponseBody;
 use crate::pipeline::attempt::unfinished::read_stream;
 use crate::pipeline::attempt::{Committed, OpenStream, UpstreamResponse};
-use crate::pipeline::burst::Burst;
+use crate::pipeline::coalescing::Burst;
+use crate::pipeline::delayed_ack::Steady;
 use crate::pipeline::explain;
 use crate::pipeline::generation::Generation;
-use crate::pipeline::steady::Steady;
 use crate::records::finished::End;
 use crate::spend::money::CostText;
 

@@ -16,17 +16,17 @@ use super::admit::{Admitted, Permit};
 use super::attempt;
 use super::capacity::{self, Load};
 use super::generation::{Admission, Generation};
-use super::intake::InFlight;
+use super::load_shedding::InFlight;
 use super::phase::settle::reject;
 use super::trace::RequestTrace;
 use crate::active_config::auth::{Account, Principal};
-use crate::active_config::inquiry::{Inquiry, OnSent};
 use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, RequestContext, Retention, RoutePrice};
 use crate::error::{EdgeError, FailedAttempts};
 use crate::health::failure::{AttemptDetails, AttemptFailure, seen};
 use crate::hints::Hints;
 use crate::net::reply::Reply;
+use crate::provider_client::{OnSent, ProviderClient};
 use crate::records::content::Captured;
 use crate::records::finished::End;
 use crate::records::times::Times;
@@ -98,15 +98,15 @@ impl Relayed {
     }
 
     /// The way to the provider of `attempt`, with the credential of this name.
-    pub(crate) fn inquiry(&self, attempt: &AttemptPlan, credential: &str) -> Result<Inquiry<'_>, Box<AttemptFailure>> {
+    pub(crate) fn http_client(&self, attempt: &AttemptPlan, credential: &str) -> Result<ProviderClient<'_>, Box<AttemptFailure>> {
         let Generation { worker, context, .. } = &*self.generation;
         let provider = &context.state.target(attempt.endpoint).provider;
         let now = worker.shared.clock.unix_seconds();
-        Inquiry::with_credential(&worker.pool, provider, &context.state.config.providers, credential, now)
+        ProviderClient::with_credential(&worker.pool, provider, &context.state.config.providers, credential, now)
             .ok_or_else(|| AttemptFailure::of(AttemptEnd::Cancelled, seen(FailureKind::Server, "the provider's credential is gone")))
     }
 
-    /// For [`Inquiry::on_sent`] of a call that has a price. From then on it is charged also if the client leaves.
+    /// For [`ProviderClient::on_sent`] of a call that has a price. From then on it is charged also if the client leaves.
     pub(crate) fn on_sent(&self) -> Option<OnSent> {
         let number = self.generation.attempt_in_progress()?.number;
         let context = Arc::clone(&self.generation.context);

@@ -4,7 +4,7 @@ use tidegate_quality::{Check, mix};
 use tidegate_routing::Timestamp;
 use tidegate_wire::{Call, Task};
 
-use crate::active_config::sample::Rate;
+use crate::active_config::sample_rate::Rate;
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
 use crate::health::sampler::{Keys, Wanted};

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
 use crate::active_config::discovery::{ServedModel, plain_name};
-use crate::active_config::inquiry::Inquiry;
 use crate::net::upstream::Origin;
+use crate::provider_client::ProviderClient;
 
 /// Every model becomes series of metrics, so a server cannot list without bound.
 const MAX_MODELS: usize = 256;
@@ -19,22 +19,22 @@ const WAITING: [&str; 3] = ["vllm:num_requests_waiting", "sglang:num_queue_reqs"
 
 /// The models of a replica, and its number of slots if it has one. A model that cannot be described keeps what was `known` of it.
 pub(super) async fn models(
-    inquiry: &Inquiry<'_>,
+    http_client: &ProviderClient<'_>,
     replica: &Arc<Origin>,
     known: &[ServedModel],
 ) -> Result<(Vec<ServedModel>, Option<u32>), String> {
-    let list = inquiry.json(replica, &format!("{}/models", replica.base_path), None).await?;
+    let list = http_client.json(replica, &format!("{}/models", replica.base_path), None).await?;
     let mut models = listed(&list).ok_or("the list of models has no `data`")?;
     let mut slots = None;
-    match inquiry.provider.info.inherits.as_deref() {
+    match http_client.provider.info.inherits.as_deref() {
         Some("llama.cpp") => {
-            slots = inquiry.json(replica, &at_root(replica, "props"), None).await.ok().and_then(|props| number(&props["total_slots"]))
+            slots = http_client.json(replica, &at_root(replica, "props"), None).await.ok().and_then(|props| number(&props["total_slots"]))
         }
         Some("ollama") => {
             let path = at_root(replica, "api/show");
             let deadline = Instant::now() + DESCRIBE_ALL;
             for model in &mut models {
-                let show = inquiry.json(replica, &path, Some(json!({ "model": model.name }).to_string().into()));
+                let show = http_client.json(replica, &path, Some(json!({ "model": model.name }).to_string().into()));
                 match (timeout_at(deadline, show).await, known.iter().find(|known| known.name == model.name)) {
                     (Ok(Ok(shown)), _) => describe(model, &shown),
                     (_, Some(known)) => model.clone_from(known),
@@ -50,8 +50,8 @@ pub(super) async fn models(
 }
 
 /// The length of a replica's own queue; `None` if it has no such metric.
-pub(super) async fn waiting(inquiry: &Inquiry<'_>, replica: &Arc<Origin>) -> Option<u32> {
-    let (_, body) = inquiry.send(replica, &at_root(replica, "metrics"), None).await.ok()?;
+pub(super) async fn waiting(http_client: &ProviderClient<'_>, replica: &Arc<Origin>) -> Option<u32> {
+    let (_, body) = http_client.send(replica, &at_root(replica, "metrics"), None).await.ok()?;
     waiting_in(&String::from_utf8_lossy(&body))
 }
 

@@ -5,11 +5,11 @@ use tidegate_routing::AttemptEnd;
 use tidegate_runtime::Tasks;
 use tidegate_wire::{Dialect, classify};
 
-use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::Provider;
 use crate::config::{CredentialConfig, ProviderConfig};
 use crate::health::failure::end_of;
 use crate::net::upstream::ConnectionPool;
+use crate::provider_client::ProviderClient;
 
 /// The provider's names of its models, or `None` if it was reached and has no list that says what can be called. `now` is in Unix seconds.
 ///
@@ -27,12 +27,10 @@ pub async fn probe(config: &ProviderConfig, credential: &CredentialConfig, now: 
         _ => "/models",
     };
     let origin = &provider.origin;
-    let (head, body) = Inquiry::new(&pool, &provider, credential, now)?.send(origin, &format!("{}{path}", origin.base_path), None).await?;
+    let (head, body) =
+        ProviderClient::new(&pool, &provider, credential, now)?.send(origin, &format!("{}{path}", origin.base_path), None).await?;
     if head.status.is_success() {
-        return Ok(tidegate_json::tree(&body, crate::active_config::inquiry::MAX_VALUES)
-            .ok()
-            .and_then(|list| names(&list))
-            .filter(|_| !is_cloud));
+        return Ok(tidegate_json::tree(&body, crate::provider_client::MAX_VALUES).ok().and_then(|list| names(&list)).filter(|_| !is_cloud));
     }
     match end_of(&classify(head.status.as_u16(), &*head.fields, &body, now)) {
         end if end != AttemptEnd::RateLimited && end.blocks_account().is_some() => {

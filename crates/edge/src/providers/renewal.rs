@@ -32,7 +32,7 @@ fn start_due(shared: &Arc<Shared>, tasks: &Tasks) {
 }
 
 /// Spawns work that may be dropped at any point.
-pub(super) fn until_shutdown(tasks: &Tasks, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
+pub(crate) fn until_shutdown(tasks: &Tasks, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
     let stop = tasks.shutdown().clone();
     tasks.spawn(name, async move {
         tokio::select! {

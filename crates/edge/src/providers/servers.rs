@@ -13,10 +13,10 @@ use tokio::sync::oneshot;
 
 use super::{engines, known_models};
 use crate::active_config::discovery::{Server, mark_ambiguous};
-use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::{Provider, RoutingState};
 use crate::net::shortage::Shortage;
 use crate::net::upstream::{ConnectionPool, Origin, Replica, resolve};
+use crate::provider_client::ProviderClient;
 use crate::shared::Shared;
 
 /// How often queues are read, and discovery is repeated while a replica is down.
@@ -62,7 +62,7 @@ async fn watch(shared: Arc<Shared>, pool: Arc<ConnectionPool>, slug: String, mut
         let Some((provider, server)) = state.servers.get(&slug).and_then(|provider| Some((provider, provider.server.as_deref()?))) else {
             return;
         };
-        let Some(inquiry) = Inquiry::of(&pool, provider, &state.config.providers, shared.clock.unix_seconds()) else { return };
+        let Some(http_client) = ProviderClient::of(&pool, provider, &state.config.providers, shared.clock.unix_seconds()) else { return };
         if server.found.replicas.all.load().is_empty()
             && server.found.models.load().is_empty()
             && let Some(known) = known_models::load(&shared, provider).await
@@ -74,7 +74,7 @@ async fn watch(shared: Arc<Shared>, pool: Arc<ConnectionPool>, slug: String, mut
         let is_whole = |all: &[Arc<Replica>]| !all.is_empty() && all.iter().all(|replica| !replica.is_down.load(Relaxed));
         if !is_whole(&replicas.all.load()) || discovered_at.elapsed() >= server.config.refresh {
             let before = server.found.models.load_full();
-            let latest = discover(&inquiry, server).await.err();
+            let latest = discover(&http_client, server).await.err();
             let models = server.found.models.load_full();
             if models != before {
                 known_models::store(&shared, provider, models.to_vec()).await;
@@ -92,24 +92,24 @@ async fn watch(shared: Arc<Shared>, pool: Arc<ConnectionPool>, slug: String, mut
             let all = replicas.all.load_full();
             // A reading that takes longer is out of date.
             let read = |replica: &Arc<Replica>| {
-                let inquiry = &inquiry;
+                let http_client = &http_client;
                 let origin = Arc::clone(&replica.origin);
-                async move { tokio::time::timeout(TICK, engines::waiting(inquiry, &origin)).await }
+                async move { tokio::time::timeout(TICK, engines::waiting(http_client, &origin)).await }
             };
             let readings = join_all(all.iter().map(read)).await;
             has_metrics = readings.iter().any(|reading| !matches!(reading, Ok(None)));
             all.iter().zip(readings).for_each(|(replica, reading)| replica.waiting.store(reading.ok().flatten().unwrap_or(0), Relaxed));
         }
         replicas.wake_head();
-        drop(inquiry);
+        drop(http_client);
         drop(state);
         tokio::time::sleep(TICK).await;
     }
 }
 
 /// Takes what it can find, and returns the first failure.
-async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> {
-    let provider = inquiry.provider;
+async fn discover(http_client: &ProviderClient<'_>, server: &Server) -> Result<(), String> {
+    let provider = http_client.provider;
     let found = &server.found;
     let known = found.replicas.all.load_full();
     let replica = |(host, port): (String, u16)| {
@@ -123,7 +123,8 @@ async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> 
     let mut has_listed = false;
     let mut models = Vec::new();
     let before = found.models.load_full();
-    for (replica, response) in all.iter().zip(join_all(all.iter().map(|replica| engines::models(inquiry, &replica.origin, &before))).await)
+    for (replica, response) in
+        all.iter().zip(join_all(all.iter().map(|replica| engines::models(http_client, &replica.origin, &before))).await)
     {
         if response.is_ok() || Shortage::now().is_none() {
             replica.is_down.store(response.is_err(), Relaxed);

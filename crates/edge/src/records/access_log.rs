@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus::IntCounter;
+use tidegate_runtime::file_errors::named;
 use tidegate_runtime::line_file::LineFile;
-use tidegate_runtime::unwritable::named;
 
 use crate::config::AccessLogConfig;
 use crate::spend::thread_number::thread_number;

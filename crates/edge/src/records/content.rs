@@ -16,8 +16,8 @@ use prometheus::IntCounter;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tidegate_ledger::UnixMillis;
+use tidegate_runtime::file_errors::named;
 use tidegate_runtime::line_file::LineFile;
-use tidegate_runtime::unwritable::named;
 
 use crate::config::ContentConfig;
 use crate::records::finished::Finished;

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tidegate_quota::{Bucket, LimitSet, Period, Scope};
 use tokio::sync::mpsc;
 
-use super::unusual::{Spenders, UnusualSpend};
+use super::unusual_spend::{Spenders, UnusualSpend};
 use crate::active_config::auth::Principal;
 
 /// The queue.

@@ -9,7 +9,7 @@
 //! the same, so that quotas stay right while records are lost.
 
 mod batch;
-mod owed;
+mod pending_settlements;
 mod reservation;
 mod writer;
 
@@ -31,15 +31,15 @@ use tidegate_journal::{objects, recover};
 use tidegate_ledger::{Facets, Generation, Rollups, RunningTotals, UsageTotals};
 use tidegate_proto::v1::{self, GenerationRecord};
 use tidegate_quota::{Gate, Reservation, Settlement};
+use tidegate_runtime::file_errors;
 use tidegate_runtime::ops::Condition;
-use tidegate_runtime::unwritable;
 use tidegate_runtime::{Clock, Shutdown};
 
 use crate::config::LedgerConfig;
 use crate::context::RequestContext;
 use batch::Batches;
 pub(crate) use batch::Ticket;
-pub(crate) use owed::{PendingSettlement, micro_dollars};
+pub(crate) use pending_settlements::{PendingSettlement, micro_dollars};
 use reservation::{reservation_bytes, reservation_of};
 use writer::{Results, Writer};
 
@@ -123,7 +123,7 @@ impl Ledger {
         let batches = Arc::new(Batches::new(config.queue.notes.div_ceil(threads.max(1)), directory.is_some() || unsent.is_some()));
         let progress = Arc::new(Progress::default());
         let named = |error: io::Error| match &config.directory {
-            Some(path) => unwritable::named(segment::WHAT, path, &error),
+            Some(path) => file_errors::named(segment::WHAT, path, &error),
             None => error,
         };
         let mut recovered = match &directory {
@@ -207,7 +207,7 @@ impl Ledger {
         let Some(directory) = config.directory.clone() else { return Ok(None) };
         Ok(Some(Export {
             region,
-            journal: segment::journal_id(&directory).map_err(|error| unwritable::named(segment::WHAT, &directory, &error))?,
+            journal: segment::journal_id(&directory).map_err(|error| file_errors::named(segment::WHAT, &directory, &error))?,
             directory,
             progress: Arc::clone(&self.progress),
             metrics: self.metrics.clone(),

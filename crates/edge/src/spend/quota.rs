@@ -5,10 +5,10 @@
 
 mod attempt;
 mod estimate;
-mod held;
 mod limit_response;
 mod metrics;
 mod outputs;
+mod reservation_guard;
 mod start;
 
 use std::sync::Arc;
@@ -28,10 +28,10 @@ use crate::spend::ledger::{PendingSettlement, micro_dollars};
 use crate::spend::users::Users;
 pub(crate) use attempt::ByAttempt;
 use estimate::{Estimate, OutputLength};
-pub(crate) use held::ReservationGuard;
 pub(crate) use limit_response::{LimitHeaders, headers};
 pub(crate) use metrics::QuotaMetrics;
 use outputs::Outputs;
+pub(crate) use reservation_guard::ReservationGuard;
 pub(crate) use start::{Bound, Budgets, MeshRegion, Restored, Spent, budgets, open, restore};
 
 /// What all requests of an edge share of quotas.

@@ -17,7 +17,7 @@ use crate::hints::Hints;
 use crate::net::memory::{Room, Urgency};
 use crate::pipeline::admit::{Admissible, Admitted, Permit, Subject, admit};
 use crate::pipeline::arrive;
-use crate::pipeline::intake::InFlight;
+use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::model_name::{ModelName, unknown_model};
 use crate::pipeline::relayed::{Relayed, RelayedRequest};
 use crate::pipeline::session::{Credential, LIFETIME};

@@ -17,7 +17,7 @@ use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::authentication::authenticate_for_models;
-use crate::pipeline::intake::read_small_body;
+use crate::pipeline::load_shedding::read_small_body;
 use crate::pipeline::session::Credential;
 use crate::shared::Shared;
 

@@ -21,7 +21,6 @@ use super::meter::Meter;
 use super::relay::{MESSAGE_BYTES, Opened};
 use super::settings::{self, Resumption};
 use super::transcriber;
-use crate::active_config::inquiry::NotUpgraded;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
@@ -29,9 +28,10 @@ use crate::net::reply::Reply;
 use crate::net::websocket::WebSocket;
 use crate::pipeline::admit::Admitted;
 use crate::pipeline::attempt;
-use crate::pipeline::intake::InFlight;
+use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::receive::hints_of;
 use crate::pipeline::relayed::Relayed;
+use crate::provider_client::NotUpgraded;
 use crate::records::finished::End;
 
 pub(super) struct Asked {
@@ -141,7 +141,7 @@ async fn open(
         let failure = classify(status, fields, body, now);
         AttemptFailure::of(end_of(&failure), failure)
     };
-    let mut inquiry = relayed.inquiry(plan, credential)?;
+    let mut http_client = relayed.http_client(plan, credential)?;
     let base = &target.provider.origin.base_path;
     let path = match client.api {
         VoiceApi::Realtime => format!("{base}/realtime?model={}", utf8_percent_encode(&target.upstream_model, IN_QUERY)),
@@ -152,9 +152,9 @@ async fn open(
     };
     let is_beta = client.head.fields.get("openai-beta") == Some(b"realtime=v1")
         || protocols(&client.head).any(|one| one == "openai-beta.realtime-v1");
-    inquiry.headers.extend(is_beta.then_some((HeaderName::from_static("openai-beta"), HeaderValue::from_static("realtime=v1"))));
+    http_client.headers.extend(is_beta.then_some((HeaderName::from_static("openai-beta"), HeaderValue::from_static("realtime=v1"))));
     let cut = || AttemptFailure::of(AttemptEnd::Server(502), seen(FailureKind::Cut, "the connection closed before the session began"));
-    let mut socket = inquiry.websocket(&path, MESSAGE_BYTES, shared.config.limits.write_stall).await.map_err(|error| match error {
+    let mut socket = http_client.websocket(&path, MESSAGE_BYTES, shared.config.limits.write_stall).await.map_err(|error| match error {
         NotUpgraded::NotSent(error) => attempt::not_inquired(&error, target),
         NotUpgraded::Handshake(Error::Http(response)) => {
             let fields = Fields::of(response.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes())));

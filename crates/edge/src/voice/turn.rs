@@ -11,7 +11,7 @@ use tidegate_wire::{Api, ErrorType, Extras, Facts, FinishReason, classify};
 use super::admission::{Client, Granted};
 use crate::health::failure::{AttemptDetails, end_of};
 use crate::pipeline::arrive;
-use crate::pipeline::intake::InFlight;
+use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::receive::hints_of;
 use crate::pipeline::relayed::Relayed;
 use crate::records::finished::End;

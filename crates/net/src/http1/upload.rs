@@ -13,8 +13,8 @@ use tidegate_http::Rest;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio_util::io::poll_read_buf;
 
+use crate::buffer_pool::Spares;
 use crate::scratch;
-use crate::spare::Spares;
 
 /// The rest of a body.
 #[derive(Debug)]

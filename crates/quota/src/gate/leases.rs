@@ -16,7 +16,7 @@ pub(super) struct Leases {
 
 const SHARDS: usize = 16;
 /// A third of the lease: two renewals may fail.
-const EVERY: Micros = crate::ask::LEASE / 3;
+const EVERY: Micros = crate::store_request::LEASE / 3;
 
 impl Leases {
     pub(super) fn new() -> Self {

@@ -11,13 +11,13 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::Gate;
 use super::pending::Pending;
-use crate::ask::micros;
 use crate::bucket::Cost;
 use crate::clock::monotonic;
 use crate::decision::{Decision, Reservation};
 use crate::set::{LimitSet, Selection};
 use crate::settlement::Settlement;
 use crate::store::{ReserveRequest, StoreError};
+use crate::store_request::micros;
 use crate::usage::Usage;
 use crate::wallet::{Duty, Owner};
 

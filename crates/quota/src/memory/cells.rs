@@ -12,7 +12,6 @@ use ulid::Ulid;
 
 use self::remembered::Remembered;
 use self::table::Table;
-use crate::ask::{Ask, DONE_SLACK, Given, LEASE, Row, StoreDecision};
 use crate::bucket::{Bucket, Cost, IndexHint, Meter, Rule};
 use crate::clock::Micros;
 use crate::decision::{Entry, Reservation};
@@ -20,6 +19,7 @@ use crate::period::Period;
 use crate::set::MOST_SLOTS;
 use crate::settlement::{Settled, Settlement};
 use crate::store::SpentEntry;
+use crate::store_request::{Ask, DONE_SLACK, Given, LEASE, Row, StoreDecision};
 
 /// A map with a fast hash, because it is read several times per request. Its keys come from the configuration, or are ids that we make.
 type Map<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;

@@ -2,10 +2,10 @@
 
 use redis::Value;
 
-use crate::ask::{Ask, Given, StoreDecision};
 use crate::clock::Micros;
 use crate::settlement::Settled;
 use crate::store::StoreError;
+use crate::store_request::{Ask, Given, StoreDecision};
 
 /// A parsed response: what happened, the server's time, and the numbers that follow.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use redis::{Cmd, Value};
 
-use super::lines::Lines;
+use super::connections::Lines;
 use super::options::RedisOptions;
 use crate::store::StoreError;
 

@@ -10,13 +10,13 @@ use redis::Cmd;
 use ulid::Ulid;
 
 use super::link::MOST_REDIS_ARGUMENTS;
-use crate::ask::{Ask, DONE_SLACK, LEASE};
 use crate::bucket::{Bucket, Cost, Meter, Rule};
 use crate::clock::Micros;
 use crate::decision::{Entry, Reservation};
 use crate::period::Period;
 use crate::settlement::Settlement;
 use crate::store::SpentEntry;
+use crate::store_request::{Ask, DONE_SLACK, LEASE};
 
 const CLOCK: &str = include_str!("../../redis/clock.lua");
 const COUNTERS: &str = include_str!("../../redis/counters.lua");

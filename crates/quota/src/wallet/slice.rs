@@ -3,11 +3,11 @@
 use smallvec::SmallVec;
 use ulid::Ulid;
 
-use crate::ask::Ask;
 use crate::bucket::{Cost, Meter};
 use crate::clock::Micros;
 use crate::decision::{Entry, Mode, Reservation};
 use crate::settlement::Settlement;
+use crate::store_request::Ask;
 use crate::wallet::SPENDABLE;
 
 /// Quota that this edge owns.

@@ -2,7 +2,7 @@
 
 use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 
-use super::router::LONGEST_NAME;
+use super::openrouter_features::LONGEST_NAME;
 use crate::paid::ServerTool;
 
 /// Facts of the tools.

@@ -3,7 +3,7 @@
 use tidegate_json::scan::{Cursor, Kind};
 
 use super::{
-    Body, JsonField, ReadLimits, ResponseFormat, Tools, custom, known, router,
+    Body, JsonField, ReadLimits, ResponseFormat, Tools, custom, known, openrouter_features,
     settings::{Settings, Text},
     value::Value,
 };
@@ -124,7 +124,7 @@ impl Value<'_> {
             }
             Field::Plugins => {
                 self.expect(Kind::Array, "must be an array")?;
-                let plugins = router::plugins(self)?;
+                let plugins = openrouter_features::plugins(self)?;
                 if plugins.iter().any(|name| name == "web") {
                     settings.paid().tools.extend(ServerTool::of(WEB_SEARCH));
                 }
@@ -251,7 +251,7 @@ impl Value<'_> {
         let mut found = None;
         self.each_field(|key, kind, value| {
             if kind == Kind::String && key.is(self.body, name) {
-                found = Some(router::text(self.body, value));
+                found = Some(openrouter_features::text(self.body, value));
             }
         })?;
         Ok(found)

@@ -11,11 +11,11 @@ use tidegate_wire::{AuthScheme, ProviderInfo};
 use crate::config::CredentialConfig;
 
 /// One account: the header that authenticates us. Never printed.
-pub(in crate::active_config) struct Credential {
+pub(crate) struct Credential {
     pub(super) name: Arc<str>,
-    pub(in crate::active_config) header: Option<(HeaderName, HeaderValue)>,
+    pub(crate) header: Option<(HeaderName, HeaderValue)>,
     /// `name=value`, for the few providers that want the key in the address.
-    pub(in crate::active_config) query: Option<SecretString>,
+    pub(crate) query: Option<SecretString>,
     /// The account is the callers' own: its provider bills them.
     pub(super) own_key: bool,
     /// The bare secret, to be recognised when a provider repeats it.
@@ -32,7 +32,7 @@ pub(crate) struct CredentialOut<'a> {
 }
 
 impl Credential {
-    pub(in crate::active_config) fn of(config: &CredentialConfig, provider: &ProviderInfo) -> Result<Self, String> {
+    pub(crate) fn of(config: &CredentialConfig, provider: &ProviderInfo) -> Result<Self, String> {
         let name = config.name.as_str().into();
         let own_key = config.own_key;
         let Some(secret) = config.secret.as_ref().map(ExposeSecret::expose_secret) else {

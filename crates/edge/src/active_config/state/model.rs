@@ -8,7 +8,7 @@ use tidegate_quota::ForModel;
 use tidegate_wire::Task;
 
 use super::provider::price_region;
-use crate::active_config::ceiling::Ceiling;
+use crate::active_config::max_cost::Ceiling;
 use crate::config::{MeshConfig, ModelConfig};
 use crate::metrics::{Metrics, ModelMetrics};
 

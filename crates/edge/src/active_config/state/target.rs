@@ -10,7 +10,7 @@ use tidegate_wire::{Call, Dialect, Quirks};
 
 use super::provider::Provider;
 use super::texts::Texts;
-use crate::active_config::sample::Sample;
+use crate::active_config::sample_rate::Sample;
 use crate::capacity::LearnedLimits;
 use crate::config::{EndpointConfig, Prior};
 use crate::metrics::{EndpointMetrics, Metrics};

@@ -16,7 +16,7 @@ use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::authentication::authenticate_for_models;
 use crate::pipeline::enrollment;
-use crate::pipeline::intake::read_small_body;
+use crate::pipeline::load_shedding::read_small_body;
 use crate::shared::Shared;
 
 #[derive(Deserialize)]

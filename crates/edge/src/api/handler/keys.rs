@@ -24,7 +24,7 @@ use crate::net::reply::Reply;
 use crate::net::request::ConnectionInfo;
 use crate::net::request::Request;
 use crate::pipeline::authentication::authenticate;
-use crate::pipeline::intake::read_small_body;
+use crate::pipeline::load_shedding::read_small_body;
 use crate::shared::Shared;
 
 /// Passes what a management key asks on to the control plane, and responds in OpenRouter's shape.

@@ -11,7 +11,7 @@ use super::{Reading, json_response};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::net::request::RequestBody;
-use crate::pipeline::intake::read_small_body;
+use crate::pipeline::load_shedding::read_small_body;
 use crate::pipeline::model_name::{ModelName, similar};
 
 #[derive(Clone, Copy)]

@@ -25,7 +25,7 @@ use crate::net::memory::Urgency;
 use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request, RequestBody};
 use crate::pipeline::authentication::authenticate_for_models;
-use crate::pipeline::intake::{InFlight, Pieces};
+use crate::pipeline::load_shedding::{InFlight, Pieces};
 use crate::shared::Shared;
 
 /// What is asked.

@@ -9,11 +9,12 @@ use serde_json::json;
 use tidegate_admin::read::{ConnectionTest, CredentialTest, TestResult};
 use tidegate_runtime::Tasks;
 
-use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::{Provider, RoutingState};
+use crate::alerts::webhooks;
 use crate::config::{CredentialConfig, ProviderConfig, ServiceKind};
 use crate::net::upstream::ConnectionPool;
-use crate::providers::{probe, webhooks};
+use crate::provider_client::ProviderClient;
+use crate::providers::probe;
 use crate::shared::Shared;
 
 pub(super) async fn test(shared: &Shared, slug: &str) -> ConnectionTest {
@@ -61,14 +62,14 @@ async fn call_service(
 ) -> Result<(TestResult, String), String> {
     let provider = Provider::of(config, None)?;
     let pool = ConnectionPool::new(Tasks::new());
-    let mut inquiry = Inquiry::new(&pool, &provider, credential, now)?;
-    inquiry.headers.push((ACCEPT, HeaderValue::from_static("application/json, text/event-stream")));
+    let mut http_client = ProviderClient::new(&pool, &provider, credential, now)?;
+    http_client.headers.push((ACCEPT, HeaderValue::from_static("application/json, text/event-stream")));
     let client = json!({ "name": "tidegate", "version": env!("CARGO_PKG_VERSION") });
     let params = json!({ "protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": client });
     let handshake = json!({ "jsonrpc": "2.0", "id": 1, "method": "initialize", "params": params });
     let (method, body) = if kind == ServiceKind::Mcp { (Method::POST, Some(handshake.to_string().into())) } else { (Method::GET, None) };
     let path = format!("/{}", provider.origin.base_path.trim_start_matches('/'));
-    let status = inquiry.open(&provider.origin, method, &path, body).await.map_err(|error| error.to_string())?.0.status;
+    let status = http_client.open(&provider.origin, method, &path, body).await.map_err(|error| error.to_string())?.0.status;
     match status.as_u16() {
         200..300 if kind == ServiceKind::Mcp => Ok((TestResult::Passed, "it accepted a handshake".to_owned())),
         401 | 403 => Err(format!("the credential is rejected with {status}")),

@@ -1,12 +1,12 @@
 //! The task that follows the control plane: it connects, receives, applies and saves.
 //!
-//! This file has the loop and its connection. `messages` handles received messages, `prove` activates a configuration, `keep` saves it to
+//! This file has the loop and its connection. `messages` handles received messages, `activate` activates a configuration, `save` saves it to
 //! disk, and `boot` loads it at the next start.
 
+mod activate;
 mod boot;
-mod keep;
 mod messages;
-mod prove;
+mod save;
 
 use std::future::pending;
 use std::sync::Arc;
@@ -25,15 +25,15 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use tonic::Status;
 
-use self::keep::Kept;
-use self::prove::{Baking, Compiling, Rejected, Routed};
+use self::activate::{Baking, Compiling, Rejected, Routed};
+use self::save::Kept;
 use super::ControlServices;
-use super::guard::BootGuard;
+use super::crash_loop::BootGuard;
 use super::last_good::{Store, StoreError};
 use super::nodes::Nodes;
 use super::replica::{Divergence, Replica};
 use super::stream::{self, OpenError, Stream};
-use super::trial::{Rejection, Stage};
+use super::validation::{Rejection, Stage};
 use crate::active_config::state::RoutingState;
 use crate::config::ControlLinkConfig;
 use crate::mesh::region::HealthLink;

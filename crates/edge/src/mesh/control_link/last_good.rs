@@ -1,6 +1,6 @@
 //! The state that an edge saves to disk for its next start.
 //!
-//! Three small files in a directory of the edge's own: the last good state in two generations, and the note of a trial (see [`super::guard`]).
+//! Three small files in a directory of the edge's own: the last good state in two generations, and the note of a trial (see [`super::crash_loop`]).
 //! Each is written under another name, synchronised, and renamed, so that a crash leaves the old one or the new one; each ends with a BLAKE3
 //! digest, so that a damaged file is noticed and the older generation is used. Provider credentials in it are sealed and keys are digests; the
 //! files are readable by their owner only.

@@ -28,7 +28,7 @@ use crate::pipeline::attempt::UpstreamResponse;
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::generation::{Admission, Generation};
-use crate::pipeline::intake::InFlight;
+use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::finished::End;
 use crate::records::times::Times;

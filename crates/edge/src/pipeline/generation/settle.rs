@@ -9,7 +9,7 @@ use tidegate_proto::FeatureLevel;
 use tidegate_routing::{AttemptEnd, EndpointIndex, Timestamp};
 use tidegate_wire::{Facts, FinishReason};
 
-use super::stopped::NO_RESULT;
+use super::abandoned_billing::NO_RESULT;
 use super::{AttemptDetails, Completed, Generation, Review};
 use crate::error::{EdgeError, Fault};
 use crate::pipeline::{access_line, trace};

@@ -14,9 +14,9 @@ use tidegate_json::scan::Checked;
 use tidegate_wire::Texts;
 
 use super::Guard;
-use crate::active_config::inquiry::Inquiry;
 use crate::active_config::services::{Service, Spans};
 use crate::config::{ExternalCheck, GuardrailConfig, ServiceKind};
+use crate::provider_client::ProviderClient;
 
 /// Applies the service's verdict to `texts` and to the guard's findings. No error has a text of the request.
 pub(super) async fn ask(
@@ -33,15 +33,15 @@ pub(super) async fn ask(
         return Ok(());
     }
     let service = state.services.get(&check.service).ok_or("there is no such service")?;
-    let mut inquiry = Inquiry::of_service(&worker.pool, service, worker.shared.clock.unix_seconds())?;
-    inquiry.timeout = check.timeout * 2;
+    let mut http_client = ProviderClient::of_service(&worker.pool, service, worker.shared.clock.unix_seconds())?;
+    http_client.timeout = check.timeout * 2;
     let edits = if service.config.kind == ServiceKind::Presidio {
         let key = worker.shared.storage.derive(&[b"presidio", config.name.as_bytes(), guard.principal.counted_as().as_bytes()]);
-        let found = analyze_all(&inquiry, service, check, &key, &passages).await?;
+        let found = analyze_all(&http_client, service, check, &key, &passages).await?;
         let edit = |(number, text)| Some((number, guard.redactor.edit_spans(&config.name, config.action, text, found.get(text)?)?));
         passages.iter().enumerate().filter_map(edit).collect()
     } else {
-        generic(guard, &inquiry, config, check, &passages, direction).await?
+        generic(guard, &http_client, config, check, &passages, direction).await?
     };
     for (number, text) in edits {
         if !passages.replace(number, texts, &text) {
@@ -54,7 +54,7 @@ pub(super) async fn ask(
 /// The position and the new text of each passage that the service has changed.
 async fn generic(
     guard: &mut Guard,
-    inquiry: &Inquiry<'_>,
+    http_client: &ProviderClient<'_>,
     config: &GuardrailConfig,
     check: &ExternalCheck,
     passages: &Passages,
@@ -69,7 +69,7 @@ async fn generic(
     }
 
     let account = guard.principal.account();
-    let origin = &inquiry.provider.origin;
+    let origin = &http_client.provider.origin;
     let body = json!({
         "input_type": direction.as_str(),
         "model": &*guard.model,
@@ -91,7 +91,7 @@ async fn generic(
     json.close_array();
     json.close_object();
     let path = format!("{}{GENERIC_PATH}", origin.base_path.trim_end_matches(GENERIC_PATH));
-    let verdict = inquiry.body(origin, &path, Some(body.into())).await?;
+    let verdict = http_client.body(origin, &path, Some(body.into())).await?;
     let verdict: ServiceResponse<'_> = tidegate_json::from_slice(&verdict).map_err(|_| "its response has no `action`")?;
     let edits = match (&*verdict.action, verdict.texts.map(|texts| Checked::alone(texts.get()))) {
         ("NONE" | "GUARDRAIL_INTERVENED", None) => return Ok(Vec::new()),
@@ -120,7 +120,7 @@ async fn generic(
 
 /// Each text is analyzed alone, so its result is the same in every turn, and can be remembered.
 async fn analyze_all<'a>(
-    inquiry: &Inquiry<'_>,
+    http_client: &ProviderClient<'_>,
     service: &Service,
     check: &ExternalCheck,
     key: &[u8; 32],
@@ -130,7 +130,7 @@ async fn analyze_all<'a>(
         let name = *blake3::keyed_hash(key, text.as_bytes()).as_bytes();
         let spans = match service.spans.get(&name) {
             Some(known) => known,
-            None => analyze(inquiry, check, text).await.inspect(|spans| service.spans.insert(name, Arc::clone(spans)))?,
+            None => analyze(http_client, check, text).await.inspect(|spans| service.spans.insert(name, Arc::clone(spans)))?,
         };
         Ok::<_, String>((text, spans))
     };
@@ -148,7 +148,7 @@ async fn analyze_all<'a>(
     }
 }
 
-async fn analyze(inquiry: &Inquiry<'_>, check: &ExternalCheck, text: &str) -> Result<Spans, String> {
+async fn analyze(http_client: &ProviderClient<'_>, check: &ExternalCheck, text: &str) -> Result<Spans, String> {
     #[derive(Deserialize)]
     struct Entity {
         start: usize,
@@ -157,10 +157,10 @@ async fn analyze(inquiry: &Inquiry<'_>, check: &ExternalCheck, text: &str) -> Re
     }
 
     let mut body = check.parameters.clone();
-    let origin = &inquiry.provider.origin;
+    let origin = &http_client.provider.origin;
     body.entry("language").or_insert("en".into());
     body.insert("text".to_owned(), text.into());
-    let found = inquiry.body(origin, &format!("{}/analyze", origin.base_path), Some(Value::Object(body).to_string().into())).await?;
+    let found = http_client.body(origin, &format!("{}/analyze", origin.base_path), Some(Value::Object(body).to_string().into())).await?;
     let found: Vec<Entity> = tidegate_json::from_slice(&found).map_err(|_| "its response is not a list of entities")?;
     // Presidio counts code points.
     let offsets: Vec<usize> = text.char_indices().map(|(at, _)| at).chain([text.len()]).collect();

@@ -18,7 +18,7 @@ use crate::hints::Hints;
 use crate::pipeline::arrive;
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::generation::Part;
-use crate::pipeline::intake::InFlight;
+use crate::pipeline::load_shedding::InFlight;
 use crate::worker::Worker;
 
 pub(crate) struct Internal<'a> {

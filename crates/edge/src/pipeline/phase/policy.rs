@@ -2,9 +2,9 @@
 //!
 //! A function of the call, the policy and the configuration. Only classes and experiments also look at health.
 
-mod class;
-mod data;
+mod data_policy;
 mod experiment;
+mod model_class;
 mod paid;
 mod unpriced_name;
 
@@ -22,8 +22,8 @@ use crate::pipeline::model_name::{ModelName, unknown_model};
 /// Rejects a request that names an unknown or forbidden model, tier or tool, would have its data kept or moved, or has unknown fields where those are refused.
 pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
     request.unknown = unknown(&request.call, &request.state)?;
-    data::check(request)?;
-    if request.state.config.policies.classes.is_empty() || !class::choose(request)? {
+    data_policy::check(request)?;
+    if request.state.config.policies.classes.is_empty() || !model_class::choose(request)? {
         let ModelRequest { call, policy, state, .. } = request;
         (request.models, request.variant_sort) = models_of(main_model(call, state)?, call, policy, state)?;
     }

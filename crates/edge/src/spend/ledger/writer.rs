@@ -22,7 +22,7 @@ use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{Begun as BegunEntry, Delivered as DeliveredEntry, GenerationRecord, JournalEntry};
 use tidegate_quota::{Gate, Settlement};
 use tidegate_runtime::Clock;
-use tidegate_runtime::unwritable::is_full;
+use tidegate_runtime::file_errors::is_full;
 
 use super::batch::{Batch, Batches, Key, LANES, OpenRequest};
 use super::reservation::{reservation_bytes, reservation_of};

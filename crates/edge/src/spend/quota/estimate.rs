@@ -9,7 +9,7 @@ use tidegate_quota::Usage;
 use tidegate_wire::{Call, IMAGE_TOOL_OUTPUT, MediaWork, PaidOptions, ServerTool, ToolCost};
 
 use super::{Demand, request_id};
-use crate::active_config::ceiling::Ceiling;
+use crate::active_config::max_cost::Ceiling;
 use crate::active_config::state::Target;
 use crate::spend::bill::media::MediaUsage;
 use crate::spend::invoice::requested;

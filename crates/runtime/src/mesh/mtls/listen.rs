@@ -11,8 +11,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::MtlsOptions;
-use crate::mesh::aging::Aging;
 use crate::mesh::identity::Identity;
+use crate::mesh::max_age::Aging;
 use crate::mesh::plain;
 use crate::mesh::rejection::{MeshMetrics, Reason, Rejection, Side};
 use crate::mesh::verdict;

@@ -13,7 +13,7 @@ use crate::error::EdgeError;
 use crate::files::{Content, FILE_PREFIX, File, new_id};
 use crate::hints::Hints;
 use crate::net::request::RequestBody;
-use crate::pipeline::intake::read_small_body;
+use crate::pipeline::load_shedding::read_small_body;
 use crate::pipeline::receive::add_tags;
 
 #[derive(Deserialize)]

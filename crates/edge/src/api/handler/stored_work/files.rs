@@ -12,9 +12,9 @@ use super::{Asked, first_of, missing, own_id, page};
 use crate::batches::Batch;
 use crate::error::EdgeError;
 use crate::files::{Content, FILE_PREFIX, File, PART_BYTES, Writer, if_readable, new_id};
+use crate::net::read_error::Unreadable;
 use crate::net::request::RequestBody;
-use crate::net::unreadable::Unreadable;
-use crate::pipeline::intake::Pieces;
+use crate::pipeline::load_shedding::Pieces;
 
 #[derive(Default)]
 struct Form {

@@ -11,7 +11,7 @@ use crate::files::{Content, Writer, new_id};
 use crate::net::public_url::origin;
 use crate::net::reply::Reply;
 use crate::net::request::RequestBody;
-use crate::pipeline::intake::Pieces;
+use crate::pipeline::load_shedding::Pieces;
 
 pub(super) async fn create(asked: &Asked<'_>, body: RequestBody) -> Result<Value, EdgeError> {
     batches::may_create(asked).await?;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tidegate_proto::v1::LastGood;
 
-use super::super::guard::BootGuard;
+use super::super::crash_loop::BootGuard;
 use super::super::replica::Restored;
-use super::super::trial::{Candidate, try_out};
-use super::keep::{BUILD, Kept};
+use super::super::validation::{Candidate, try_out};
+use super::save::{BUILD, Kept};
 use super::{Link, millis_to_micros};
 
 impl Link {

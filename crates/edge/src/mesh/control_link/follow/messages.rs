@@ -8,7 +8,7 @@ use tidegate_proto::Kind;
 use tidegate_proto::v1::{ControlMessage, EdgeQuery, ResourceId, Revoke, control_message, edge_message};
 
 use super::super::replica::Taken;
-use super::super::trial::{Rejection, Stage};
+use super::super::validation::{Rejection, Stage};
 use super::{Ended, Link, millis_to_micros};
 
 impl Link {

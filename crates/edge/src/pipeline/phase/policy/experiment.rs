@@ -16,7 +16,7 @@ use crate::pipeline::model_name::ModelName;
 use crate::pipeline::phase::ModelRequest;
 use crate::pipeline::phase::route::can_serve;
 use crate::pipeline::sampling::is_readable;
-use crate::pipeline::shadow;
+use crate::pipeline::shadow_traffic;
 
 pub(super) fn enroll(request: &mut ModelRequest<'_>) {
     let state = Arc::clone(&request.state);
@@ -46,7 +46,8 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
     let enrollment = Enrollment { at, assignment, model: request.models[0], workspace };
     if experiment.is_shadow() {
         let enrollment = Enrollment { assignment: assignment.on(Variant::Baseline), ..enrollment };
-        request.part = Some(Box::new(if is_chosen { Part::Original(enrollment, shadow::start) } else { Part::Eligible(enrollment) }));
+        request.part =
+            Some(Box::new(if is_chosen { Part::Original(enrollment, shadow_traffic::start) } else { Part::Eligible(enrollment) }));
         return;
     }
     if is_chosen {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
 use tokio::task::yield_now;
 
-use crate::unreadable::Unreadable;
+use crate::read_error::Unreadable;
 
 /// How a body is compressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

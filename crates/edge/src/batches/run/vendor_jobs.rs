@@ -24,8 +24,8 @@ use crate::batches::{budget, line, output};
 use crate::files::{Result, StoreError, parse};
 use crate::net::memory::Room;
 use crate::pipeline::generation::Setback;
-use crate::pipeline::native::Encoded;
-use crate::pipeline::terms::{Access, Destination};
+use crate::pipeline::vendor_batch::Encoded;
+use crate::pipeline::vendor_batch_terms::{Access, Destination};
 use crate::spend::quota::ReservationGuard;
 
 #[derive(Serialize, Deserialize)]

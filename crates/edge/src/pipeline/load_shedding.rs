@@ -14,12 +14,12 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::config::Limits;
 use crate::error::EdgeError;
-use crate::net::coding::Coding;
+use crate::net::buffer_pool::Spares;
+use crate::net::content_encoding::Coding;
 use crate::net::http1::{Progress, Unread, Upload};
 use crate::net::memory::{MemoryWatch, Urgency};
+use crate::net::read_error::Unreadable;
 use crate::net::request::RequestBody;
-use crate::net::spare::Spares;
-use crate::net::unreadable::Unreadable;
 use crate::worker::Worker;
 
 /// Counts requests in flight; dropping it counts one out.

@@ -1,4 +1,4 @@
-//! Requests to a provider other than inference: its model list, its metrics, a token count, an MCP message, a pass-through call or
+//! The HTTP client for all that is not inference: a provider's model list, its metrics, a token count, an MCP message, a pass-through call or
 //! a WebSocket.
 
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use tidegate_cloud::Unsigned;
 use tidegate_http::ResponseHead;
 use tokio_tungstenite::tungstenite::{self, client::IntoClientRequest};
 
-use super::services::Service;
-use super::state::{Credential, Provider};
+use crate::active_config::services::Service;
+use crate::active_config::state::{Credential, Provider};
 use crate::config::{CredentialConfig, ProviderConfig};
 use crate::net::io::GuardedIo;
 use crate::net::upgrade::Io;
@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE: usize = 16 * 1024 * 1024;
 
 /// Asks with one credential, over the same kind of connection as a model's requests.
-pub(crate) struct Inquiry<'a> {
+pub(crate) struct ProviderClient<'a> {
     pool: &'a Arc<ConnectionPool>,
     pub(crate) provider: &'a Provider,
     credential: Credential,
@@ -35,7 +35,7 @@ pub(crate) struct Inquiry<'a> {
     /// Sent besides those of the provider.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
     pub(crate) timeout: Duration,
-    /// [`Inquiry::open`] calls it once it has a connection.
+    /// [`ProviderClient::open`] calls it once it has a connection.
     pub(crate) on_sent: Option<OnSent>,
 }
 
@@ -56,7 +56,7 @@ pub(crate) enum NotUpgraded {
     Handshake(tungstenite::Error),
 }
 
-impl<'a> Inquiry<'a> {
+impl<'a> ProviderClient<'a> {
     pub(crate) fn new(
         pool: &'a Arc<ConnectionPool>,
         provider: &'a Provider,
@@ -129,7 +129,7 @@ impl<'a> Inquiry<'a> {
             .map_err(|_| format!("no response to {path} within {} s", self.timeout.as_secs_f64()))?
     }
 
-    /// Like [`Inquiry::send`], but returns at the response's head. The caller limits time and size.
+    /// Like [`ProviderClient::send`], but returns at the response's head. The caller limits time and size.
     pub(crate) async fn open(
         &self,
         origin: &Arc<Origin>,
@@ -166,7 +166,7 @@ impl<'a> Inquiry<'a> {
         Ok(Outgoing { method, uri, body, headers })
     }
 
-    /// The JSON of a successful response, as a tree. On the path of a request, read [`Inquiry::body`] into a type instead.
+    /// The JSON of a successful response, as a tree. On the path of a request, read [`ProviderClient::body`] into a type instead.
     pub(crate) async fn json(&self, origin: &Arc<Origin>, path: &str, body: Option<Bytes>) -> Result<Value, String> {
         tidegate_json::tree(&self.body(origin, path, body).await?, MAX_VALUES)
             .map_err(|_| format!("the response to {path} is not JSON, or has more than {MAX_VALUES} values"))

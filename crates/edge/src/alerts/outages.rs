@@ -12,8 +12,8 @@ use tidegate_admin::words::list;
 use tidegate_runtime::Tasks;
 use tokio::sync::mpsc;
 
-use super::renewal::until_shutdown;
 use super::webhooks::{Sender, envelope};
+use crate::providers::renewal::until_shutdown;
 
 /// Starts the task, which runs until `tasks` shut down.
 pub(super) fn start(sender: Arc<Sender>, tasks: &Tasks) {

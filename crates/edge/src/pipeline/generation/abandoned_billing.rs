@@ -21,7 +21,7 @@ use super::{Admission, Generation};
 use crate::active_config::auth::Principal;
 use crate::context::{Arrived, Billed, Remainder, RequestContext};
 use crate::hints::Hints;
-use crate::pipeline::intake::InFlight;
+use crate::pipeline::load_shedding::InFlight;
 use crate::records::finished::{AttemptNote, End};
 use crate::records::times::Times;
 use crate::spend::quota::ReservationGuard;

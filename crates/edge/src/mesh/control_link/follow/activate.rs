@@ -10,8 +10,8 @@ use tidegate_proto::v1::{Nack, Trial, edge_message};
 use tidegate_proto::{Digest, Kind, ResourceMap};
 use tokio::task::JoinHandle;
 
-use super::super::guard::{self, BootGuard};
-use super::super::trial::{Candidate, Rejection, Stage, try_out};
+use super::super::crash_loop::{self, BootGuard};
+use super::super::validation::{Candidate, Rejection, Stage, try_out};
 use super::{Link, micros};
 use crate::active_config::state::RoutingState;
 
@@ -99,7 +99,7 @@ impl Link {
 
     fn compile(&self, index: u64, mesh: ResourceMap) -> Compiling {
         let mesh = Arc::new(mesh);
-        let trial = guard::trial(index, &self.routed.good, &mesh);
+        let trial = crash_loop::trial(index, &self.routed.good, &mesh);
         let shared = Arc::clone(self.shared());
         let compile = Arc::clone(&self.services.compile);
         let store = self.store.clone();

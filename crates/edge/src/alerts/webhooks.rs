@@ -17,14 +17,14 @@ use tidegate_quota::{RedisLink, Window};
 use tidegate_runtime::Tasks;
 use tokio::sync::Semaphore;
 
-use super::renewal::until_shutdown;
-use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::RoutingState;
 use crate::config::StoreConfig;
 use crate::net::upstream::ConnectionPool;
+use crate::provider_client::ProviderClient;
+use crate::providers::renewal::until_shutdown;
 use crate::shared::Shared;
 use crate::spend::alerts::{Alert, BudgetEvent, Event, Level};
-use crate::spend::unusual::{Growth, UnusualSpend};
+use crate::spend::unusual_spend::{Growth, UnusualSpend};
 
 pub(super) struct Sender {
     pub(super) shared: Arc<Shared>,
@@ -37,7 +37,7 @@ pub(super) struct Sender {
 pub(crate) fn start(shared: Arc<Shared>, tasks: &Tasks) {
     let Some(mut alerts) = shared.quotas.alerts.take_receiver() else { return };
     let sender = Arc::new(Sender { shared, pool: ConnectionPool::new(tasks.clone()), claimant: format!("{:032x}", fastrand::u128(..)) });
-    super::outage_alerts::start(Arc::clone(&sender), tasks);
+    super::outages::start(Arc::clone(&sender), tasks);
     let places = Arc::new(Semaphore::new(AT_ONCE));
     let each = tasks.clone();
     until_shutdown(tasks, "alerts", async move {
@@ -126,10 +126,10 @@ async fn post(pool: &Arc<ConnectionPool>, state: &RoutingState, now: u64, webhoo
     let service = state.services.get(webhook).ok_or("there is no such webhook")?;
     let credentials = &service.config.provider.credentials;
     let secret = |name: &str| Some(credentials.iter().find(|one| one.name == name)?.secret.as_ref()?.expose_secret());
-    let mut inquiry = Inquiry::of_service(pool, service, now)?;
+    let mut http_client = ProviderClient::of_service(pool, service, now)?;
     let mut headers = vec![("webhook-id", id.to_owned()), ("webhook-timestamp", now.to_string())];
     headers.extend(secret("signing").map(|secret| ("webhook-signature", signature(secret, &format!("{id}.{now}.{body}")))));
-    inquiry
+    http_client
         .headers
         .extend(headers.into_iter().filter_map(|(name, value)| Some((HeaderName::from_static(name), HeaderValue::try_from(value).ok()?))));
     let origin = &service.provider.origin;
@@ -137,7 +137,8 @@ async fn post(pool: &Arc<ConnectionPool>, state: &RoutingState, now: u64, webhoo
         Some(rest) => format!("{}/{}", origin.base_path, rest.trim_start_matches('/')),
         None => format!("/{}", origin.base_path.trim_start_matches('/')),
     };
-    let (head, _) = inquiry.send(origin, &path, Some(body.to_owned().into())).await.map_err(|error| error.replace(&path, "the webhook"))?;
+    let (head, _) =
+        http_client.send(origin, &path, Some(body.to_owned().into())).await.map_err(|error| error.replace(&path, "the webhook"))?;
     if head.status.is_success() { Ok(()) } else { Err(format!("it responds with {}", head.status)) }
 }
 

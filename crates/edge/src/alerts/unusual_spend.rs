@@ -7,7 +7,7 @@ use tidegate_ledger::Row;
 use tidegate_runtime::Shutdown;
 
 use crate::shared::Shared;
-use crate::spend::unusual::{Growth, Spender, UnusualSpend};
+use crate::spend::unusual_spend::{Growth, Spender, UnusualSpend};
 
 /// Runs until the stop.
 pub(crate) async fn run(shared: Arc<Shared>, stop: Shutdown) {

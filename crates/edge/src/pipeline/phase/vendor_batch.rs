@@ -19,11 +19,11 @@ use crate::error::{EdgeError, FailedAttempts};
 use crate::net::reply::Reply;
 use crate::net::request::Request;
 use crate::pipeline::admit::{Admissible, Admitted, Permit, Subject, admit};
-use crate::pipeline::attempt::{Committed, native};
+use crate::pipeline::attempt::{Committed, vendor_batch};
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::receive::{BatchLine, Sender};
-use crate::pipeline::terms::{Agreed, Destination, Terms};
+use crate::pipeline::vendor_batch_terms::{Agreed, Destination, Terms};
 use crate::spend::quota::{Quotas, ReservationGuard, request_id};
 use crate::worker::Worker;
 
@@ -56,7 +56,7 @@ pub(crate) async fn encode(worker: &Arc<Worker>, line: &BatchLine, http: (Arrive
     let user = request.call.user().map(|user| request.principal.hashed_user(user));
     let ask =
         AttemptInput { permit, call: request.call, policy: request.policy, user, anthropic_beta: None, without_reasoning: false.into() };
-    let (path, body) = native::encode(&worker.shared, &state, &ask, &attempt)?;
+    let (path, body) = vendor_batch::encode(&worker.shared, &state, &ask, &attempt)?;
     let endpoint = state.target(attempt.endpoint).id;
     let credential = state.credential_name(attempt.credential).to_string();
     let terms = worker.shared.may_store(FeatureLevel::V5).then(|| Terms::of(&state, attempt.endpoint, attempt.credential, defaults));
@@ -111,7 +111,7 @@ pub(crate) async fn collect(
         probe: false,
         started,
     };
-    let reply = settle::whole(match native::read(&mut generation, &ask, attempt, body).await {
+    let reply = settle::whole(match vendor_batch::read(&mut generation, &ask, attempt, body).await {
         Some(response) => Ok(Committed { generation, response }),
         None => Err((generation, EdgeError::Attempts(Box::new(FailedAttempts::new())))),
     });

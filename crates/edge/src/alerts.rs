@@ -1,0 +1,5 @@
+//! Alerts by webhook: about budgets, unusual spend and outages. Those of budgets are raised in `spend/alerts.rs`, while a request is settled.
+
+mod outages;
+pub(crate) mod unusual_spend;
+pub(crate) mod webhooks;
