@@ -4,6 +4,7 @@
 //! is built ([`EndpointMetrics`], [`ModelMetrics`]), so that the hot path adds to atomics and looks nothing up.
 
 mod endpoints;
+mod latency;
 pub(crate) mod pools;
 mod served;
 
@@ -26,7 +27,7 @@ use served::{Handle, LONG, Served};
 /// Everything the edge counts.
 pub(crate) struct Metrics {
     requests: IntCounterVec,
-    pub(crate) overhead: Histogram,
+    pub(crate) latency: latency::Latency,
     endpoints: Endpoints,
     host_probes: IntCounterVec,
     paid_probes: IntCounterVec,
@@ -58,28 +59,11 @@ pub(crate) struct Metrics {
     rejected_revisions: IntCounterVec,
     /// See [`Metrics::unroutable`].
     unroutable: IntCounter,
-    /// Durations of requests, by whether they streamed.
-    pub(crate) duration_json: Histogram,
-    pub(crate) duration_stream: Histogram,
 }
 
 impl Metrics {
     /// Makes and registers them; fails only when a name is already taken in `registry`.
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let request_duration = histogram(
-            registry,
-            "tidegate_edge_request_duration_seconds",
-            "From the request's head to the last byte of its answer.",
-            &["dialect", "stream"],
-            LONG,
-        )?;
-        let overhead = histogram(
-            registry,
-            "tidegate_edge_overhead_seconds",
-            "Time of a request spent in the gateway itself, waiting for caller and provider excluded.",
-            &["dialect"],
-            SHORT,
-        )?;
         Ok(Self {
             requests: counters(
                 registry,
@@ -87,9 +71,7 @@ impl Metrics {
                 "Requests, by how they ended.",
                 &["dialect", "model", "status", "error_type"],
             )?,
-            overhead: overhead.with_label_values(&[DIALECT]),
-            duration_json: request_duration.with_label_values(&[DIALECT, "false"]),
-            duration_stream: request_duration.with_label_values(&[DIALECT, "true"]),
+            latency: latency::Latency::register(registry)?,
             endpoints: register(registry, Endpoints::new()?)?,
             host_probes: counters(
                 registry,
@@ -463,10 +445,5 @@ fn dialect_of(api: Api) -> &'static str {
     api.dialect().map_or(api.as_str(), Dialect::as_str)
 }
 
-/// The dialect in the histograms, which do not tell one API from another.
-const DIALECT: &str = "openai-chat";
-
-/// Seconds: the gateway's own time, tens of microseconds when all is well.
-const SHORT: &[f64] = &[0.000_025, 0.000_05, 0.000_1, 0.000_2, 0.000_4, 0.000_8, 0.001_6, 0.003_2, 0.006_4, 0.012_8, 0.05, 0.25];
 /// Seconds: a revocation takes a quorum's round trip and a push.
 const LAG: &[f64] = &[0.01, 0.025, 0.05, 0.1, 0.2, 0.4, 0.7, 1.0, 2.0, 5.0, 15.0, 60.0, 600.0];

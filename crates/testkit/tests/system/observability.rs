@@ -506,3 +506,15 @@ async fn a_collector_that_hangs_holds_nobody_up() {
     mesh.edge.shutdown().await;
     tasks.close(Duration::from_secs(10)).await.expect("the export gives up");
 }
+
+#[tokio::test]
+async fn a_request_is_timed_under_the_api_that_it_is_counted_under() {
+    let mesh = Topology::new().provider("a", |_| {}).start().await;
+    let mut request = chat("m", "Hi");
+    request["max_tokens"] = 9.into();
+    assert_eq!(mesh.client().post("/v1/messages", &request).await.status, 200);
+    for name in ["tidegate_edge_requests_total", "tidegate_edge_request_duration_seconds", "tidegate_edge_overhead_seconds"] {
+        mesh.until_metric(name, &[("dialect", "anthropic-messages")], |count| count == 1.0).await;
+        assert_eq!(mesh.metric(name, &[("dialect", "openai-chat")]), 0.0, "{name}");
+    }
+}

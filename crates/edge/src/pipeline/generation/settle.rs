@@ -191,9 +191,7 @@ impl Generation {
                 self.count_unserved(Unserved::GivenUp);
             }
         }
-        let duration = if self.context.streamed { &metrics.duration_stream } else { &metrics.duration_json };
-        duration.observe(elapsed.as_secs_f64());
-        metrics.overhead.observe(self.times.overhead().as_secs_f64());
+        metrics.latency.observe(self.context.arrived.api, self.context.streamed, elapsed, self.times.overhead());
         let served = self.attempts.last().filter(|note| note.end == AttemptEnd::Success);
         if served.is_some_and(|note| note.plan.number > 1) {
             metrics.failovers.inc();
