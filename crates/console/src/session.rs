@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use http::HeaderMap;
 use http::header::COOKIE;
 use secrecy::{ExposeSecret, SecretString};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidegate_identity::PersonId;
+use tidegate_runtime::cipher::Cipher;
 
 use crate::config::PublicUrl;
 
@@ -86,26 +85,23 @@ impl Purpose {
     }
 }
 
-pub(crate) struct Sealer(XChaCha20Poly1305);
+pub(crate) struct Sealer(Cipher);
 
 impl Sealer {
     pub(crate) fn new(secret: &SecretString) -> Self {
         let key = blake3::derive_key("Tidegate console session key, version 1", secret.expose_secret().trim().as_bytes());
-        Self(XChaCha20Poly1305::new(&key.into()))
+        Self(Cipher::new(&key))
     }
 
     pub(crate) fn seal(&self, purpose: Purpose, value: &impl Serialize, expires_ms: u64) -> String {
-        let nonce: [u8; NONCE_BYTES] = random();
         let json = serde_json::to_vec(&(expires_ms, value)).unwrap_or_default();
-        let sealed = self.0.encrypt(&XNonce::from(nonce), Payload { msg: &json, aad: purpose.as_str().as_bytes() }).unwrap_or_default();
-        URL_SAFE_NO_PAD.encode([&nonce[..], &sealed].concat())
+        URL_SAFE_NO_PAD.encode(self.0.seal(purpose.as_str().as_bytes(), &json).unwrap_or_default())
     }
 
     /// `None` if the text was changed, has expired, or was sealed with another key or for another purpose.
     pub(crate) fn open<T: DeserializeOwned>(&self, purpose: Purpose, text: &str, now_ms: u64) -> Option<T> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
-        let (nonce, sealed) = bytes.split_first_chunk::<NONCE_BYTES>()?;
-        let json = self.0.decrypt(&XNonce::from(*nonce), Payload { msg: sealed, aad: purpose.as_str().as_bytes() }).ok()?;
+        let json = self.0.open(purpose.as_str().as_bytes(), &bytes)?;
         let (expires_ms, value): (u64, T) = serde_json::from_slice(&json).ok()?;
         (now_ms < expires_ms).then_some(value)
     }
@@ -161,7 +157,6 @@ pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
 
 /// A working day.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(8 * 3_600);
-const NONCE_BYTES: usize = 24;
 
 #[cfg(test)]
 mod tests {

@@ -13,8 +13,7 @@ mod source;
 
 use std::fmt;
 
-use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
+use crate::cipher::Cipher;
 use rustls::crypto::hpke::{EncapsulatedSecret, Hpke};
 use secrecy::{ExposeSecret, SecretString};
 use zeroize::Zeroizing;
@@ -83,14 +82,10 @@ impl PublicKek {
     /// Seals a value for `place`. Each call makes a new data key.
     pub fn seal(&self, place: Binding<'_>, value: &SecretString) -> Result<Sealed, SealError> {
         let mut dek = Zeroizing::new([0; DEK]);
-        let mut nonce = [0; NONCE];
         fill(&mut *dek)?;
-        fill(&mut nonce)?;
-        let aad = place.aad(VALUE);
-        let payload = Payload { msg: value.expose_secret().as_bytes(), aad: &aad };
-        let ciphertext =
-            cipher(&dek).encrypt(&XNonce::from(nonce), payload).map_err(|_| SealError::Seal { kek_id: self.id().to_owned() })?;
-        Ok(Sealed { kek_id: self.id().to_owned(), wrapped_dek: self.wrap(place, &dek)?, nonce: nonce.to_vec(), ciphertext })
+        let mut nonce = Cipher::new(&dek).seal(&place.aad(VALUE), value.expose_secret().as_bytes()).map_err(SealError::Random)?;
+        let ciphertext = nonce.split_off(Cipher::NONCE_BYTES);
+        Ok(Sealed { kek_id: self.id().to_owned(), wrapped_dek: self.wrap(place, &dek)?, nonce, ciphertext })
     }
 
     fn wrap(&self, place: Binding<'_>, dek: &[u8; DEK]) -> Result<Vec<u8>, SealError> {
@@ -106,9 +101,11 @@ impl Keyring {
     /// Opens a value that was sealed for `place`.
     pub fn open(&self, place: Binding<'_>, sealed: &Sealed) -> Result<SecretString, SealError> {
         let dek = self.unwrap(place, sealed)?;
-        let nonce: [u8; NONCE] = sealed.nonce.as_slice().try_into().map_err(|_| SealError::Open)?;
-        let payload = Payload { msg: &sealed.ciphertext, aad: &place.aad(VALUE) };
-        let value = Zeroizing::new(cipher(&dek).decrypt(&XNonce::from(nonce), payload).map_err(|_| SealError::Open)?);
+        if sealed.nonce.len() != Cipher::NONCE_BYTES {
+            return Err(SealError::Open);
+        }
+        let whole = [&sealed.nonce[..], &sealed.ciphertext].concat();
+        let value = Zeroizing::new(Cipher::new(&dek).open(&place.aad(VALUE), &whole).ok_or(SealError::Open)?);
         let text = std::str::from_utf8(&value).map_err(|_| SealError::Open)?;
         Ok(SecretString::from(text))
     }
@@ -159,10 +156,6 @@ impl fmt::Debug for Sealed {
     }
 }
 
-fn cipher(dek: &[u8; DEK]) -> XChaCha20Poly1305 {
-    XChaCha20Poly1305::new(dek.into())
-}
-
 fn fill(bytes: &mut [u8]) -> Result<(), SealError> {
     getrandom::fill(bytes).map_err(|error| SealError::Random(error.to_string()))
 }
@@ -175,8 +168,6 @@ fn list(ids: &[String]) -> String {
 static SUITE: &dyn Hpke = rustls::crypto::aws_lc_rs::hpke::DH_KEM_X25519_HKDF_SHA256_CHACHA20_POLY1305;
 /// Bytes of a data key.
 const DEK: usize = 32;
-/// Bytes of a nonce: long enough to be random.
-const NONCE: usize = 24;
 /// Bytes of an encapsulated X25519 key.
 const ENCAPSULATED: usize = 32;
 /// Labels of the two layers, with the version of the format.

@@ -4,10 +4,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use chacha20poly1305::aead::{Aead, KeyInit};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tidegate_runtime::cipher::Cipher;
 use tidegate_wire::ErrorType;
 
 use super::client::Client;
@@ -15,17 +14,14 @@ use super::failure::{Failure, Result};
 use tidegate_wire::mcp::message::{INVALID_REQUEST, SESSION};
 
 pub(super) fn seal(client: &Client, purpose: &str, value: &impl Serialize) -> Result<String> {
-    let mut nonce = [0; 24];
-    let json = getrandom::fill(&mut nonce).ok().and_then(|()| serde_json::to_vec(value).ok());
-    let sealed = json.and_then(|json| cipher(client, purpose).encrypt(&XNonce::from(nonce), &*json).ok());
+    let sealed = serde_json::to_vec(value).ok().and_then(|json| cipher(client, purpose).seal(&[], &json).ok());
     let sealed = sealed.ok_or_else(|| Failure::of(ErrorType::Server, "mcp_session", "The edge has no randomness to seal an ID with."))?;
-    Ok(URL_SAFE_NO_PAD.encode([&nonce[..], &sealed].concat()))
+    Ok(URL_SAFE_NO_PAD.encode(sealed))
 }
 
 pub(super) fn open<T: DeserializeOwned>(client: &Client, purpose: &str, sealed: &[u8]) -> Option<T> {
     let bytes = URL_SAFE_NO_PAD.decode(sealed).ok()?;
-    let (nonce, sealed) = bytes.split_first_chunk::<24>()?;
-    tidegate_json::from_slice(&cipher(client, purpose).decrypt(&XNonce::from(*nonce), sealed).ok()?).ok()
+    tidegate_json::from_slice(&cipher(client, purpose).open(&[], &bytes)?).ok()
 }
 
 /// What the request's session ID holds, if it has one. Status 404 makes a client begin a new session.
@@ -38,6 +34,6 @@ pub(super) fn session<T: DeserializeOwned>(client: &Client, purpose: &str) -> Re
     client.head.fields.get(SESSION).map(|sealed| open(client, purpose, sealed).ok_or_else(unknown)).transpose()
 }
 
-fn cipher(client: &Client, purpose: &str) -> XChaCha20Poly1305 {
-    XChaCha20Poly1305::new(&client.derive(&["seal 1", purpose]).into())
+fn cipher(client: &Client, purpose: &str) -> Cipher {
+    Cipher::new(&client.derive(&["seal 1", purpose]))
 }
