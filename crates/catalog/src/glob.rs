@@ -2,20 +2,7 @@
 
 /// Whether `text` matches `pattern`, where `*` stands for any number of characters. Case does not matter.
 pub(crate) fn matches(pattern: &str, text: &str) -> bool {
-    let pattern = pattern.to_lowercase();
-    let text = text.to_lowercase();
-    let mut parts = pattern.split('*');
-    // `split` yields at least one part.
-    let first = parts.next().unwrap_or_default();
-    let Some(mut rest) = text.strip_prefix(first) else { return false };
-    let Some(last) = parts.next_back() else { return rest.is_empty() };
-    for part in parts {
-        match rest.find(part) {
-            Some(at) => rest = &rest[at + part.len()..],
-            None => return false,
-        }
-    }
-    rest.ends_with(last)
+    tidegate_quota::matches_pattern(&pattern.to_lowercase(), &text.to_lowercase())
 }
 
 #[cfg(test)]
