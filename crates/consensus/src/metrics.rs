@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use prometheus::{Gauge, Histogram, HistogramOpts, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+use prometheus::{Gauge, Histogram, HistogramOpts, IntCounterVec, IntGauge, IntGaugeVec, Registry};
+use tidegate_metrics::opts;
 
 use crate::member::{Role, Status};
 use crate::types::Applied;
@@ -28,42 +29,36 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     pub(crate) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let gauge = |name, help| {
-            let gauge = IntGauge::new(name, help)?;
+        let gauge = |name| {
+            let gauge = IntGauge::with_opts(opts(name))?;
             registry.register(Box::new(gauge.clone()))?;
             Ok::<_, prometheus::Error>(gauge)
         };
-        let lag = IntGaugeVec::new(
-            Opts::new("tidegate_raft_lag_entries", "On the leader: entries that a member does not have yet, by node id."),
-            &["node"],
-        )?;
+        let lag = IntGaugeVec::new(opts("tidegate_raft_lag_entries"), &["node"])?;
         registry.register(Box::new(lag.clone()))?;
         let flush = Histogram::with_opts(
-            HistogramOpts::new("tidegate_raft_flush_seconds", "Time to make one batch of changes of the log durable.")
-                .buckets(prometheus::exponential_buckets(0.000_5, 2.0, 12)?),
+            HistogramOpts::from(opts("tidegate_raft_flush_seconds")).buckets(prometheus::exponential_buckets(0.000_5, 2.0, 12)?),
         )?;
         registry.register(Box::new(flush.clone()))?;
-        let applied_entries =
-            IntCounterVec::new(Opts::new("tidegate_raft_entries_total", "Entries applied on this node, by kind."), &["kind"])?;
+        let applied_entries = IntCounterVec::new(opts("tidegate_raft_entries_total"), &["kind"])?;
         registry.register(Box::new(applied_entries.clone()))?;
         for kind in ["application", "node_id", "other"] {
             applied_entries.with_label_values(&[kind]);
         }
-        let help = "Time since this node last knew that it follows what a quorum agrees on, or since its start.";
-        let leader_age = Gauge::new("tidegate_raft_leader_age_seconds", help)?;
+        let leader_age = Gauge::with_opts(opts("tidegate_raft_leader_age_seconds"))?;
         registry.register(Box::new(leader_age.clone()))?;
         Ok(Self {
             leader_age,
             started: Instant::now(),
-            term: gauge("tidegate_raft_term", "Current term.")?,
-            leader: gauge("tidegate_raft_leader_id", "Node id of the leader, 0 when none is known.")?,
-            is_leader: gauge("tidegate_raft_is_leader", "1 while this node leads.")?,
-            last_log: gauge("tidegate_raft_last_log_index", "Index of the last entry of this node's log.")?,
-            committed: gauge("tidegate_raft_commit_index", "Index up to which the log is known to be committed.")?,
-            applied: gauge("tidegate_raft_applied_index", "Index up to which the log has been applied.")?,
-            snapshot: gauge("tidegate_raft_snapshot_index", "Index that the newest snapshot covers.")?,
-            voters: gauge("tidegate_raft_voters", "Members that count in the quorum.")?,
-            rejecting: gauge("tidegate_raft_refusing", "1 while proposals are refused because the disk is nearly full.")?,
+            term: gauge("tidegate_raft_term")?,
+            leader: gauge("tidegate_raft_leader_id")?,
+            is_leader: gauge("tidegate_raft_is_leader")?,
+            last_log: gauge("tidegate_raft_last_log_index")?,
+            committed: gauge("tidegate_raft_commit_index")?,
+            applied: gauge("tidegate_raft_applied_index")?,
+            snapshot: gauge("tidegate_raft_snapshot_index")?,
+            voters: gauge("tidegate_raft_voters")?,
+            rejecting: gauge("tidegate_raft_refusing")?,
             lag,
             flush,
             applied_entries,

@@ -12,12 +12,11 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, core::Collector,
-};
+use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, core::Collector};
 use tidegate_admin::read::{Activity, FindingKind, PolicyEvent};
 use tidegate_guardrails::Finding;
 use tidegate_ledger::SERVER_ERROR_TYPES;
+use tidegate_metrics::opts;
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::{Api, Dialect, ToolVerdict};
 
@@ -65,150 +64,38 @@ impl Metrics {
     /// Makes and registers them; fails only when a name is already taken in `registry`.
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
         Ok(Self {
-            requests: counters(
-                registry,
-                "tidegate_edge_requests_total",
-                "Requests, by how they ended.",
-                &["dialect", "model", "status", "error_type"],
-            )?,
+            requests: counters(registry, "tidegate_edge_requests_total", &["dialect", "model", "status", "error_type"])?,
             latency: latency::Latency::register(registry)?,
             endpoints: register(registry, Endpoints::new()?)?,
-            host_probes: counters(
-                registry,
-                "tidegate_edge_host_probes_total",
-                "Times that a provider was asked for its models because an endpoint is down and nobody asks for it: shows only that the host answers.",
-                &["provider", "result"],
-            )?,
-            paid_probes: counters(
-                registry,
-                "tidegate_edge_paid_probes_total",
-                "Requests of the edge itself to endpoints that are down and that nobody asks for, by what they found out.",
-                &["provider", "result"],
-            )?,
-            probe_cost: counters(
-                registry,
-                "tidegate_edge_paid_probes_cost_microdollars_total",
-                "Cost of such requests in millionths of a US dollar, rounded up per answer.",
-                &["provider"],
-            )?,
-            unpriced: counters(
-                registry,
-                "tidegate_edge_unpriced_responses_total",
-                "Responses that used something without a configured price.",
-                &["provider", "model"],
-            )?,
-            cost_mismatches: counters(
-                registry,
-                "tidegate_edge_cost_mismatches_total",
-                "Responses whose reported cost was far from the configured prices.",
-                &["provider", "model"],
-            )?,
-            inspected: counters(
-                registry,
-                "tidegate_edge_inspected_responses_total",
-                "Sampled responses, by their defect if they have one.",
-                &["provider", "endpoint", "result"],
-            )?,
+            host_probes: counters(registry, "tidegate_edge_host_probes_total", &["provider", "result"])?,
+            paid_probes: counters(registry, "tidegate_edge_paid_probes_total", &["provider", "result"])?,
+            probe_cost: counters(registry, "tidegate_edge_paid_probes_cost_microdollars_total", &["provider"])?,
+            unpriced: counters(registry, "tidegate_edge_unpriced_responses_total", &["provider", "model"])?,
+            cost_mismatches: counters(registry, "tidegate_edge_cost_mismatches_total", &["provider", "model"])?,
+            inspected: counters(registry, "tidegate_edge_inspected_responses_total", &["provider", "endpoint", "result"])?,
             pools: pools::PoolMetrics::register(registry)?,
-            policies: counters(
-                registry,
-                "tidegate_edge_policy_events_total",
-                "What the response cache, classes, budget fallbacks, alerts and other policies did.",
-                &["feature", "name", "result"],
-            )?,
-            findings: counters(
-                registry,
-                "tidegate_edge_guardrail_findings_total",
-                "Distinct values that guardrails found in a request or response.",
-                &["guardrail", "detector", "action", "direction"],
-            )?,
+            policies: counters(registry, "tidegate_edge_policy_events_total", &["feature", "name", "result"])?,
+            findings: counters(registry, "tidegate_edge_guardrail_findings_total", &["guardrail", "detector", "action", "direction"])?,
             served: register(registry, Served::new()?)?,
-            request_bytes: counter(registry, "tidegate_edge_request_bytes_total", "Bytes of request bodies read from callers.")?,
-            response_bytes: counter(registry, "tidegate_edge_response_bytes_total", "Bytes of answer bodies given to callers.")?,
-            streams: gauge(registry, "tidegate_edge_streams_active", "Streams being relayed.")?,
-            connections_rejected: counter(
-                registry,
-                "tidegate_edge_connections_refused_total",
-                "Connections closed at once because a cap was reached.",
-            )?,
-            tls_handshakes: counters(
-                registry,
-                "tidegate_edge_tls_handshakes_total",
-                "TLS handshakes with callers, by how they ended.",
-                &["listener", "result"],
-            )?,
-            retries: counters(
-                registry,
-                "tidegate_edge_retries_total",
-                "Attempts after the first of a request, by why the one before failed.",
-                &["reason"],
-            )?,
-            abandoned: counters(
-                registry,
-                "tidegate_edge_abandoned_attempts_total",
-                "Attempts that the edge ended while the provider had not responded.",
-                &["provider", "reason"],
-            )?,
-            hedges: counter(
-                registry,
-                "tidegate_edge_hedges_total",
-                "Second attempts at another provider while the first was still waited for.",
-            )?,
-            failovers: counter(
-                registry,
-                "tidegate_edge_failovers_total",
-                "Requests that were answered by a later attempt than the first.",
-            )?,
-            client_retries: counter(
-                registry,
-                "tidegate_edge_client_retries_total",
-                "Requests that say they repeat an earlier one (x-stainless-retry-count above zero).",
-            )?,
-            access_log_dropped: counter(
-                registry,
-                "tidegate_edge_access_log_dropped_total",
-                "Access-log lines lost because the disk was too slow or failed.",
-            )?,
-            content_dropped: counter(
-                registry,
-                "tidegate_edge_content_dropped_total",
-                "Prompts and answers of keys that opted in, lost because the disk was too slow or failed.",
-            )?,
-            state_revision: register(
-                registry,
-                IntGaugeVec::new(Opts::new("tidegate_state_revision", "Number of the state that is in use."), &["kind"])?,
-            )?,
-            revocation_lag: histogram(
-                registry,
-                "tidegate_revocation_lag_seconds",
-                "From a revocation's agreement, by the leader's clock, to its being in force on this edge.",
-                &[],
-                LAG,
-            )?
-            .with_label_values::<&str>(&[]),
-            control_connected: gauge(registry, "tidegate_edge_control_connected", "1 while this edge follows a control node.")?,
-            control_streams: counters(
-                registry,
-                "tidegate_edge_control_streams_total",
-                "Streams to control nodes, by how they ended.",
-                &["end"],
-            )?,
-            control_snapshots: counter(
-                registry,
-                "tidegate_edge_control_snapshots_total",
-                "Whole states taken in from control nodes; differences suffice unless an edge is new or was away for long.",
-            )?,
-            unroutable: counter(
-                registry,
-                "tidegate_edge_unroutable_requests_total",
-                "Requests for a model without an endpoint, or that the configuration before had and this one, on trial, has not.",
-            )?,
-            rejected_revisions: counters(
-                registry,
-                "tidegate_edge_refused_revisions_total",
-                "Revisions of the agreed state that this edge refused, by the stage that did.",
-                &["stage"],
-            )?,
+            request_bytes: counter(registry, "tidegate_edge_request_bytes_total")?,
+            response_bytes: counter(registry, "tidegate_edge_response_bytes_total")?,
+            streams: gauge(registry, "tidegate_edge_streams_active")?,
+            connections_rejected: counter(registry, "tidegate_edge_connections_refused_total")?,
+            tls_handshakes: counters(registry, "tidegate_edge_tls_handshakes_total", &["listener", "result"])?,
+            retries: counters(registry, "tidegate_edge_retries_total", &["reason"])?,
+            abandoned: counters(registry, "tidegate_edge_abandoned_attempts_total", &["provider", "reason"])?,
+            hedges: counter(registry, "tidegate_edge_hedges_total")?,
+            failovers: counter(registry, "tidegate_edge_failovers_total")?,
+            client_retries: counter(registry, "tidegate_edge_client_retries_total")?,
+            access_log_dropped: counter(registry, "tidegate_edge_access_log_dropped_total")?,
+            content_dropped: counter(registry, "tidegate_edge_content_dropped_total")?,
+            state_revision: register(registry, IntGaugeVec::new(opts("tidegate_state_revision"), &["kind"])?)?,
+            revocation_lag: histogram(registry, "tidegate_revocation_lag_seconds", &[], LAG)?.with_label_values::<&str>(&[]),
+            control_connected: gauge(registry, "tidegate_edge_control_connected")?,
+            control_streams: counters(registry, "tidegate_edge_control_streams_total", &["end"])?,
+            control_snapshots: counter(registry, "tidegate_edge_control_snapshots_total")?,
+            unroutable: counter(registry, "tidegate_edge_unroutable_requests_total")?,
+            rejected_revisions: counters(registry, "tidegate_edge_refused_revisions_total", &["stage"])?,
         })
     }
 
@@ -424,20 +311,20 @@ fn register<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -
     Ok(collector)
 }
 
-fn counter(registry: &Registry, name: &str, help: &str) -> prometheus::Result<IntCounter> {
-    register(registry, IntCounter::new(name, help)?)
+fn counter(registry: &Registry, name: &str) -> prometheus::Result<IntCounter> {
+    register(registry, IntCounter::with_opts(opts(name))?)
 }
 
-fn counters(registry: &Registry, name: &str, help: &str, labels: &[&str]) -> prometheus::Result<IntCounterVec> {
-    register(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
+fn counters(registry: &Registry, name: &str, labels: &[&str]) -> prometheus::Result<IntCounterVec> {
+    register(registry, IntCounterVec::new(opts(name), labels)?)
 }
 
-fn gauge(registry: &Registry, name: &str, help: &str) -> prometheus::Result<IntGauge> {
-    register(registry, IntGauge::new(name, help)?)
+fn gauge(registry: &Registry, name: &str) -> prometheus::Result<IntGauge> {
+    register(registry, IntGauge::with_opts(opts(name))?)
 }
 
-fn histogram(registry: &Registry, name: &str, help: &str, labels: &[&str], buckets: &[f64]) -> prometheus::Result<HistogramVec> {
-    register(registry, HistogramVec::new(HistogramOpts::new(name, help).buckets(buckets.to_vec()), labels)?)
+fn histogram(registry: &Registry, name: &str, labels: &[&str], buckets: &[f64]) -> prometheus::Result<HistogramVec> {
+    register(registry, HistogramVec::new(HistogramOpts::from(opts(name)).buckets(buckets.to_vec()), labels)?)
 }
 
 /// The dialect that callers of an API speak.

@@ -1,6 +1,7 @@
 //! The metrics of the ledger.
 
-use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Registry};
+use tidegate_metrics::opts;
 
 /// One per edge.
 #[derive(Clone)]
@@ -55,49 +56,36 @@ impl LedgerMetrics {
     /// # Errors
     /// Something of the same name is registered.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let fsync = Histogram::with_opts(
-            HistogramOpts::new("tidegate_ledger_fsync_seconds", "Time to make the journal safe against power loss.")
-                .buckets(FSYNC.to_vec()),
-        )?;
+        let fsync = Histogram::with_opts(HistogramOpts::from(opts("tidegate_ledger_fsync_seconds")).buckets(FSYNC.to_vec()))?;
         registry.register(Box::new(fsync.clone()))?;
-        let open = IntGauge::new("tidegate_ledger_open", "Requests that the journal knows to have begun and not ended.")?;
+        let open = IntGauge::with_opts(opts("tidegate_ledger_open"))?;
         registry.register(Box::new(open.clone()))?;
-        let help = "Response bytes that the journal has recorded as delivered for open requests.";
-        let noted = IntGauge::new("tidegate_ledger_noted_bytes", help)?;
+        let noted = IntGauge::with_opts(opts("tidegate_ledger_noted_bytes"))?;
         registry.register(Box::new(noted.clone()))?;
-        let objects_waiting =
-            IntGauge::new("tidegate_ledger_objects_waiting_bytes", "Finished objects of records that the object store has not taken.")?;
+        let objects_waiting = IntGauge::with_opts(opts("tidegate_ledger_objects_waiting_bytes"))?;
         registry.register(Box::new(objects_waiting.clone()))?;
-        let counter = |name: &str, help: &str| -> prometheus::Result<IntCounter> {
-            let counter = IntCounter::new(name, help)?;
+        let counter = |name: &str| -> prometheus::Result<IntCounter> {
+            let counter = IntCounter::with_opts(opts(name))?;
             registry.register(Box::new(counter.clone()))?;
             Ok(counter)
         };
-        let labelled = |name: &str, help: &str, label: &str| -> prometheus::Result<IntCounterVec> {
-            let counters = IntCounterVec::new(Opts::new(name, help), &[label])?;
+        let labelled = |name: &str, label: &str| -> prometheus::Result<IntCounterVec> {
+            let counters = IntCounterVec::new(opts(name), &[label])?;
             registry.register(Box::new(counters.clone()))?;
             Ok(counters)
         };
         let metrics = Self {
-            records: labelled("tidegate_ledger_records_total", "Generation records, by how the generation ended.", "ending")?,
-            dropped: labelled("tidegate_ledger_dropped_total", "Journal entries that were lost, by why.", "reason")?,
-            write_errors: counter("tidegate_ledger_write_errors_total", "Writes to the journal that failed; they are tried again.")?,
-            written_bytes: counter("tidegate_ledger_written_bytes_total", "Bytes written to the journal.")?,
+            records: labelled("tidegate_ledger_records_total", "ending")?,
+            dropped: labelled("tidegate_ledger_dropped_total", "reason")?,
+            write_errors: counter("tidegate_ledger_write_errors_total")?,
+            written_bytes: counter("tidegate_ledger_written_bytes_total")?,
             fsync,
             open,
             noted,
-            recovered: counter("tidegate_ledger_recovered_total", "Requests that a crash had left open and a later start settled.")?,
-            lost: labelled(
-                "tidegate_ledger_lost_total",
-                "Journal segments that were removed before a receiver had read them.",
-                "receiver",
-            )?,
-            exported: labelled(
-                "tidegate_ledger_exported_total",
-                "Records delivered to their destination; for `objects`, records written to a finished object.",
-                "receiver",
-            )?,
-            objects: labelled("tidegate_ledger_objects_total", "Objects of records that were sent to the object store.", "result")?,
+            recovered: counter("tidegate_ledger_recovered_total")?,
+            lost: labelled("tidegate_ledger_lost_total", "receiver")?,
+            exported: labelled("tidegate_ledger_exported_total", "receiver")?,
+            objects: labelled("tidegate_ledger_objects_total", "result")?,
             objects_waiting,
         };
         // Shown as 0 before anything was lost; otherwise the first loss would not be an increase.

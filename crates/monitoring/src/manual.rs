@@ -27,7 +27,7 @@ tidegate dev mesh     # a mesh to try queries on; says how to start Prometheus b
 
 * Every series also has the label `region`.
 * Labels have few values, all from the configuration: `provider`, `endpoint`, `model`, `credential` and `listener` are names in it. Nothing that a
-  caller sends becomes a label, and there is no series for a key. Requests for unknown models have an empty `model`.
+  client sends becomes a label, and there is no series for a key. Requests for unknown models have an empty `model`.
 * A counter with labels appears with its first event. A gauge that is absent means that nobody knows, not that all is well.
 * Names stay. One that is replaced is exported under both names.
 

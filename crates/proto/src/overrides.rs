@@ -6,13 +6,8 @@ use crate::v1::{Override, OverrideAction};
 /// Of every override, by provider, endpoint and region.
 const LABELS: &[&str] = &["provider", "endpoint", "region"];
 
-/// Name, help text and labels of each metric.
-pub const OVERRIDE_METRICS: [(&str, &str, &[&str]); 4] = [
-    (DRAIN[0], "Start time of a drain. An empty endpoint means the whole provider, and an empty region means all regions.", LABELS),
-    (DRAIN[1], "Expiry time of a drain; absent if it has none.", LABELS),
-    (PIN[0], "Start time of a pin. Empty labels mean the same as for a drain.", LABELS),
-    (PIN[1], "Expiry time of a pin; absent if it has none.", LABELS),
-];
+/// Name and labels of each metric.
+pub const OVERRIDE_METRICS: [(&str, &[&str]); 4] = [(DRAIN[0], LABELS), (DRAIN[1], LABELS), (PIN[0], LABELS), (PIN[1], LABELS)];
 
 const DRAIN: [&str; 2] = ["tidegate_drain_started_timestamp_seconds", "tidegate_drain_ends_timestamp_seconds"];
 const PIN: [&str; 2] = ["tidegate_pin_started_timestamp_seconds", "tidegate_pin_ends_timestamp_seconds"];

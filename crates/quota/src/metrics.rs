@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Registry};
+use tidegate_metrics::opts;
 
 use crate::decision::{Decision, Mode};
 use crate::settlement::Settled;
@@ -29,30 +30,20 @@ const RESULTS: [Settled; 4] = [Settled::Applied, Settled::Repeated, Settled::Res
 
 impl Metrics {
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let decisions = IntCounterVec::new(
-            Opts::new("tidegate_quota_decisions_total", "Requests for quota, by the dimension that refused, the decision and who made it."),
-            &["kind", "decision", "mode"],
-        )?;
-        let settlements =
-            IntCounterVec::new(Opts::new("tidegate_quota_settlements_total", "Settlements, by what they did in the store."), &["result"])?;
+        let decisions = IntCounterVec::new(opts("tidegate_quota_decisions_total"), &["kind", "decision", "mode"])?;
+        let settlements = IntCounterVec::new(opts("tidegate_quota_settlements_total"), &["result"])?;
         let metrics = Self {
             allowed: MODES.map(|mode| decisions.with_label_values(&[ALL, "allowed", mode.as_str()])),
             decisions,
             durations: HistogramVec::new(
-                HistogramOpts::new("tidegate_quota_store_duration_seconds", "Time of one call to the quota store, failures included.")
+                HistogramOpts::from(opts("tidegate_quota_store_duration_seconds"))
                     .buckets(vec![0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25]),
                 &["operation"],
             )?,
-            up: IntGauge::new("tidegate_quota_store_up", "1 while the quota store answers.")?,
+            up: IntGauge::with_opts(opts("tidegate_quota_store_up"))?,
             settlements: RESULTS.map(|result| settlements.with_label_values(&[result.as_str()])),
-            lost: IntCounter::new(
-                "tidegate_quota_settlements_dropped_total",
-                "Settlements that did not fit into the queue while the store was away; the usage journal has them.",
-            )?,
-            waited: IntCounter::new(
-                "tidegate_quota_share_waits_total",
-                "Requests that waited for a larger share of a limit that spans regions.",
-            )?,
+            lost: IntCounter::with_opts(opts("tidegate_quota_settlements_dropped_total"))?,
+            waited: IntCounter::with_opts(opts("tidegate_quota_share_waits_total"))?,
         };
         registry.register(Box::new(metrics.decisions.clone()))?;
         registry.register(Box::new(metrics.durations.clone()))?;

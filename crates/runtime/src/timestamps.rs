@@ -2,10 +2,11 @@
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{IntGaugeVec, Opts, Registry};
+use prometheus::{IntGaugeVec, Registry};
+use tidegate_metrics::opts;
 
-/// A family of such metrics: name, help text and labels.
-pub type Family = (&'static str, &'static str, &'static [&'static str]);
+/// A family of such metrics: name and labels.
+pub type Family = (&'static str, &'static [&'static str]);
 
 /// One moment of a family.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,8 +29,8 @@ pub fn register(
     list: impl Fn() -> Vec<Timestamp> + Send + Sync + 'static,
 ) -> prometheus::Result<()> {
     let mut gauges = Vec::new();
-    for &(name, help, labels) in families {
-        gauges.push((name, IntGaugeVec::new(Opts::new(name, help), labels)?));
+    for &(name, labels) in families {
+        gauges.push((name, IntGaugeVec::new(opts(name), labels)?));
     }
     registry.register(Box::new(Timestamps { gauges, list: Box::new(list) }))
 }
@@ -66,6 +67,8 @@ mod tests {
 
     use super::*;
 
+    const SINCE: &str = "tidegate_drain_started_timestamp_seconds";
+
     #[test]
     fn a_moment_is_shown_while_it_is_there() {
         let registry = Registry::new();
@@ -74,14 +77,14 @@ mod tests {
             let since = Arc::clone(&since);
             move || match since.load(Ordering::Relaxed) {
                 0 => Vec::new(),
-                unix_seconds => vec![Timestamp { family: "since", labels: vec!["x".into()], unix_seconds }],
+                unix_seconds => vec![Timestamp { family: SINCE, labels: vec!["x".into()], unix_seconds }],
             }
         };
-        register(&registry, &[("since", "Since when.", &["what"]), ("until", "Until when.", &[])], list).unwrap();
+        register(&registry, &[(SINCE, &["what"]), ("tidegate_drain_ends_timestamp_seconds", &[])], list).unwrap();
         let text = || TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
         assert_eq!(text(), "");
         since.store(7, Ordering::Relaxed);
-        assert!(text().ends_with("since{what=\"x\"} 7\n"), "{}", text());
+        assert!(text().ends_with("started_timestamp_seconds{what=\"x\"} 7\n"), "{}", text());
         since.store(0, Ordering::Relaxed);
         assert_eq!(text(), "");
     }

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use tidegate_metrics::opts;
 use tidegate_quality::{Action, Check, Defect, Estimate, Example, ExperimentReport, Finding, ValidResponses};
 
 /// What inspected responses show: on a control node those of the mesh, on an edge its own.
@@ -108,11 +109,7 @@ impl QualityTable {
 
     /// The gauge of open findings, which edges and control nodes both export.
     pub fn gauge() -> prometheus::Result<prometheus::IntGaugeVec> {
-        let help = "Open findings about the quality of an endpoint, for all requests or for those of one tenant.";
-        prometheus::IntGaugeVec::new(
-            prometheus::Opts::new("tidegate_provider_quality_findings", help),
-            &["provider", "endpoint", "check", "action", "scope"],
-        )
+        prometheus::IntGaugeVec::new(opts("tidegate_provider_quality_findings"), &["provider", "endpoint", "check", "action", "scope"])
     }
 
     /// Replaces the values of [`Self::gauge`].

@@ -5,7 +5,8 @@ use std::sync::Weak;
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{CounterVec, GaugeVec, Opts, Registry};
+use prometheus::{CounterVec, GaugeVec, Registry};
+use tidegate_metrics::opts;
 use tidegate_routing::{ObservedState, StateReason, UptimeWindow};
 
 use super::service::Inner;
@@ -24,15 +25,11 @@ pub(super) struct HealthGauges {
 impl HealthGauges {
     /// Registers the metrics. They are empty once the service that they show has ended.
     pub(super) fn register(inner: Weak<Inner>, registry: &Registry) -> prometheus::Result<()> {
-        let up = Opts::new("tidegate_provider_up", "1 up, 0.5 degraded, 0 down; absent while drained, and when nobody asked or probed.");
-        let state = Opts::new("tidegate_provider_state", "1 for the present state of the endpoint and its reason.");
-        let uptime = Opts::new("tidegate_provider_uptime_ratio", "Time up divided by time known over the window.");
-        let success = Opts::new(
-            "tidegate_provider_success_ratio",
-            "Successes divided by successes and endpoint faults over the window; absent below a minimum count.",
-        );
-        let state_seconds =
-            Opts::new("tidegate_provider_state_seconds_total", "Time that the endpoint was in each state, seen from the region.");
+        let up = opts("tidegate_provider_up");
+        let state = opts("tidegate_provider_state");
+        let uptime = opts("tidegate_provider_uptime_ratio");
+        let success = opts("tidegate_provider_success_ratio");
+        let state_seconds = opts("tidegate_provider_state_seconds_total");
         registry.register(Box::new(HealthGauges {
             inner,
             up: GaugeVec::new(up, &["provider", "endpoint", "region"])?,

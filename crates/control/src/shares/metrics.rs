@@ -1,6 +1,7 @@
 //! A control node's metrics of global limits.
 
-use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Registry};
+use tidegate_metrics::opts;
 
 /// Registered once per process.
 #[derive(Clone)]
@@ -25,16 +26,10 @@ pub(super) enum Passed {
 impl ShareMetrics {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let metrics = Self {
-            reports: IntCounterVec::new(
-                Opts::new("tidegate_share_reports_total", "Messages of edges about limits that span regions, by what became of them."),
-                &["result"],
-            )?,
-            limits: IntGaugeVec::new(
-                Opts::new("tidegate_shared_limits", "Limits that span regions and are in use; 0 on a node that does not lead."),
-                &["kind"],
-            )?,
-            entries: IntCounter::new("tidegate_grant_entries_total", "Entries about grants that this node brought into the log.")?,
-            grants: IntCounter::new("tidegate_grants_total", "Grants in those entries.")?,
+            reports: IntCounterVec::new(opts("tidegate_share_reports_total"), &["result"])?,
+            limits: IntGaugeVec::new(opts("tidegate_shared_limits"), &["kind"])?,
+            entries: IntCounter::with_opts(opts("tidegate_grant_entries_total"))?,
+            grants: IntCounter::with_opts(opts("tidegate_grants_total"))?,
         };
         registry.register(Box::new(metrics.reports.clone()))?;
         registry.register(Box::new(metrics.limits.clone()))?;

@@ -1,6 +1,7 @@
 //! The metrics of the usage store.
 
-use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{IntCounterVec, IntGauge, Registry};
+use tidegate_metrics::opts;
 
 pub(super) struct UsageMetrics {
     /// By where they came from.
@@ -12,9 +13,9 @@ pub(super) struct UsageMetrics {
 impl UsageMetrics {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let metrics = Self {
-            batches: IntCounterVec::new(Opts::new("tidegate_usage_batches_total", "Batches of usage that this node received."), &["from"])?,
-            bytes: IntGauge::new("tidegate_usage_store_bytes", "Estimated size of the usage store, which `usage.max_bytes` limits.")?,
-            edges_behind: IntGauge::new("tidegate_usage_edges_behind", "Edges whose newest usage report is older than 30 s.")?,
+            batches: IntCounterVec::new(opts("tidegate_usage_batches_total"), &["from"])?,
+            bytes: IntGauge::with_opts(opts("tidegate_usage_store_bytes"))?,
+            edges_behind: IntGauge::with_opts(opts("tidegate_usage_edges_behind"))?,
         };
         registry.register(Box::new(metrics.batches.clone()))?;
         registry.register(Box::new(metrics.bytes.clone()))?;

@@ -3,10 +3,11 @@
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 
+use prometheus::IntGaugeVec;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{IntGaugeVec, Opts};
 use tidegate_journal::progress::Destination;
+use tidegate_metrics::opts;
 use tidegate_routing::{BreakerState, EndpointIndex, RemoteVerdict, Timestamp};
 
 use crate::active_config::state::RoutingState;
@@ -26,26 +27,11 @@ impl AlarmGauges {
     pub(crate) fn new(shared: &Arc<Shared>) -> prometheus::Result<Self> {
         Ok(Self {
             shared: Arc::downgrade(shared),
-            models: IntGaugeVec::new(
-                Opts::new(
-                    "tidegate_edge_model_endpoints",
-                    "Endpoints of a model that this edge would send to (healthy), and the others (out).",
-                ),
-                &["model", "state"],
-            )?,
-            recent: IntGaugeVec::new(
-                Opts::new("tidegate_edge_model_recent_requests", "Requests of this minute and the one before: served, failed, or waiting."),
-                &["model", "outcome"],
-            )?,
-            failing: IntGaugeVec::new(
-                Opts::new("tidegate_ledger_failing", "1 while records do not reach this destination; they wait."),
-                &["destination"],
-            )?,
+            models: IntGaugeVec::new(opts("tidegate_edge_model_endpoints"), &["model", "state"])?,
+            recent: IntGaugeVec::new(opts("tidegate_edge_model_recent_requests"), &["model", "outcome"])?,
+            failing: IntGaugeVec::new(opts("tidegate_ledger_failing"), &["destination"])?,
             findings: tidegate_admin::read::QualityTable::gauge()?,
-            stopped: IntGaugeVec::new(
-                Opts::new("tidegate_split_stopped", "1 while a split is stopped because its candidate has exceeded a limit."),
-                &["experiment"],
-            )?,
+            stopped: IntGaugeVec::new(opts("tidegate_split_stopped"), &["experiment"])?,
         })
     }
 }

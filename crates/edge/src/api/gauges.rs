@@ -167,77 +167,35 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
     vec![breaker, in_flight, limit, blocked, learnt, up, present, uptime, success, state_seconds, first_token, disagreement]
 }
 
-const fn gauge(name: &'static str, labels: &'static [&'static str], help: &'static str) -> Family {
-    Family { name, help, labels, kind: Kind::Gauge }
+const fn gauge(name: &'static str, labels: &'static [&'static str]) -> Family {
+    Family { name, labels, kind: Kind::Gauge }
 }
 
 const ENDPOINT: &[&str] = &["endpoint", "provider"];
 
-const BREAKER: Family =
-    gauge("tidegate_edge_breaker_state", ENDPOINT, "Breaker of an endpoint on this edge: 0 closed, 1 half-open, 2 open.");
-const IN_FLIGHT: Family = gauge("tidegate_edge_endpoint_in_flight", ENDPOINT, "Requests of this edge at the endpoint.");
-const LIMIT: Family = gauge("tidegate_edge_endpoint_limit", ENDPOINT, "Adaptive limit of parallel requests of this edge at the endpoint.");
-const BLOCKED: Family = gauge("tidegate_edge_endpoint_blocked", ENDPOINT, "1 while the endpoint asked this edge to wait (429).");
-const LEARNT: Family = gauge(
-    "tidegate_edge_learnt_refusals",
-    ENDPOINT,
-    "Request fields that an endpoint was seen to refuse: for a day they are left out, or such requests go elsewhere.",
-);
-const UP: Family = gauge(
-    "tidegate_provider_up",
-    &["endpoint", "provider", "region"],
-    "1 up, 0.5 degraded, 0 down; absent while drained, and when nobody asked or probed.",
-);
-const STATE: Family = gauge(
-    "tidegate_provider_state",
-    &["endpoint", "provider", "reason", "region", "state"],
-    "1 for the present state of the endpoint and its reason.",
-);
-const UPTIME: Family = gauge(
-    "tidegate_provider_uptime_ratio",
-    &["endpoint", "provider", "region", "window"],
-    "Time up divided by time known over the window.",
-);
-const SUCCESS: Family = gauge(
-    "tidegate_provider_success_ratio",
-    &["endpoint", "provider", "region", "window"],
-    "Successes divided by successes and endpoint faults over the window; absent below a minimum count.",
-);
-const STATE_SECONDS: Family = Family {
-    name: "tidegate_provider_state_seconds_total",
-    help: "Time that the endpoint was in each state, seen from the region.",
-    labels: &["endpoint", "provider", "region", "state"],
-    kind: Kind::Counter,
-};
-const FIRST_TOKEN: Family = gauge(
-    "tidegate_provider_first_token_seconds",
-    &["endpoint", "provider", "quantile", "region"],
-    "Time to first token over the last 30 minutes.",
-);
-const DISAGREEMENT: Family = gauge(
-    "tidegate_verdict_disagreement",
-    &["endpoint"],
-    "Distance between this edge's failure ratio and what the region says of the endpoint, 0 to 1.",
-);
-const STATE_AGE: Family = gauge(
-    "tidegate_state_age_seconds",
-    &["kind"],
-    "Time since the state in use was last known to be current; 0 where a file is the authority, absent where nothing is known.",
-);
-const CREDENTIAL_OUT: Family = gauge(
-    "tidegate_edge_credential_out",
-    &["credential", "provider", "reason"],
-    "1 while a provider rejects the credential for this reason; absent while it works.",
-);
-const PRICES_AGE: Family = gauge("tidegate_edge_prices_age_seconds", &["provider"], "Time since the provider's prices were last checked.");
-const RETIRES_IN: Family = gauge("tidegate_edge_model_remaining_seconds", &["model"], "Time until the model retires; negative afterwards.");
-const REPLICAS: Family = gauge("tidegate_edge_server_replicas", &["provider", "state"], "Replicas of an inference server: up or down.");
-const QUEUED: Family = gauge("tidegate_edge_server_queued_requests", &["provider"], "Requests that wait for a replica.");
-const TOKEN_SECONDS: Family =
-    gauge("tidegate_edge_token_remaining_seconds", &["provider"], "Time until the token of a cloud identity expires; 0 without one.");
-const REQUESTS_ACTIVE: Family = gauge("tidegate_edge_requests_active", &[], "Requests being served.");
-const CONNECTIONS: Family = gauge("tidegate_edge_connections", &[], "Open downstream connections.");
-const IDLE_UPSTREAMS: Family = gauge("tidegate_edge_upstream_connections_idle", &[], "Idle kept-alive connections to providers.");
+const BREAKER: Family = gauge("tidegate_edge_breaker_state", ENDPOINT);
+const IN_FLIGHT: Family = gauge("tidegate_edge_endpoint_in_flight", ENDPOINT);
+const LIMIT: Family = gauge("tidegate_edge_endpoint_limit", ENDPOINT);
+const BLOCKED: Family = gauge("tidegate_edge_endpoint_blocked", ENDPOINT);
+const LEARNT: Family = gauge("tidegate_edge_learnt_refusals", ENDPOINT);
+const UP: Family = gauge("tidegate_provider_up", &["endpoint", "provider", "region"]);
+const STATE: Family = gauge("tidegate_provider_state", &["endpoint", "provider", "reason", "region", "state"]);
+const UPTIME: Family = gauge("tidegate_provider_uptime_ratio", &["endpoint", "provider", "region", "window"]);
+const SUCCESS: Family = gauge("tidegate_provider_success_ratio", &["endpoint", "provider", "region", "window"]);
+const STATE_SECONDS: Family =
+    Family { name: "tidegate_provider_state_seconds_total", labels: &["endpoint", "provider", "region", "state"], kind: Kind::Counter };
+const FIRST_TOKEN: Family = gauge("tidegate_provider_first_token_seconds", &["endpoint", "provider", "quantile", "region"]);
+const DISAGREEMENT: Family = gauge("tidegate_verdict_disagreement", &["endpoint"]);
+const STATE_AGE: Family = gauge("tidegate_state_age_seconds", &["kind"]);
+const CREDENTIAL_OUT: Family = gauge("tidegate_edge_credential_out", &["credential", "provider", "reason"]);
+const PRICES_AGE: Family = gauge("tidegate_edge_prices_age_seconds", &["provider"]);
+const RETIRES_IN: Family = gauge("tidegate_edge_model_remaining_seconds", &["model"]);
+const REPLICAS: Family = gauge("tidegate_edge_server_replicas", &["provider", "state"]);
+const QUEUED: Family = gauge("tidegate_edge_server_queued_requests", &["provider"]);
+const TOKEN_SECONDS: Family = gauge("tidegate_edge_token_remaining_seconds", &["provider"]);
+const REQUESTS_ACTIVE: Family = gauge("tidegate_edge_requests_active", &[]);
+const CONNECTIONS: Family = gauge("tidegate_edge_connections", &[]);
+const IDLE_UPSTREAMS: Family = gauge("tidegate_edge_upstream_connections_idle", &[]);
 
 const FAMILIES: [&Family; 22] = [
     &BREAKER,

@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
+use prometheus::GaugeVec;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, Opts};
 use tidegate_admin::read::{CapacityReport, PoolUse, PriorityClassUse, RegionUse, WorkspaceUse};
 use tidegate_capacity::{Priority, Status};
+use tidegate_metrics::opts;
 
 use crate::active_config::state::workspace_id;
 use crate::capacity::ActivePool;
@@ -66,11 +67,11 @@ pub(crate) struct PoolGauges {
 
 impl PoolGauges {
     pub(crate) fn new(shared: &Arc<Shared>) -> prometheus::Result<Self> {
-        let gauge = |name, help, labels: &[&str]| GaugeVec::new(Opts::new(name, help), labels);
+        let gauge = |name, labels: &[&str]| GaugeVec::new(opts(name), labels);
         let gauges = [
-            gauge("tidegate_pool_share_ratio", "The part of a pool that this edge may use.", &["pool", "kind"])?,
-            gauge("tidegate_pool_used_ratio", "The part of a pool that a workspace uses at this edge.", &["pool", "workspace"])?,
-            gauge("tidegate_pool_waiting_requests", "Requests in the queue of a pool.", &["pool", "priority"])?,
+            gauge("tidegate_pool_share_ratio", &["pool", "kind"])?,
+            gauge("tidegate_pool_used_ratio", &["pool", "workspace"])?,
+            gauge("tidegate_pool_waiting_requests", &["pool", "priority"])?,
         ];
         Ok(Self { shared: Arc::downgrade(shared), gauges })
     }

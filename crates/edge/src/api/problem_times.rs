@@ -10,14 +10,7 @@ use crate::shared::Shared;
 
 const REJECTED: &str = "tidegate_config_refused_timestamp_seconds";
 const CONTROL_LOST: &str = "tidegate_edge_control_lost_timestamp_seconds";
-const FAMILIES: [Family; 2] = [
-    (
-        REJECTED,
-        "Since when this edge refuses its newest configuration and goes on with an older one; absent while it refuses none.",
-        &["source"],
-    ),
-    (CONTROL_LOST, "Since when this edge follows no control node; absent while it follows one, and where a file says everything.", &[]),
-];
+const FAMILIES: [Family; 2] = [(REJECTED, &["source"]), (CONTROL_LOST, &[])];
 
 /// Registers these moments, and those of what operators force.
 pub(crate) fn register(registry: &Registry, shared: &Arc<Shared>) -> prometheus::Result<()> {

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{self, MetricFamily, MetricType};
+use tidegate_metrics::help;
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::ToolVerdict;
 
@@ -46,7 +47,7 @@ impl Endpoints {
     pub(super) fn new() -> prometheus::Result<Self> {
         let description = |family: &Family| {
             let labels = ["provider", "endpoint", family.label].map(str::to_owned).to_vec();
-            Desc::new(family.name.to_owned(), family.help.to_owned(), labels, HashMap::new())
+            Desc::new(family.name.to_owned(), help(family.name), labels, HashMap::new())
         };
         Ok(Self(Arc::new(All { counts: Mutex::default(), descriptions: [description(&ATTEMPTS)?, description(&TOOL_CALLS)?] })))
     }
@@ -117,7 +118,7 @@ impl Collector for Endpoints {
         let shown = |family: &Family, tally: fn(&Counts) -> &Tally| {
             let mut shown = MetricFamily::default();
             shown.set_name(family.name.to_owned());
-            shown.set_help(family.help.to_owned());
+            shown.set_help(help(family.name));
             shown.set_field_type(MetricType::COUNTER);
             shown.set_metric(
                 counts.iter().flat_map(|((provider, endpoint), counts)| tally(counts).shown(family, provider, endpoint)).collect(),
@@ -133,25 +134,14 @@ impl Collector for Endpoints {
 /// A family of counters over all endpoints.
 struct Family {
     name: &'static str,
-    help: &'static str,
     /// The label that tells the ways apart.
     label: &'static str,
     /// The way that it nearly always goes.
     usual: &'static str,
 }
 
-const ATTEMPTS: Family = Family {
-    name: "tidegate_edge_attempts_total",
-    help: "Upstream attempts, by how they ended.",
-    label: "outcome",
-    usual: AttemptEnd::Success.label(),
-};
-const TOOL_CALLS: Family = Family {
-    name: "tidegate_edge_tool_answers_total",
-    help: "Answers with tool calls that were judged, a sample, by what was wrong with the calls if anything was.",
-    label: "result",
-    usual: "valid",
-};
+const ATTEMPTS: Family = Family { name: "tidegate_edge_attempts_total", label: "outcome", usual: AttemptEnd::Success.label() };
+const TOOL_CALLS: Family = Family { name: "tidegate_edge_tool_answers_total", label: "result", usual: "valid" };
 
 #[cfg(test)]
 mod tests {

@@ -26,20 +26,8 @@ struct Series {
 impl Latency {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let latency = Self {
-            duration: histogram(
-                registry,
-                "tidegate_edge_request_duration_seconds",
-                "From the request's head to its last byte.",
-                &["dialect", "stream"],
-                LONG,
-            )?,
-            overhead: histogram(
-                registry,
-                "tidegate_edge_overhead_seconds",
-                "Time of a request spent in the gateway itself.",
-                &["dialect"],
-                SHORT,
-            )?,
+            duration: histogram(registry, "tidegate_edge_request_duration_seconds", &["dialect", "stream"], LONG)?,
+            overhead: histogram(registry, "tidegate_edge_overhead_seconds", &["dialect"], SHORT)?,
             common: Default::default(),
         };
         // An idle edge exports them too.

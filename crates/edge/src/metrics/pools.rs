@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry};
+use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Registry};
 use tidegate_capacity::Priority;
+use tidegate_metrics::opts;
 
 pub(crate) struct PoolMetrics {
     requests: IntCounterVec,
@@ -31,30 +32,18 @@ impl PoolOutcome {
 
 impl PoolMetrics {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let counters = |name, help, labels: &[&str]| {
-            let counters = IntCounterVec::new(Opts::new(name, help), labels)?;
+        let counters = |name, labels: &[&str]| {
+            let counters = IntCounterVec::new(opts(name), labels)?;
             registry.register(Box::new(counters.clone())).map(|()| counters)
         };
-        let waits = HistogramOpts::new("tidegate_pool_wait_seconds", "Time that a request waited before a pool served it.");
+        let waits = HistogramOpts::from(opts("tidegate_pool_wait_seconds"));
         let waits = HistogramVec::new(waits.buckets(vec![0.01, 0.05, 0.25, 1.0, 2.5, 10.0, 30.0, 60.0]), &["pool", "priority"])?;
         registry.register(Box::new(waits.clone()))?;
         Ok(Self {
             waits,
-            requests: counters(
-                "tidegate_pool_requests_total",
-                "Requests for a pool, by what became of them.",
-                &["pool", "priority", "result"],
-            )?,
-            spillover: counters(
-                "tidegate_pool_spillover_microdollars_total",
-                "Cost of the requests that a pool had no room for.",
-                &["pool"],
-            )?,
-            throttled: counters(
-                "tidegate_edge_throttled_total",
-                "Requests held back by a limit that was learned from 429s.",
-                &["provider", "result"],
-            )?,
+            requests: counters("tidegate_pool_requests_total", &["pool", "priority", "result"])?,
+            spillover: counters("tidegate_pool_spillover_microdollars_total", &["pool"])?,
+            throttled: counters("tidegate_edge_throttled_total", &["provider", "result"])?,
         })
     }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{self, MetricFamily, MetricType};
+use tidegate_metrics::help;
 
 /// Every pair that was ever configured.
 #[derive(Clone)]
@@ -73,7 +74,7 @@ impl Served {
     pub(super) fn new() -> prometheus::Result<Self> {
         let description = |family: &Family| {
             let labels = family.labels.iter().map(|label| (*label).to_owned()).collect();
-            Desc::new(family.name.to_owned(), family.help.to_owned(), labels, HashMap::new())
+            Desc::new(family.name.to_owned(), help(family.name), labels, HashMap::new())
         };
         let descriptions = FAMILIES.iter().map(description).collect::<prometheus::Result<_>>()?;
         Ok(Self(Arc::new(All { pairs: Mutex::default(), descriptions })))
@@ -173,7 +174,7 @@ impl Collector for Served {
         let families = FAMILIES.iter().map(|family| {
             let mut shown = MetricFamily::default();
             shown.set_name(family.name.to_owned());
-            shown.set_help(family.help.to_owned());
+            shown.set_help(help(family.name));
             shown.set_field_type(family.what.kind());
             shown.set_metric(
                 pairs
@@ -191,7 +192,6 @@ impl Collector for Served {
 /// A family of metrics over all pairs.
 struct Family {
     name: &'static str,
-    help: &'static str,
     labels: &'static [&'static str],
     what: What,
 }
@@ -257,36 +257,11 @@ impl What {
 
 const PAIR: &[&str] = &["provider", "model"];
 const FAMILIES: &[Family] = &[
-    Family {
-        name: "tidegate_edge_first_token_seconds",
-        help: "From sending the request upstream to its first token (the whole answer when it is not streamed).",
-        labels: PAIR,
-        what: What::FirstToken,
-    },
-    Family {
-        name: "tidegate_edge_inter_chunk_seconds",
-        help: "Time between two chunks of a provider's stream; chunks that are read together count as one.",
-        labels: PAIR,
-        what: What::InterChunk,
-    },
-    Family {
-        name: "tidegate_edge_output_tokens_per_second",
-        help: "Output tokens per second of one answer, first token included.",
-        labels: PAIR,
-        what: What::OutputRate,
-    },
-    Family {
-        name: "tidegate_edge_tokens_total",
-        help: "Tokens as the provider counted them.",
-        labels: &["provider", "model", "kind"],
-        what: What::Tokens,
-    },
-    Family {
-        name: "tidegate_edge_cost_microdollars_total",
-        help: "Cost of answers in millionths of a US dollar, rounded up per answer.",
-        labels: PAIR,
-        what: What::Cost,
-    },
+    Family { name: "tidegate_edge_first_token_seconds", labels: PAIR, what: What::FirstToken },
+    Family { name: "tidegate_edge_inter_chunk_seconds", labels: PAIR, what: What::InterChunk },
+    Family { name: "tidegate_edge_output_tokens_per_second", labels: PAIR, what: What::OutputRate },
+    Family { name: "tidegate_edge_tokens_total", labels: &["provider", "model", "kind"], what: What::Tokens },
+    Family { name: "tidegate_edge_cost_microdollars_total", labels: PAIR, what: What::Cost },
 ];
 
 /// Seconds: responses take from a cached millisecond to the ten minutes of the default deadline.
@@ -314,7 +289,7 @@ mod tests {
         let theirs = Registry::new();
         let served = Served::new().unwrap();
         ours.register(Box::new(served.clone())).unwrap();
-        let options = |family: &Family, bounds: &[f64]| HistogramOpts::new(family.name, family.help).buckets(bounds.to_vec());
+        let options = |family: &Family, bounds: &[f64]| HistogramOpts::new(family.name, help(family.name)).buckets(bounds.to_vec());
         let first_token = HistogramVec::new(options(&FAMILIES[0], LONG), PAIR).unwrap();
         theirs.register(Box::new(first_token.clone())).unwrap();
         for (provider, model) in [("b", "x"), ("a", "y"), ("a", "x")] {

@@ -78,10 +78,7 @@ fn the_list_has_every_metric_of_the_source_code_and_no_other() {
     let listed: BTreeSet<String> = metrics::all().map(|metric| metric.name.to_owned()).collect();
     let missing: Vec<_> = source.difference(&listed).collect();
     let gone: Vec<_> = listed.difference(&source).collect();
-    assert!(
-        missing.is_empty() && gone.is_empty(),
-        "crates/monitoring/src/metrics lacks {missing:?}, and names {gone:?}, which nobody exports"
-    );
+    assert!(missing.is_empty() && gone.is_empty(), "crates/metrics lacks {missing:?}, and names {gone:?}, which nobody exports");
     assert_eq!(metrics::all().count(), listed.len(), "a metric is listed twice");
 }
 

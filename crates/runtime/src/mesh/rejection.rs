@@ -4,8 +4,9 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use prometheus::{IntCounterVec, Opts, Registry};
+use prometheus::{IntCounterVec, Registry};
 use rustls::{AlertDescription, CertificateError, Error as TlsFailure, PeerIncompatible};
+use tidegate_metrics::opts;
 
 use crate::clock::Clock;
 
@@ -158,12 +159,8 @@ impl Side {
 impl MeshMetrics {
     /// Adds `tidegate_mesh_connections_total{side}` and `tidegate_mesh_refused_total{side,reason}`. Once per process.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let connections =
-            IntCounterVec::new(Opts::new("tidegate_mesh_connections_total", "Connections inside the mesh that came about."), &["side"])?;
-        let rejected = IntCounterVec::new(
-            Opts::new("tidegate_mesh_refused_total", "Connections inside the mesh that one of the two sides refused."),
-            &["side", "reason"],
-        )?;
+        let connections = IntCounterVec::new(opts("tidegate_mesh_connections_total"), &["side"])?;
+        let rejected = IntCounterVec::new(opts("tidegate_mesh_refused_total"), &["side", "reason"])?;
         registry.register(Box::new(connections.clone()))?;
         registry.register(Box::new(rejected.clone()))?;
         let quiet = LogThrottle { clock: Clock::start(), last: AtomicU64::new(0), suppressed: AtomicU64::new(0) };

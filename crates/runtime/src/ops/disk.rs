@@ -4,19 +4,16 @@ use std::path::PathBuf;
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, Opts, Registry};
+use prometheus::{GaugeVec, Registry};
+use tidegate_metrics::opts;
 
 /// Adds `tidegate_disk_free_bytes{folder}` and `tidegate_disk_size_bytes{folder}` for these folders, by what they hold. Once per process.
 pub fn register_disk_metrics(registry: &Registry, folders: Vec<(&'static str, PathBuf)>) -> prometheus::Result<()> {
     if folders.is_empty() {
         return Ok(());
     }
-    let gauge = |name, help| GaugeVec::new(Opts::new(name, help), &["folder"]);
-    registry.register(Box::new(Disks {
-        folders,
-        free: gauge("tidegate_disk_free_bytes", "Room that is left on the disk with this folder, bytes.")?,
-        size: gauge("tidegate_disk_size_bytes", "Size of the disk with this folder, bytes.")?,
-    }))
+    let gauge = |name| GaugeVec::new(opts(name), &["folder"]);
+    registry.register(Box::new(Disks { folders, free: gauge("tidegate_disk_free_bytes")?, size: gauge("tidegate_disk_size_bytes")? }))
 }
 
 struct Disks {

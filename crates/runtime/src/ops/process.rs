@@ -4,7 +4,8 @@ use std::fs;
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{Counter, Gauge, IntGauge, IntGaugeVec, Opts, Registry};
+use prometheus::{Counter, Gauge, IntGauge, IntGaugeVec, Registry};
+use tidegate_metrics::opts;
 
 /// What was built, for `tidegate_build_info`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,10 +20,7 @@ pub struct BuildInfo {
 
 /// Adds `tidegate_build_info`, whose value is always 1.
 pub fn register_build_info(registry: &Registry, build: &BuildInfo) -> prometheus::Result<()> {
-    let info = IntGaugeVec::new(
-        Opts::new("tidegate_build_info", "Version, commit and compiler of this process; always 1."),
-        &["version", "commit", "rustc"],
-    )?;
+    let info = IntGaugeVec::new(opts("tidegate_build_info"), &["version", "commit", "rustc"])?;
     info.get_metric_with_label_values(&[build.version, build.commit, build.rustc])?.set(1);
     registry.register(Box::new(info))
 }
@@ -45,12 +43,12 @@ struct ProcessCollector {
 impl ProcessCollector {
     fn new() -> prometheus::Result<Self> {
         Ok(Self {
-            cpu: Counter::new("process_cpu_seconds_total", "CPU time used, user and system, seconds.")?,
-            resident: Gauge::new("process_resident_memory_bytes", "Resident memory, bytes.")?,
-            open_files: IntGauge::new("process_open_fds", "Open file descriptors.")?,
-            most_files: IntGauge::new("process_max_fds", "Limit of open file descriptors.")?,
-            threads: IntGauge::new("process_threads", "Threads of the process.")?,
-            started: Gauge::new("process_start_time_seconds", "When the process started, seconds since the Unix epoch.")?,
+            cpu: Counter::with_opts(opts("process_cpu_seconds_total"))?,
+            resident: Gauge::with_opts(opts("process_resident_memory_bytes"))?,
+            open_files: IntGauge::with_opts(opts("process_open_fds"))?,
+            most_files: IntGauge::with_opts(opts("process_max_fds"))?,
+            threads: IntGauge::with_opts(opts("process_threads"))?,
+            started: Gauge::with_opts(opts("process_start_time_seconds"))?,
         })
     }
 

@@ -9,7 +9,8 @@ use opentelemetry::Context;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{Span, SpanData, SpanExporter, SpanProcessor};
-use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, Registry};
+use tidegate_metrics::opts;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::{Instant, timeout_at};
 
@@ -25,13 +26,7 @@ pub(super) struct Queue {
 impl Queue {
     /// A queue for `capacity` spans, and what empties it.
     pub(super) fn new(capacity: usize, registry: &Registry) -> prometheus::Result<(Self, Pump)> {
-        let spans = IntCounterVec::new(
-            Opts::new(
-                "tidegate_trace_spans_total",
-                "Spans by what became of them: exported, dropped because the queue was full, failed at the collector.",
-            ),
-            &["result"],
-        )?;
+        let spans = IntCounterVec::new(opts("tidegate_trace_spans_total"), &["result"])?;
         registry.register(Box::new(spans.clone()))?;
         // The bound is the configuration's: it is the memory that tracing may take.
         let (sender, receiver) = channel(capacity.max(1));

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, IntCounterVec, Opts, Registry};
+use prometheus::{GaugeVec, IntCounterVec, Registry};
+use tidegate_metrics::opts;
 
 use crate::clock::Clock;
 use crate::mesh::Identity;
@@ -54,12 +55,8 @@ impl Watched {
 /// hence bounded by the configuration. To be called once, with everything that a process has.
 pub fn register_certificate_metrics<W: Into<Watched>>(registry: &Registry, watched: Vec<W>, clock: Clock) -> prometheus::Result<()> {
     let watched = watched.into_iter().map(Into::into).collect();
-    let expiry = GaugeVec::new(
-        Opts::new("tidegate_cert_expiry_seconds", "Time until the certificate in use expires, seconds; negative when it has."),
-        &["certificate"],
-    )?;
-    let reloads =
-        IntCounterVec::new(Opts::new("tidegate_cert_reloads_total", "Certificates replaced or refused while running."), &["result"])?;
+    let expiry = GaugeVec::new(opts("tidegate_cert_expiry_seconds"), &["certificate"])?;
+    let reloads = IntCounterVec::new(opts("tidegate_cert_reloads_total"), &["result"])?;
     registry.register(Box::new(CertificateCollector { watched, clock, expiry, reloads }))
 }
 

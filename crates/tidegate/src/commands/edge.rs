@@ -10,11 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounterVec, IntGaugeVec, Registry};
 use tidegate_config::{Config, Environment, Report, Secrets};
 use tidegate_edge::config::MeshConfig;
 use tidegate_edge::control_link::nothing;
 use tidegate_edge::{Edge, FileDifference, Services, Stopped};
+use tidegate_metrics::opts;
 use tidegate_runtime::logging::{self, LogConfig, LogGuard};
 use tidegate_runtime::mesh::Identity;
 use tidegate_runtime::signals::{StopSignals, reload_signals};
@@ -266,13 +267,11 @@ pub(super) struct Reloads {
 
 impl Reloads {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let help = "Readings of a changed configuration by result: applied, unchanged, or refused because something in it is wrong.";
-        let results = IntCounterVec::new(Opts::new("tidegate_config_reloads_total", help), &["result"])?;
+        let results = IntCounterVec::new(opts("tidegate_config_reloads_total"), &["result"])?;
         for result in ["applied", "unchanged", "refused"] {
             results.with_label_values(&[result]);
         }
-        let help = "1 while the configuration file says something else than what runs: it was refused, or parts of it wait for a restart.";
-        let differs = IntGaugeVec::new(Opts::new("tidegate_config_file_differs", help), &["reason"])?;
+        let differs = IntGaugeVec::new(opts("tidegate_config_file_differs"), &["reason"])?;
         for reason in ["refused", "restart"] {
             differs.with_label_values(&[reason]);
         }

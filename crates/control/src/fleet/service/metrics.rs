@@ -1,6 +1,7 @@
 //! A control node's metrics of shared health.
 
-use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Registry};
+use tidegate_metrics::opts;
 
 pub(super) struct FleetMetrics {
     pub(super) reports: IntCounterVec,
@@ -12,16 +13,10 @@ pub(super) struct FleetMetrics {
 impl FleetMetrics {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<FleetMetrics> {
         let metrics = FleetMetrics {
-            reports: IntCounterVec::new(
-                Opts::new("tidegate_fleet_reports_total", "Health reports of edges, by what became of them."),
-                &["result"],
-            )?,
-            edges: IntGaugeVec::new(
-                Opts::new("tidegate_fleet_edges", "Edges of the region that reported in the last ten seconds."),
-                &["state"],
-            )?,
-            entries: IntCounter::new("tidegate_health_entries_total", "Health entries that this node brought into the log.")?,
-            entry_bytes: IntCounter::new("tidegate_health_entry_bytes_total", "Bytes of those entries.")?,
+            reports: IntCounterVec::new(opts("tidegate_fleet_reports_total"), &["result"])?,
+            edges: IntGaugeVec::new(opts("tidegate_fleet_edges"), &["state"])?,
+            entries: IntCounter::with_opts(opts("tidegate_health_entries_total"))?,
+            entry_bytes: IntCounter::with_opts(opts("tidegate_health_entry_bytes_total"))?,
         };
         registry.register(Box::new(metrics.reports.clone()))?;
         registry.register(Box::new(metrics.edges.clone()))?;

@@ -1,15 +1,15 @@
-//! Series that exist only for the duration of one scrape. A registered gauge takes about 1 KB for its name, help text and labels, and tens
+//! Series that exist only for the duration of one scrape. A registered gauge takes about 1 KB for its name text and labels, and tens
 //! of thousands of endpoints have a dozen gauges each.
 
 use std::collections::HashMap;
 
 use prometheus::core::Desc;
 use prometheus::proto::{Counter, Gauge, LabelPair, Metric, MetricFamily, MetricType};
+use tidegate_metrics::help;
 
 /// What a metric is called and what it says.
 pub(super) struct Family {
     pub(super) name: &'static str,
-    pub(super) help: &'static str,
     /// In alphabetical order, as the registry has them.
     pub(super) labels: &'static [&'static str],
     pub(super) kind: Kind,
@@ -25,7 +25,7 @@ impl Family {
     /// The description that the registry wants.
     pub(super) fn description(&self) -> prometheus::Result<Desc> {
         let labels = self.labels.iter().map(|label| (*label).to_owned()).collect();
-        Desc::new(self.name.to_owned(), self.help.to_owned(), labels, HashMap::new())
+        Desc::new(self.name.to_owned(), help(self.name), labels, HashMap::new())
     }
 }
 
@@ -72,7 +72,7 @@ impl Series {
         }
         let mut shown = MetricFamily::default();
         shown.set_name(self.family.name.to_owned());
-        shown.set_help(self.family.help.to_owned());
+        shown.set_help(help(self.family.name));
         shown.set_field_type(match self.family.kind {
             Kind::Counter => MetricType::COUNTER,
             Kind::Gauge => MetricType::GAUGE,
@@ -89,14 +89,14 @@ mod tests {
 
     use super::*;
 
-    const STATE: Family = Family { name: "state", help: "What it is.", labels: &["endpoint", "provider"], kind: Kind::Gauge };
+    const STATE: Family = Family { name: "tidegate_provider_state", labels: &["endpoint", "provider"], kind: Kind::Gauge };
 
     #[test]
     fn a_series_reads_like_one_of_the_registry() {
         let mut series = Series::of(&STATE);
         series.add(["e", "p"], 0.5);
         series.add(["f", "p"], 2.0);
-        let theirs = GaugeVec::new(Opts::new(STATE.name, STATE.help), &["provider", "endpoint"]).unwrap();
+        let theirs = GaugeVec::new(Opts::new(STATE.name, help(STATE.name)), &["provider", "endpoint"]).unwrap();
         let text = |families: &[MetricFamily]| {
             let mut text = Vec::new();
             TextEncoder::new().encode(families, &mut text).unwrap();

@@ -4,7 +4,8 @@ use std::sync::{Arc, Weak};
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, IntGaugeVec, Opts};
+use prometheus::{GaugeVec, IntGaugeVec};
+use tidegate_metrics::opts;
 use tidegate_quota::{Shared as Kind, Shares};
 
 /// Reads the shares when metrics are gathered.
@@ -19,21 +20,9 @@ impl ShareGauges {
     pub(crate) fn new(shares: &Arc<Shares>) -> prometheus::Result<Self> {
         Ok(Self {
             shares: Arc::downgrade(shares),
-            limits: IntGaugeVec::new(
-                Opts::new("tidegate_quota_shared_limits", "Limits that span regions and were used here, by kind and what counts now."),
-                &["kind", "state"],
-            )?,
-            oldest: GaugeVec::new(
-                Opts::new("tidegate_quota_share_age_seconds", "Age of the oldest assignment whose lease lasts, by kind."),
-                &["kind"],
-            )?,
-            leader: GaugeVec::new(
-                Opts::new(
-                    "tidegate_quota_home_age_seconds",
-                    "Seconds since the control plane answered about shared limits; no value before.",
-                ),
-                &[],
-            )?,
+            limits: IntGaugeVec::new(opts("tidegate_quota_shared_limits"), &["kind", "state"])?,
+            oldest: GaugeVec::new(opts("tidegate_quota_share_age_seconds"), &["kind"])?,
+            leader: GaugeVec::new(opts("tidegate_quota_home_age_seconds"), &[])?,
         })
     }
 }

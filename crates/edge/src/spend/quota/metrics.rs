@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use prometheus::{IntCounterVec, Opts, Registry};
+use prometheus::{IntCounterVec, Registry};
+use tidegate_metrics::opts;
 
 /// One per edge.
 pub(crate) struct QuotaMetrics {
@@ -15,9 +16,7 @@ pub(crate) struct QuotaMetrics {
 
 impl QuotaMetrics {
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let help =
-            "Requests that a shadow limit would have refused (`shadow`), or that came over a warning threshold (`warning`), by limit.";
-        let notices = IntCounterVec::new(Opts::new("tidegate_quota_notices_total", help), &["notice", "kind"])?;
+        let notices = IntCounterVec::new(opts("tidegate_quota_notices_total"), &["notice", "kind"])?;
         registry.register(Box::new(notices.clone()))?;
         Ok(Self { notices, said: Mutex::default() })
     }

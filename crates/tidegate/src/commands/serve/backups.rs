@@ -11,6 +11,7 @@ use bytes::Bytes;
 use prometheus::{IntGauge, Registry};
 use tidegate_admin::{InProcess, PREFIX, Principal, Role};
 use tidegate_ledger::UnixMillis;
+use tidegate_metrics::opts;
 use tidegate_runtime::Clock;
 use tidegate_spec::process::BackupsConfig;
 use tokio::task::JoinSet;
@@ -34,8 +35,8 @@ pub(super) struct Backups {
 
 impl Backups {
     pub(super) fn new(config: &BackupsConfig, data: &DataDir, admin: InProcess, registry: &Registry) -> prometheus::Result<Self> {
-        let age = IntGauge::new("tidegate_backup_age_seconds", "Time since the newest scheduled backup.")?;
-        let interval = IntGauge::new("tidegate_backup_interval_seconds", "The time between two scheduled backups.")?;
+        let age = IntGauge::with_opts(opts("tidegate_backup_age_seconds"))?;
+        let interval = IntGauge::with_opts(opts("tidegate_backup_interval_seconds"))?;
         interval.set(seconds(config.every));
         registry.register(Box::new(age.clone()))?;
         registry.register(Box::new(interval))?;

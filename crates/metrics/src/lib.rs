@@ -1,5 +1,9 @@
-//! The list of every metric that a process of Tidegate exports. The manual is made of it, and what rules and dashboards ask for is
-//! compared with it; tests compare the list itself with the source code and with running processes.
+//! The list of every metric that a process of Tidegate exports, with its one help text.
+//!
+//! The code that counts names a metric and its labels, and takes the rest from [`opts`]. The manual is made of this list, and rules and
+//! dashboards are checked against it. Tests compare it with the source code and with running processes.
+
+#![warn(missing_docs)]
 
 mod control;
 mod edge;
@@ -108,6 +112,24 @@ pub fn find(series: &str) -> Option<&'static Metric> {
     all().find(|metric| metric.kind != Kind::Histogram && metric.name == series).or_else(histogram)
 }
 
+/// The options of a listed metric. Prometheus rejects those of any other, because its help text is empty.
+#[must_use]
+pub fn opts(name: &str) -> prometheus::Opts {
+    prometheus::Opts::new(name, help(name))
+}
+
+/// The help text of a listed metric, without the targets of its links.
+#[must_use]
+pub fn help(name: &str) -> String {
+    let mut rest = all().find(|metric| metric.name == name).map_or("", |metric| metric.about);
+    let mut text = String::new();
+    while let Some((before, link)) = rest.split_once("](") {
+        text.push_str(&before.replace('[', ""));
+        rest = link.split_once(')').map_or("", |(_, after)| after);
+    }
+    text + rest
+}
+
 const fn counter(name: &'static str, labels: &'static [&'static str], about: &'static str) -> Metric {
     Metric { name, kind: Kind::Counter, labels, about }
 }
@@ -118,4 +140,16 @@ const fn gauge(name: &'static str, labels: &'static [&'static str], about: &'sta
 
 const fn histogram(name: &'static str, labels: &'static [&'static str], about: &'static str) -> Metric {
     Metric { name, kind: Kind::Histogram, labels, about }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_help_text_has_no_links_and_an_unlisted_metric_is_rejected() {
+        assert_eq!(help("tidegate_split_stopped"), "1 while a split is stopped because of a limit.");
+        assert!(all().all(|metric| !help(metric.name).is_empty()));
+        assert!(prometheus::IntGauge::with_opts(opts("tidegate_unlisted")).is_err());
+    }
 }
