@@ -10,7 +10,7 @@ pub(super) const SHARED: Section = Section {
     title: "Providers",
     role: Role::Both,
     text: "The region's view of every endpoint. Control nodes show those of all regions, edges those of their own, so the same value comes \
-           from several processes: take one for each endpoint and region, as `tidegate:provider_up` does, and never a sum. [health.md](../operate/health.md#uptime) says what the states are.",
+           from several processes: take one for each endpoint and region, as `tidegate:provider_up` does, and never a sum. [Provider health](../operate/health.md#states) says what the states are.",
     metrics: &[UP, STATE, STATE_SECONDS, UPTIME, SUCCESS, FINDINGS],
 };
 
@@ -32,7 +32,8 @@ const UP: Metric =
 const STATE: Metric = gauge(
     "tidegate_provider_state",
     &["provider", "endpoint", "state", "reason"],
-    "1 for the present state and its reason: `errors`, `not_responding`, `slow` or `none`. Only for the process's own region. Edges also have the states `throttled` and `blocked`.",
+    "1 for the present state: `up`, `degraded` or `down`; absent while `drained` or `unknown`. Edges report `blocked` or `throttled` in place of `up`, \
+     `degraded` or `unknown`. `reason` is `errors`, `not_responding`, `slow` or `none`. Only for the process's own region.",
 );
 const STATE_SECONDS: Metric = counter(
     "tidegate_provider_state_seconds_total",
