@@ -1,7 +1,7 @@
 //! Edits a stream in a client's API, event by event.
 //!
-//! No event is added or removed. An event whose text may end inside a value waits until the text goes on or ends; what was held back is then
-//! put into the next delta, or back into this one. So the filter needs to know no API's order of events.
+//! No event is added or removed. An event whose text may end inside a value waits until the text goes on or ends; it then takes what has been
+//! settled meanwhile, and the next event waits in its place. So only the last word is late, and the filter needs to know no API's order of events.
 //!
 //! Signed reasoning must not change, and its signature comes last. So reasoning is held back from its first replacement on, until its choice gets a
 //! signature or goes on with something else.
@@ -35,6 +35,8 @@ pub struct StreamFilter {
     unsigned: HashMap<u32, Vec<Open>>,
     /// That of the last event, unless a string other than its delta was edited.
     template: Option<EventTemplate>,
+    /// How many strings the last event has, if one delta is its only text.
+    strings: Option<usize>,
 }
 
 struct Event {
@@ -57,8 +59,17 @@ enum Content {
 
 struct Open {
     channel: Channel,
-    /// While something is held back: the event and text of the last delta, and in a parsed event, what stands there so far.
-    last: Option<(usize, usize, String)>,
+    /// While something is held back.
+    last: Option<LastDelta>,
+}
+
+/// The delta that waits for the rest of its text.
+struct LastDelta {
+    /// The number of its event.
+    event: usize,
+    /// In a parsed event: the index of its text, and what stands there so far.
+    index: usize,
+    text: String,
 }
 
 type ReadTexts = fn(Api, Bytes) -> Result<Texts, ScanError>;
@@ -70,7 +81,7 @@ impl StreamFilter {
     /// For a stream of this API. `read` is `ApiTexts::stream_texts`, which is passed in so that this crate depends on no dialect.
     pub fn new(api: Api, framing: Framing, read: ReadTexts) -> Self {
         let (waiting, channels, texts, unsigned) = Default::default();
-        Self { api, read, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None }
+        Self { api, read, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None, strings: None }
     }
 
     /// An event may be about to come: see [`tidegate_wire_core::prefetch()`].
@@ -124,15 +135,16 @@ impl StreamFilter {
             return Err(event);
         }
         self.waiting_bytes -= open.channel.held_bytes();
-        let text = open.channel.push(&found.text, scanner, redactor);
+        let mut text = open.channel.push(&found.text, scanner, redactor);
         let delta = found.span;
         self.waiting_bytes += open.channel.held_bytes();
-        let last = (open.channel.held_bytes() > 0).then(|| (self.first + self.waiting.len(), 0, String::new()));
-        if let Some((earlier, ..)) = std::mem::replace(&mut open.last, last) {
-            self.waiting[earlier - self.first].holds -= 1;
+        let must_wait = open.channel.held_bytes() > 0;
+        let last = must_wait.then(|| LastDelta { event: self.first + self.waiting.len(), index: 0, text: String::new() });
+        if let Some(earlier) = std::mem::replace(&mut open.last, last) {
+            self.complete(earlier, &if must_wait { std::mem::take(&mut text) } else { String::new() });
         }
         let bytes = event.len();
-        let holds = usize::from(open.last.is_some());
+        let holds = usize::from(must_wait);
         let is_edited = text != found.text;
         self.waiting.push_back(Event { content: Content::Matched { event, delta, text, is_edited }, bytes, holds });
         Ok(())
@@ -140,6 +152,8 @@ impl StreamFilter {
 
     fn take(&mut self, mut texts: Texts, scanner: &Scanner, redactor: &mut Redactor) {
         self.template = texts.template();
+        let strings = self.template.is_some().then(|| texts.iter().count());
+        let is_like_the_last = std::mem::replace(&mut self.strings, strings) == strings && strings.is_some();
         let mut holds = 0;
         let number = self.first + self.waiting.len();
         let mut edits = Vec::new();
@@ -176,11 +190,16 @@ impl StreamFilter {
                 })
             };
             self.waiting_bytes -= open.channel.held_bytes();
-            let edited = open.channel.push(&text.text, scanner, redactor);
+            let mut edited = open.channel.push(&text.text, scanner, redactor);
             self.waiting_bytes += open.channel.held_bytes();
-            released.extend(open.last.take().map(|(earlier, ..)| earlier));
-            if open.channel.held_bytes() > 0 {
-                open.last = Some((number, text.index, edited.clone()));
+            let must_wait = open.channel.held_bytes() > 0;
+            if let Some(earlier) = open.last.take() {
+                // Text moves to the earlier event only if it overtakes nothing, such as an image.
+                let moves = must_wait && is_like_the_last && earlier.event + 1 == number;
+                released.push((earlier, if moves { std::mem::take(&mut edited) } else { String::new() }));
+            }
+            if must_wait {
+                open.last = Some(LastDelta { event: number, index: text.index, text: edited.clone() });
                 holds += 1;
             }
             repeated.extend(alone.map(|open| (item, open)));
@@ -193,7 +212,7 @@ impl StreamFilter {
             let _ = texts.replace(index, &edited);
         }
         self.waiting.push_back(Event { bytes: texts.document_len(), content: Content::Parsed(Box::new(texts)), holds });
-        released.into_iter().for_each(|earlier| self.waiting[earlier - self.first].holds -= 1);
+        released.into_iter().for_each(|(earlier, more)| self.complete(earlier, &more));
         for (choice, open) in repeated {
             self.end(choice, open, scanner, redactor);
         }
@@ -241,13 +260,19 @@ impl StreamFilter {
 
     /// Appends what a channel has held back to its last delta.
     fn put_back(&mut self, open: Open, rest: impl FnOnce(Channel) -> String) {
-        let Open { channel, last: Some((number, index, text)) } = open else { return };
+        let Open { channel, last: Some(last) } = open else { return };
         self.waiting_bytes -= channel.held_bytes();
-        let event = &mut self.waiting[number - self.first];
+        self.complete(last, &rest(channel));
+    }
+
+    /// Appends `more` to a delta, whose event then no longer waits for it.
+    fn complete(&mut self, last: LastDelta, more: &str) {
+        let event = &mut self.waiting[last.event - self.first];
         match &mut event.content {
-            Content::Parsed(texts) => _ = texts.replace(index, &(text + &rest(channel))),
+            _ if more.is_empty() => {}
+            Content::Parsed(texts) => _ = texts.replace(last.index, &(last.text + more)),
             Content::Matched { text, is_edited, .. } => {
-                text.push_str(&rest(channel));
+                text.push_str(more);
                 *is_edited = true;
             }
         }

@@ -9,7 +9,7 @@ mod reasoning;
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
 use tidegate_guardrails::{Action, Builtin, Detector, Redactor, Rule, Scanner, StreamFilter};
-use tidegate_wire::{Api, Framing};
+use tidegate_wire::{Api, ApiTexts, Framing};
 
 fn rules(action: Action) -> Vec<Rule> {
     let own = Detector::Pattern { name: "project".into(), regex: r"\bProjekt Ü\d+\b".to_owned() };
@@ -161,7 +161,7 @@ fn event(api: Api, is_json: bool, delta: &str) -> (Value, &'static str) {
 
 /// The deltas that the client gets, and how many of them came before the stream's end.
 fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool, deltas: &[&str]) -> (Vec<String>, usize) {
-    let mut filter = StreamFilter::new(api, Framing::Events, tidegate_wire::ApiTexts::stream_texts);
+    let mut filter = StreamFilter::new(api, Framing::Events, Api::stream_texts);
     let mut out = BytesMut::new();
     for delta in deltas {
         filter.push(&Bytes::from(format!("data: {}\n\n", event(api, is_json, delta).0)), scanner, redactor, &mut out).unwrap();
@@ -174,10 +174,45 @@ fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool,
 }
 
 #[test]
+fn a_word_is_sent_when_the_next_chunk_arrives() {
+    let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
+    let words = [" ebb", " flood", " neap", " slack"];
+    // A field that changes makes every event be parsed.
+    for (api, counts) in [Api::Chat, Api::Messages, Api::Responses, Api::Gemini].into_iter().flat_map(|api| [(api, false), (api, true)]) {
+        let mut filter = StreamFilter::new(api, Framing::Events, Api::stream_texts);
+        let mut redactor = Redactor::new([1; 32]);
+        let mut out = BytesMut::new();
+        for (number, word) in words.iter().enumerate() {
+            let mut event = event(api, false, word).0;
+            event["count"] = if counts { number } else { 0 }.into();
+            filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, &mut redactor, &mut out).unwrap();
+            let sent = words.iter().filter(|word| str::from_utf8(&out).unwrap().contains(word.trim())).count();
+            assert_eq!(sent, number, "{api:?} {counts}");
+        }
+    }
+}
+
+#[test]
+fn later_text_stays_behind_an_image() {
+    let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
+    let mut filter = StreamFilter::new(Api::Gemini, Framing::Events, Api::stream_texts);
+    let mut redactor = Redactor::new([1; 32]);
+    let mut out = BytesMut::new();
+    let image = json!({"inlineData": {"mimeType": "image/png", "data": "AAAA"}});
+    for parts in [json!([{"text": "Here is one"}, image]), json!([{"text": " That was the cat"}])] {
+        let event = json!({"candidates": [{"content": {"parts": parts}}]});
+        filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, &mut redactor, &mut out).unwrap();
+    }
+    filter.finish(&scanner, &mut redactor, &mut out);
+    let out = str::from_utf8(&out).unwrap();
+    assert!(out.find("AAAA").unwrap() < out.find("That").unwrap(), "{out}");
+}
+
+#[test]
 fn a_value_beside_the_delta_is_masked_in_every_event_that_has_it() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
     for field in ["note", "obfuscation"] {
-        let mut filter = StreamFilter::new(Api::Chat, Framing::Events, tidegate_wire::ApiTexts::stream_texts);
+        let mut filter = StreamFilter::new(Api::Chat, Framing::Events, Api::stream_texts);
         let mut redactor = Redactor::new([1; 32]);
         let mut out = BytesMut::new();
         for value in ["plain", "plain", "ann@example.com", "ann@example.com", "plain"] {
@@ -232,14 +267,14 @@ fn a_stream_cut_at_any_character_gives_the_same_output() {
 fn plain_text_waits_for_one_delta_at_most() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
     let (deltas, early) = filtered(&scanner, &mut Redactor::new([1; 32]), Api::Chat, false, &["The", " quick", " fox", ",\n", "runs"]);
-    assert_eq!((deltas.join("|"), early), ("|The |quick |fox,\n|runs".to_owned(), 4));
+    assert_eq!((deltas.join("|"), early), ("The |quick ||fox,\n|runs".to_owned(), 4));
 }
 
 #[test]
 fn a_text_ends_when_a_tool_call_begins() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
     let mut redactor = Redactor::new([1; 32]);
-    let mut filter = StreamFilter::new(Api::Messages, Framing::Events, tidegate_wire::ApiTexts::stream_texts);
+    let mut filter = StreamFilter::new(Api::Messages, Framing::Events, Api::stream_texts);
     let mut out = BytesMut::new();
     let events = format!("data: {}\n\ndata: {}\n\n", event(Api::Messages, false, "Look").0, event(Api::Messages, true, "{").0);
     filter.push(&events.clone().into(), &scanner, &mut redactor, &mut out).unwrap();

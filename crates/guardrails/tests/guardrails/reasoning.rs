@@ -39,7 +39,7 @@ fn events(api: Api, deltas: &[&str], is_signed: bool) -> Vec<Value> {
 /// What the client has got before the stream's end.
 fn sent(api: Api, events: &[Value], action: Action, redactor: &mut Redactor) -> String {
     let scanner = Scanner::restoring(&rules(action)).unwrap();
-    let mut filter = StreamFilter::new(api, Framing::Events, tidegate_wire::ApiTexts::stream_texts);
+    let mut filter = StreamFilter::new(api, Framing::Events, Api::stream_texts);
     let mut out = BytesMut::new();
     for event in events {
         filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, redactor, &mut out).unwrap();

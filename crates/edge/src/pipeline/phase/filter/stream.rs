@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Bytes, BytesMut};
 use futures_util::future::{BoxFuture, FutureExt};
 use tidegate_guardrails::{Direction, StreamFilter};
-use tidegate_wire::{ApiTexts, ClientApi, Stamp, prefetch};
+use tidegate_wire::{Api, ApiTexts, ClientApi, Stamp, prefetch};
 use tokio::time::Instant;
 
 use super::{ResponseFilter, no_summary};
@@ -38,7 +38,7 @@ struct Filtering {
 
 pub(super) fn filtered(filter: Box<ResponseFilter>, source: EdgeBody) -> EdgeBody {
     let held = filter.guard.as_ref().is_some_and(|guard| guard.needs_whole_response()).then(BytesMut::new);
-    let events = StreamFilter::new(filter.api, filter.framing, tidegate_wire::ApiTexts::stream_texts);
+    let events = StreamFilter::new(filter.api, filter.framing, Api::stream_texts);
     let source = Some(source);
     EdgeBody::stream(Filtered::Idle(Box::new(Filtering { filter, source, events, held, sent_at: Instant::now(), has_begun: false })))
 }
