@@ -102,7 +102,7 @@ async fn connection(stream: TcpStream, client: Relay, upstream: SocketAddr) {
         let client = client.clone();
         async move { Ok::<_, Infallible>(relay(&client, request, upstream).await) }
     });
-    // A caller that leaves ends its connection; nothing to report.
+    // A client that leaves ends its connection; nothing to report.
     let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
 }
 

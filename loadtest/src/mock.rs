@@ -53,7 +53,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     crate::serve::per_core(arguments.listen, arguments.threads.max(1), Prepared::default, move |stream, prepared| {
         let tls = tls.clone();
         async move {
-            // The caller may leave at any moment; that is not an error.
+            // The client may leave at any moment; that is not an error.
             let _ = match tls {
                 None => serve(stream, &prepared).await,
                 Some(tls) => match tls.accept(stream).await {

@@ -46,7 +46,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// What a route requires of its caller.
+/// What a route requires of its client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Permission {
     /// No authentication.
@@ -64,9 +64,9 @@ pub struct Access {
     pub tokens: Vec<Token>,
     /// Certificates of role admin.
     pub certificates: Vec<Certificate>,
-    /// What callers without a certificate or token may do. Empty unless the listener is plain and on a loopback address.
+    /// What clients without a certificate or token may do. Empty unless the listener is plain and on a loopback address.
     pub anyone: BTreeSet<Role>,
-    /// The DNS name by which such callers may reach the listener, besides `localhost` and IP addresses.
+    /// The DNS name by which such clients may reach the listener, besides `localhost` and IP addresses.
     pub host: Option<String>,
 }
 
@@ -90,12 +90,12 @@ pub struct Certificate {
     pub roles: BTreeSet<Role>,
 }
 
-/// The caller of one request.
+/// The client of one request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
     /// The name of the token or certificate; shown in the audit log.
     pub name: String,
-    /// What the caller may do.
+    /// What the client may do.
     pub roles: BTreeSet<Role>,
 }
 
@@ -112,7 +112,7 @@ impl Access {
         Access { host: address.rsplit_once(':').map(|(host, _)| host.to_owned()), ..self }
     }
 
-    /// Identifies the caller. A token takes precedence over the certificate of its connection, so that a proxy can act for its own callers.
+    /// Identifies the client. A token takes precedence over the certificate of its connection, so that a proxy can act for its own clients.
     pub(crate) fn authenticate(&self, certificate: Option<&MeshName>, request: &Parts) -> Result<Principal, AdminError> {
         if let Some(token) = bearer(&request.headers) {
             let digest = blake3::hash(token.as_bytes());
@@ -142,7 +142,7 @@ impl Access {
 }
 
 impl Principal {
-    /// Fails with 403 unless the caller has the permission.
+    /// Fails with 403 unless the client has the permission.
     pub fn may(&self, permission: Permission) -> Result<(), AdminError> {
         let missing = match permission {
             Permission::Public => return Ok(()),

@@ -158,7 +158,7 @@ impl Routes {
         self.into_router_with(access, Some(""))
     }
 
-    /// The routes for callers in this process, which authenticate their users themselves.
+    /// The routes for clients in this process, which authenticate their users themselves.
     pub fn in_process(self) -> InProcess {
         InProcess(self.router)
     }
@@ -171,7 +171,7 @@ impl Routes {
     }
 }
 
-/// Calls routes without a connection. Permissions, logging and the audit log apply as for any other caller.
+/// Calls routes without a connection. Permissions, logging and the audit log apply as for any other client.
 #[derive(Clone)]
 pub struct InProcess(Router);
 
@@ -196,7 +196,7 @@ struct Listener {
     admin_prefix: Option<&'static str>,
 }
 
-/// The authenticated caller of a request.
+/// The authenticated client of a request.
 #[derive(Debug, Clone)]
 pub struct Client {
     /// Name and roles.

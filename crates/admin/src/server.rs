@@ -29,7 +29,7 @@ pub struct ServerLimits {
     connections: usize,
     /// Time for the head of a request, and between two requests.
     idle_timeout: Duration,
-    /// After the stop is requested, time for the first request of a connection. Its caller could not tell whether that request had an effect.
+    /// After the stop is requested, time for the first request of a connection. Its client could not tell whether that request had an effect.
     first_request_grace: Duration,
     /// If set, only HTTP/1.1 is served, with request heads of at most this many bytes.
     http1_head: Option<usize>,

@@ -117,7 +117,7 @@ impl Selection {
 }
 
 impl Imported {
-    /// Sorts the offers for reading. Drops repeated offers of one endpoint, and offers that a configuration would refuse.
+    /// Sorts the offers for reading. Drops repeated offers of one endpoint, and offers that a configuration would reject.
     pub(crate) fn tidy(&mut self, validate: Validate) {
         self.offers
             .sort_by(|a, b| (&a.provider, &a.model, &a.tag, &a.upstream_model).cmp(&(&b.provider, &b.model, &b.tag, &b.upstream_model)));
@@ -141,7 +141,7 @@ impl Imported {
 }
 
 /// All parameters except those that a list denies; `None` when it denies none. Each group says whether the model has these parameters. A parameter
-/// that the list has no word for, such as `seed`, is not known to be refused.
+/// that the list has no word for, such as `seed`, is not known to be rejected.
 pub(crate) fn without(groups: &[(bool, &[&str])]) -> Option<Vec<&'static str>> {
     let denied = ParameterSet::from_names(groups.iter().filter(|(has, _)| !has).flat_map(|(_, names)| names.iter().copied()));
     (!denied.is_empty()).then(|| ParameterSet::all().required().missing_from(denied).names().collect())
@@ -204,7 +204,7 @@ impl<'de> Deserialize<'de> for Number {
 impl Number {
     /// The value, if it is a whole number: `131072`, `131072.0`, `1e6`.
     pub(crate) fn whole(&self) -> Option<u32> {
-        // Read as pico-dollars per unit, which is exact and refuses smaller fractions.
+        // Read as pico-dollars per unit, which is exact and rejects smaller fractions.
         let rate = Rate::per_unit_usd(&self.0).ok()?.picodollars();
         let unit = 1_000_000_000_000;
         (rate % unit == 0).then(|| u32::try_from(rate / unit).ok()).flatten()

@@ -5,7 +5,7 @@ use bytes::Bytes;
 /// A deterministic state machine. Every node feeds it the same entries in the same order.
 pub trait Application: Send + Sync + 'static {
     /// Applies one committed command and returns what its proposer gets. Must depend on nothing but the state and the arguments: no
-    /// clock, no randomness, no I/O, no failure. A command that makes no sense gets a response, not refused by a panic.
+    /// clock, no randomness, no I/O, no failure. A command that makes no sense gets a response, not rejected by a panic.
     fn apply(&mut self, index: u64, term: u64, payload: Bytes) -> Bytes;
 
     /// Whether this version knows all that a command says. A command that is not fully known was written by a newer version. The node stops before

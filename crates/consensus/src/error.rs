@@ -126,7 +126,7 @@ pub enum StartError {
     /// The runtime of consensus did not start.
     #[error("start the runtime of consensus")]
     Runtime(#[source] std::io::Error),
-    /// The library refuses to start from what is on disk.
+    /// The library does not start from what is on disk.
     #[error("start consensus: {0}")]
     Core(String),
     /// Metrics could not be registered.

@@ -153,7 +153,7 @@ impl<C: Types> LogStore<C> {
         self.shared.failure.lock().clone()
     }
 
-    /// Ends the writer once it has done what is queued. Whatever comes later is refused.
+    /// Ends the writer once it has done what is queued. Whatever comes later is rejected.
     pub(crate) async fn close(&self) {
         // An error only means that the writer has ended already.
         let _ = self.enqueue(Job::Close).await;

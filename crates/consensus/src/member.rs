@@ -105,7 +105,7 @@ pub struct Status {
     /// has acknowledged the leader, as the leader last said. A follower that is cut off still names its last leader, and one that is cut off together
     /// with the leader still hears it: only this number shows it.
     pub millis_since_leader: Option<u64>,
-    /// Why proposals are refused for now, when the disk is nearly full.
+    /// Why proposals are rejected for now, when the disk is nearly full.
     pub rejecting: Option<String>,
     /// Why the node has stopped by itself.
     pub fatal: Option<String>,

@@ -1,6 +1,6 @@
 //! Membership changes. They run one at a time, and only on the leader.
 //!
-//! A change names the membership that it was made for; openraft refuses it when there is another by then, so that two leaders, or two
+//! A change names the membership that it was made for; openraft rejects it when there is another by then, so that two leaders, or two
 //! operators, cannot undo each other's work. Changes of voters are joint: the old and the new majority agree to it.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -15,7 +15,7 @@ pub enum Room {
     Plenty,
     /// Less than a twentieth of the disk: what is not essential should not be written.
     Low,
-    /// Nearly none: proposals are refused until there is more.
+    /// Nearly none: proposals are rejected until there is more.
     None,
 }
 

@@ -1,7 +1,7 @@
 //! The admin API of a control node: HTTP and JSON over the replicated state. `routes.rs` lists the routes.
 //!
-//! Any node serves it. Reads are linearizable unless the caller passes `stale=true`. Writes go to the leader and return their revision. The
-//! audit log has the caller and the reason of every change.
+//! Any node serves it. Reads are linearizable unless the client passes `stale=true`. Writes go to the leader and return their revision. The
+//! audit log has the client and the reason of every change.
 
 mod builtin_providers;
 mod change;
@@ -100,7 +100,7 @@ pub struct AdminParts {
     pub inspect: Inspect,
     /// Seals providers' credentials; without it none can be put.
     pub keyring: Option<PublicKeyring>,
-    /// The secret with which callers' keys are hashed; edges have the same.
+    /// The secret with which clients' keys are hashed; edges have the same.
     pub pepper: Option<SecretString>,
     /// Version of this build.
     pub build: String,
@@ -142,7 +142,7 @@ impl Admin {
         self.parts.proposer.agreement().room() == tidegate_consensus::Room::None
     }
 
-    /// The routes, for callers in this process.
+    /// The routes, for clients in this process.
     pub fn in_process(&self) -> InProcess {
         routes::api().with_state(self.clone()).in_process()
     }
@@ -185,7 +185,7 @@ impl Admin {
         Ok(self.parts.published.load())
     }
 
-    /// Gets a command agreed on in the caller's name.
+    /// Gets a command agreed on in the client's name.
     async fn write(&self, context: &WriteContext, body: command::Body) -> Result<Applied, SubmitError> {
         let applied = self.parts.proposer.submit(self.command(context, body)).await?;
         self.wait_for_embedded_edge(applied.revision).await;

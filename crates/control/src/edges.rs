@@ -163,7 +163,7 @@ impl Edges {
         loop {
             news.mark_unchanged();
             let gathered = self.everywhere().await;
-            // An edge that refuses a configuration still uses the keys that come with it, so a revocation that it has received is in force.
+            // An edge that rejects a configuration still uses the keys that come with it, so a revocation that it has received is in force.
             let has = |edge: &EdgeStatus| edge.revoked >= index || edge.received >= index;
             let (confirmed, missing): (Vec<_>, Vec<_>) = gathered.edges.into_iter().partition(has);
             let lost: Vec<_> = gathered.lost.into_iter().filter(|edge| !has(edge)).collect();

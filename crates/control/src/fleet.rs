@@ -145,9 +145,9 @@ struct Edge {
     /// 0 to 1.
     confidence: f64,
     suspect: bool,
-    /// Credentials that providers refuse to this edge.
+    /// Credentials that providers have rejected at this edge.
     credentials_out: Vec<CredentialOut>,
-    /// Fields of requests that endpoints refuse, as this edge has learnt.
+    /// Fields of requests that endpoints reject, as this edge has learnt.
     rejections: Vec<FieldRejection>,
 }
 

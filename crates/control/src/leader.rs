@@ -115,7 +115,7 @@ impl LeaderParts {
 /// What became of an effect.
 enum Acted {
     Done,
-    /// Refused for good: trying again gives the same response.
+    /// Rejected for good: trying again gives the same response.
     Rejected,
     NotYet,
 }

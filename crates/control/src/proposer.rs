@@ -34,7 +34,7 @@ pub(crate) const FINALIZE_HELP: &str =
 /// Why a command did not take effect, or may not have.
 #[derive(Debug, Error)]
 pub enum SubmitError {
-    /// The state refused it.
+    /// The state rejected it.
     #[error("{}", .0.message)]
     Rejected(Rejected),
     /// Nobody leads, or the leader cannot be reached; nothing was done.
@@ -103,7 +103,7 @@ impl Proposer {
     /// See [`SubmitError`]; a command without a request id that met `Unknown` must not be tried again.
     pub async fn submit(&self, command: Command) -> Result<Applied, SubmitError> {
         let command = packing::pack(command).map_err(|TooLarge { bytes }| SubmitError::TooLarge { bytes })?;
-        // Also before it is relayed: an older leader refuses a command with fields that it does not know.
+        // Also before it is relayed: an older leader rejects a command with fields that it does not know.
         let command = self.within_feature_level(command)?;
         let deadline = Instant::now() + TIMEOUT;
         let mut status = self.agreement.watch_status();

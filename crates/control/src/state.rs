@@ -81,7 +81,7 @@ pub struct State {
 }
 
 impl State {
-    /// Applies one entry of the log. A refused command leaves everything as it was but [`State::applied`].
+    /// Applies one entry of the log. A rejected command leaves everything as it was but [`State::applied`].
     pub fn apply(&mut self, index: u64, term: u64, command: &Command) -> Reply {
         self.applied = index;
         self.term = term;
@@ -94,7 +94,7 @@ impl State {
         self.term = term;
     }
 
-    /// The change that sets these resources to the wanted bodies (`None` removes one). It is refused when something else has changed first.
+    /// The change that sets these resources to the wanted bodies (`None` removes one). It is rejected when something else has changed first.
     pub fn change_to(&self, wanted: BTreeMap<Id, Option<Bytes>>, immediate: bool) -> Change {
         let mut change = Change { expected_revision: Some(self.revision), immediate, ..Change::default() };
         for (id, body) in wanted {

@@ -28,11 +28,11 @@ pub(crate) struct RequestContext {
     pub(crate) live: Live,
     /// What its head says.
     pub(crate) arrived: Arrived,
-    /// What its headers ask for, and say of the caller's application.
+    /// What its headers ask for, and say of the client's application.
     pub(crate) hints: Hints,
     /// The first model asked for.
     pub(crate) model: ModelIndex,
-    /// What the caller wrote to ask for it, if router metadata is wanted.
+    /// What the client wrote to ask for it, if router metadata is wanted.
     pub(crate) requested: Option<Box<str>>,
     pub(crate) streamed: bool,
     pub(crate) session_id: Option<String>,
@@ -42,7 +42,7 @@ pub(crate) struct RequestContext {
     pub(crate) preset: Option<Arc<str>>,
     /// Bytes of the request body.
     pub(crate) request_bytes: usize,
-    /// A probe or shadow traffic of the edge itself: no caller waits for the response.
+    /// A probe or shadow traffic of the edge itself: no client waits for the response.
     pub(crate) is_internal: bool,
     /// The response is kept for a trace or a judge.
     pub(crate) is_recorded: bool,

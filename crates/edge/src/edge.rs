@@ -97,7 +97,7 @@ impl Edge {
         if missing.is_empty() { Ok(()) } else { Err(missing) }
     }
 
-    /// Takes a new configuration over, or refuses it as a whole. Running requests end with the one they began with.
+    /// Takes a new configuration over, or rejects it as a whole. Running requests end with the one they began with.
     ///
     /// # Errors
     /// Everything that is wrong with it; the old one stays in use.

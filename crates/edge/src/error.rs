@@ -60,7 +60,7 @@ pub(crate) enum EdgeError {
     MethodNotAllowed {
         allowed: &'static str,
     },
-    /// The caller asks for a WebSocket.
+    /// The client asks for a WebSocket.
     NoWebSockets {
         allowed: &'static str,
     },
@@ -97,7 +97,7 @@ pub(crate) enum EdgeError {
     BadPreferences {
         reason: String,
     },
-    /// A limit of the caller refuses, or its use cannot be counted.
+    /// A limit of the client rejects, or its use cannot be counted.
     Quota(Box<Rejected>),
     /// A rule of the operator rejects the request or its response, or cannot be applied.
     Policy {
@@ -112,12 +112,12 @@ pub(crate) enum EdgeError {
     NoRoute {
         why: Box<NoRoute>,
         models: Vec<String>,
-        /// Router metadata with the name of its field, for callers who asked for it.
+        /// Router metadata with the name of its field, for clients that asked for it.
         metadata: Option<(&'static str, String)>,
     },
     /// Everything that was tried failed.
     Attempts(Box<FailedAttempts>),
-    /// The model failed while it generated, and the caller's API has no stop reason for that.
+    /// The model failed while it generated, and the client's API has no stop reason for that.
     Unfinished {
         reason: String,
     },
@@ -133,7 +133,7 @@ pub(crate) enum EdgeError {
     },
     /// The control plane gives no response to a management key.
     Management(ManageError),
-    /// What a management key asks is refused.
+    /// What a management key asks is rejected.
     ManagementRejected {
         status: u16,
         message: String,
@@ -179,7 +179,7 @@ impl From<Unreadable> for EdgeError {
 }
 
 impl EdgeError {
-    /// What a caller reads when there is no generation.
+    /// What a client reads when there is no generation.
     pub(crate) fn plain_fault(&self, raw: bool) -> Fault {
         match self {
             Self::Auth(failure @ (AuthFailure::Undecided | AuthFailure::KeysPending)) => {

@@ -21,7 +21,7 @@ pub(crate) struct Hints {
     pub(crate) session_rank: usize,
     /// Field name of router metadata: ours by our header, OpenRouter's by theirs.
     pub(crate) metadata_field: Option<&'static str>,
-    /// The caller wants headers about limits on success too.
+    /// The client wants headers about limits on success too.
     pub(crate) limit_headers: bool,
     pub(crate) timeout: Option<f64>,
     /// How the body is compressed.
@@ -63,7 +63,7 @@ impl Hints {
         hints
     }
 
-    /// The time a caller grants, within the configured deadline.
+    /// The time a client grants, within the configured deadline.
     pub(crate) fn timeout(&self, most: Duration) -> Duration {
         let asked = self.timeout.filter(|seconds| seconds.is_finite() && *seconds > 0.0);
         asked.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map_or(most, |asked| asked.min(most))
@@ -132,7 +132,7 @@ fn title(value: &[u8]) -> Option<String> {
     bounded(unescaped.as_ref().map_or(value, |text| text.as_bytes()))
 }
 
-/// What a caller says of itself, decoded: HTTP does not say how letters outside ASCII are encoded, and clients send them as UTF-8 (curl, Go) or
+/// What a client says of itself, decoded: HTTP does not say how letters outside ASCII are encoded, and clients send them as UTF-8 (curl, Go) or
 /// as Latin-1 (Python, Java).
 fn bounded(value: &[u8]) -> Option<String> {
     // Each byte of Latin-1 is the character of the same number.
@@ -151,7 +151,7 @@ fn bounded(value: &[u8]) -> Option<String> {
 const SESSIONS: [&str; 5] = ["x-session-id", "x-session-affinity", "session-id", "thread-id", "x-claude-code-session-id"];
 /// The reference's bound for session ids.
 const SESSION_MAX: usize = 256;
-/// Bytes kept of an attribution header: callers choose them, records are kept.
+/// Bytes kept of an attribution header: clients choose them, records are kept.
 const TEXT_MAX: usize = 128;
 
 #[cfg(test)]

@@ -12,7 +12,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `api` | routes of callers and operators |
+//! | `api` | routes of clients and operators |
 //! | `mcp` | the MCP gateway |
 //! | `voice` | voice sessions over WebSocket |
 //! | `pass_through` | the paths of vendors that are relayed unread |

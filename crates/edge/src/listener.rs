@@ -56,7 +56,7 @@ struct Accepting {
 }
 
 impl Accepting {
-    /// Accepts until shutdown is requested. Errors of a single accept (a caller that vanished, no file descriptors left) are counted
+    /// Accepts until shutdown is requested. Errors of a single accept (a client that vanished, no file descriptors left) are counted
     /// and, where only time helps, waited out.
     async fn run(self, shutdown: Shutdown) {
         let mut stop = pin!(shutdown.requested());

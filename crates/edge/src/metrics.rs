@@ -1,6 +1,6 @@
 //! The edge's metrics: names, help texts, labels.
 //!
-//! Labels are bounded by configuration, never by what a caller sends. Handles that a request needs are resolved when the configuration
+//! Labels are bounded by configuration, never by what a client sends. Handles that a request needs are resolved when the configuration
 //! is built ([`EndpointMetrics`], [`ModelMetrics`]), so that the hot path adds to atomics and looks nothing up.
 
 mod endpoints;
@@ -99,7 +99,7 @@ impl Metrics {
         })
     }
 
-    /// Counts a finished request of a caller's `api`. `model` is a configured slug or empty.
+    /// Counts a finished request of a client's `api`. `model` is a configured slug or empty.
     pub(crate) fn request(&self, api: Api, model: &str, status: u16, error_type: &str) {
         let mut digits = itoa::Buffer::new();
         self.requests.with_label_values(&[dialect_of(api), model, digits.format(status), error_type]).inc();
@@ -110,17 +110,17 @@ impl Metrics {
         self.control_streams.with_label_values(&[end]).inc();
     }
 
-    /// Makes the counter of a stage appear, as 0, before anything was refused there.
+    /// Makes the counter of a stage appear, as 0, before anything was rejected there.
     pub(crate) fn knows_stage(&self, stage: &'static str) {
         self.rejected_revisions.with_label_values(&[stage]);
     }
 
-    /// Counts a revision that was refused.
+    /// Counts a revision that was rejected.
     pub(crate) fn rejected_revision(&self, stage: &'static str) {
         self.rejected_revisions.with_label_values(&[stage]).inc();
     }
 
-    /// Counts a request that cannot be routed because of the configuration, not because of the caller.
+    /// Counts a request that cannot be routed because of the configuration, not because of the client.
     pub(crate) fn unroutable(&self) {
         self.unroutable.inc();
     }
@@ -227,7 +227,7 @@ impl Metrics {
         metrics
     }
 
-    /// Counts the good responses of a model to callers of an API.
+    /// Counts the good responses of a model to clients of an API.
     pub(crate) fn responses<'m>(&self, metrics: &'m ModelMetrics, api: Api, model: &str) -> &'m IntCounter {
         metrics.responses[api.index()].get_or_init(|| self.requests.with_label_values(&[dialect_of(api), model, "200", ""]))
     }
@@ -327,7 +327,7 @@ fn histogram(registry: &Registry, name: &str, labels: &[&str], buckets: &[f64]) 
     register(registry, HistogramVec::new(HistogramOpts::from(opts(name)).buckets(buckets.to_vec()), labels)?)
 }
 
-/// The dialect that callers of an API speak.
+/// The dialect that clients of an API speak.
 fn dialect_of(api: Api) -> &'static str {
     api.dialect().map_or(api.as_str(), Dialect::as_str)
 }

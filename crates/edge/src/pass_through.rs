@@ -132,7 +132,7 @@ async fn send(relayed: &Relayed, attempt: &AttemptPlan, head: &Head, uri: &str, 
     response::accept(opened.map_err(|error| attempt::not_inquired(&error, target))?)
 }
 
-/// A listed route of a provider that the caller is granted.
+/// A listed route of a provider that the client is granted.
 struct Route {
     provider: String,
     model: ModelIndex,

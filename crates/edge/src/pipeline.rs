@@ -2,7 +2,7 @@
 //!
 //! | phase | what it does |
 //! |---|---|
-//! | [`receive`] | finds the caller, and then reads the body |
+//! | [`receive`] | finds the principal, and then reads the body |
 //! | `read` | parses the body, computes the effective policy, and creates the [`ModelRequest`] that the other phases work on |
 //! | [`admit`](mod@admit) | `policy`, the user's counters, guardrails, `cache`, `reserve` and `route`, in the order that token counts and MCP messages have too |
 //! | `attempt` | calls providers until one responds or the plan is exhausted. Each attempt passes `capacity` first |

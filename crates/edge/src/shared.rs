@@ -93,7 +93,7 @@ pub(crate) struct Shared {
     /// Prompts and responses of keys that opted in.
     pub(crate) content: ContentSink,
     pub(crate) affinity: AffinityTable,
-    /// What endpoints were seen to refuse.
+    /// What endpoints were seen to reject.
     pub(crate) learned_quirks: LearnedQuirks,
     pub(crate) access_log: AccessLog,
     pub(crate) auth_failures: FailureLimiter,
@@ -146,7 +146,7 @@ impl Shared {
         self.memory.budget(self.config.limits.upload_memory).room(workspace, urgency)
     }
 
-    /// Whether this caller's prompts and responses go to the archive.
+    /// Whether this client's prompts and responses go to the archive.
     #[inline]
     pub(crate) fn archives(&self, principal: &Principal) -> bool {
         self.content.is_on() && principal.stores_content()

@@ -51,7 +51,7 @@ use crate::spend::totals::TotalsSource;
 use crate::storage::Storage;
 use crate::worker::Workers;
 
-/// The response that a caller would get.
+/// The response that a client would get.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
     /// The request would be sent to an endpoint.
@@ -128,7 +128,7 @@ impl SimulatedEdge {
         self.shared.state.load().config.revision
     }
 
-    /// What a caller with this key who asks for this model would be told now. The code that decides is that of every request.
+    /// What a client with this key who asks for this model would be told now. The code that decides is that of every request.
     #[must_use]
     pub fn decide(&self, key: &str, model: &str) -> Decision {
         let bearer = format!("Bearer {key}");
@@ -138,7 +138,7 @@ impl SimulatedEdge {
         match authenticate_for_models(&self.shared, &connection, &fields, now) {
             Ok(_) => {}
             Err(EdgeError::Auth(AuthFailure::Undecided)) => return Decision::Undecided,
-            // A guesser is told to wait before anything is looked up; here every caller has the same address.
+            // A guesser is told to wait before anything is looked up; here every client has the same address.
             Err(EdgeError::Auth(AuthFailure::Unknown) | EdgeError::Guessing) => return Decision::Unknown,
             Err(_) => return Decision::Rejected,
         }

@@ -1,5 +1,5 @@
 //! The request readers of the Responses API and the Messages API: what is accepted is JSON, is a chat completion too, and can be said to every
-//! upstream; one of the same API gets all that the caller sent.
+//! upstream; one of the same API gets all that the client sent.
 
 #![no_main]
 
@@ -56,7 +56,7 @@ fn ask(call: &Call, body: &[u8], dialect: Dialect, provider: &str, model: &str) 
     if call.api().dialect() != Some(dialect) || !request.response_fits {
         return;
     }
-    // serde_json refuses lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
+    // serde_json rejects lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
     let (Ok(Value::Object(asked)), Ok(Value::Object(sent))) = (serde_json::from_slice(body), serde_json::from_slice(&sent)) else { return };
     for (name, value) in asked.iter().filter(|(name, value)| name.starts_with("x_") && !value.is_null()) {
         // A request that the model does not take as it came goes by way of a chat completion, which has other fields.

@@ -1,4 +1,4 @@
-//! The reader of Google's API: what is accepted becomes a chat request and, for every provider, JSON; towards Google nothing of the caller's
+//! The reader of Google's API: what is accepted becomes a chat request and, for every provider, JSON; towards Google nothing of the client's
 //! is lost.
 
 #![no_main]
@@ -44,7 +44,7 @@ fuzz_target!(|body: &[u8]| {
 
 /// Fields that no version of the API knows are passed on with the value they had.
 fn nothing_of_the_clients_is_lost(asked: &[u8], sent: &[u8]) {
-    // serde_json refuses lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
+    // serde_json rejects lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
     let Ok(Value::Object(asked)) = serde_json::from_slice(asked) else {
         return;
     };

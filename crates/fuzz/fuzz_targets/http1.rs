@@ -1,4 +1,4 @@
-//! HTTP/1.1 as callers and providers write it: however the bytes are cut by the network, the same heads and bodies are read, and where one message
+//! HTTP/1.1 as clients and providers write it: however the bytes are cut by the network, the same heads and bodies are read, and where one message
 //! ends another can begin.
 
 #![no_main]

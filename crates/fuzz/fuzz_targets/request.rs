@@ -1,5 +1,5 @@
 //! The request reader and the three encoders: what is accepted is JSON, every encoder writes JSON, and towards the same
-//! dialect nothing of the caller's is lost.
+//! dialect nothing of the client's is lost.
 
 #![no_main]
 
@@ -46,7 +46,7 @@ fuzz_target!(|body: &[u8]| {
 
 /// Fields that no version of any API knows are passed on with the value they had.
 fn nothing_of_the_clients_is_lost(asked: &[u8], sent: &[u8]) {
-    // serde_json refuses lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
+    // serde_json rejects lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
     let Ok(Value::Object(asked)) = serde_json::from_slice(asked) else {
         return;
     };

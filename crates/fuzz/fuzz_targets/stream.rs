@@ -1,4 +1,4 @@
-//! The stream decoders: however an upstream's bytes are split, the caller of any API gets the same frames and the router the same
+//! The stream decoders: however an upstream's bytes are split, the client of any API gets the same frames and the router the same
 //! facts, and every frame is one that an SDK can read. Tool calls are judged the same way, too.
 
 #![no_main]
@@ -21,7 +21,7 @@ fuzz_target!(|input: (u8, u16, &[u8])| {
     }
 });
 
-/// A caller of each API. The Responses API knows `f` as a tool that takes a text.
+/// A client of each API. The Responses API knows `f` as a tool that takes a text.
 static CALLS: LazyLock<[Call; 3]> = LazyLock::new(|| {
     [
         (Api::Chat, r#"{"messages":[{"role":"user","content":"x"}],"stream":true}"#),

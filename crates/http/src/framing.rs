@@ -222,7 +222,7 @@ mod tests {
 
         #[test]
         fn nothing_makes_it_panic(wire in prop::collection::vec(prop_oneof![any::<u8>(), Just(b'\r'), Just(b'\n'), Just(b'0'), Just(b';')], 0..200), size in 1..50_usize) {
-            // It may be refused or decoded, but must not panic.
+            // It may be rejected or decoded, but must not panic.
             let _ = decode(&mut Framing::chunked(), &wire, &[size]);
         }
     }

@@ -1,6 +1,6 @@
 //! The head of a request, in any version of HTTP.
 //!
-//! The code that reads a version of HTTP refuses heads that break the grammar. Here only the meaning is checked: which host the request is for,
+//! The code that reads a version of HTTP rejects heads that break the grammar. Here only the meaning is checked: which host the request is for,
 //! and whether a field is too long.
 
 use http::Method;
@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use crate::fields::{Fields, Span};
 
-/// Why a head is refused.
+/// Why a head is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BadHead {
     /// It can be understood in more than one way, or not at all.
@@ -76,10 +76,10 @@ pub enum Authority<'a> {
     Optional,
 }
 
-/// Refuses a head that is ambiguous or has a field that is too long.
+/// Rejects a head that is ambiguous or has a field that is too long.
 ///
 /// # Errors
-/// If the head is refused; the error says why.
+/// If the head is rejected; the error says why.
 pub fn check(fields: &Fields, authority: Authority<'_>) -> Result<(), BadHead> {
     let mut host = None;
     for (name, value) in fields.iter() {

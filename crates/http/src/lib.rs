@@ -1,6 +1,6 @@
 //! Reads HTTP/1.1 (RFC 9112): the heads of requests and responses, and where their bodies end.
 //!
-//! The `httparse` library reads the grammar of heads. This crate checks their meaning, and refuses every head that two programs could understand
+//! The `httparse` library reads the grammar of heads. This crate checks their meaning, and rejects every head that two programs could understand
 //! differently, whatever the other program is.
 //!
 //! The edge uses this crate instead of hyper because a relay on tokio and `httparse` alone takes 0.54 of the CPU of a hyper relay (`docs/internals/performance.md`).

@@ -1,6 +1,6 @@
 //! The head of a request in HTTP/1.1, and where its body ends (RFC 9112, section 6.3). Pure.
 //!
-//! A request that two programs could understand differently is refused: one with a length as well as chunks, with two lengths, or with another
+//! A request that two programs could understand differently is rejected: one with a length as well as chunks, with two lengths, or with another
 //! transfer coding than only `chunked`.
 
 use std::mem::MaybeUninit;
@@ -54,11 +54,11 @@ pub enum Rest {
 /// What a head says about its own connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionOptions {
-    /// Whether the caller wants no further response on this connection.
+    /// Whether the client wants no further response on this connection.
     pub close: bool,
-    /// Whether it is HTTP/1.0: there are no chunks, and a connection stays open only if the caller asks for that.
+    /// Whether it is HTTP/1.0: there are no chunks, and a connection stays open only if the client asks for that.
     pub old: bool,
-    /// Whether the caller sends the body only after it was told to (RFC 9110, 10.1.1).
+    /// Whether the client sends the body only after it was told to (RFC 9110, 10.1.1).
     pub expects: bool,
     /// Whether the response must have no body.
     pub head_only: bool,
@@ -153,7 +153,7 @@ pub fn may_end(bytes: &[u8]) -> bool {
     bytes.windows(2).any(|pair| pair == b"\n\n") || bytes.windows(3).any(|line| line == b"\n\r\n")
 }
 
-/// Path and query of a target that begins with a slash. A fragment is removed, because it is only for the caller.
+/// Path and query of a target that begins with a slash. A fragment is removed, because it is only for the client.
 fn parts_of(target: &str) -> (&str, &str) {
     let target = target.split_once('#').map_or(target, |(before, _)| before);
     target.split_once('?').unwrap_or((target, ""))

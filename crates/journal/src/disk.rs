@@ -135,7 +135,7 @@ impl Disk {
         }
     }
 
-    /// Tries a disk that failed when there is nothing to write that would show whether it works: callers may wait for the disk before they send
+    /// Tries a disk that failed when there is nothing to write that would show whether it works: clients may wait for the disk before they send
     /// requests.
     pub fn try_again(&mut self) {
         if self.failing_since.is_some() && self.tried.elapsed() >= TRY_EVERY {

@@ -37,7 +37,7 @@ pub struct Record<'a> {
     pub itemization: Option<&'a Itemization>,
     pub upstream_id: Option<&'a str>,
     pub session_id: Option<&'a str>,
-    /// The API in which the caller asked.
+    /// The API in which the client asked.
     pub api: &'a str,
     pub api_type: ApiType,
     pub streamed: bool,

@@ -192,7 +192,7 @@ fn parsed<T: FromRedisValue>(operation: &'static str, response: Value) -> Result
     redis::from_redis_value(response).map_err(|error| StoreError::Protocol { operation, detail: error.to_string() })
 }
 
-/// The owner under whose name totals are kept: the organisation, or the key when it has none. A caller may ask about one owner only.
+/// The owner under whose name totals are kept: the organisation, or the key when it has none. A client may ask about one owner only.
 pub fn owner_of(organisation: Option<&Arc<str>>, key: &str) -> String {
     organisation.map_or_else(|| format!("key:{key}"), |organisation| format!("organisation:{organisation}"))
 }

@@ -84,7 +84,7 @@ pub fn journal_id(directory: &Path) -> io::Result<String> {
     Ok(id)
 }
 
-/// A new segment with its head; refuses to overwrite one. Without room for the head nothing is left of it.
+/// A new segment with its head; it overwrites none. Without room for the head nothing is left of it.
 pub fn create(directory: &Path, number: u64) -> io::Result<File> {
     let path = path(directory, number);
     let mut file = OpenOptions::new().create_new(true).read(true).write(true).open(&path)?;

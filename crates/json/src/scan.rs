@@ -143,7 +143,7 @@ pub enum Kind {
     Null,
 }
 
-/// Why a document was refused, and where.
+/// Why a document was rejected, and where.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{reason} at byte {at}")]
 pub struct ScanError {

@@ -47,7 +47,7 @@ impl<'a> JsonStr<'a> {
         self.inner().is_empty()
     }
 
-    /// True if decoding would give nothing but white space; several upstreams refuse such text.
+    /// True if decoding would give nothing but white space; several upstreams reject such text.
     #[inline]
     pub fn is_blank(self) -> bool {
         let inner = self.inner();

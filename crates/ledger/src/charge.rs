@@ -29,7 +29,7 @@ pub enum Ending {
     Completed,
     /// There was no usable response.
     Failed,
-    /// The caller left.
+    /// The client left.
     Cancelled,
     /// The response broke off after a part of it had been delivered.
     Cut,

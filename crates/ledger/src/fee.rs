@@ -8,16 +8,16 @@ use crate::money::Money;
 pub struct Fee {
     /// Added to the cost of responses from the mesh's own accounts: 50 000 is five per cent.
     pub markup_ppm: u32,
-    /// Charged for responses from the caller's own account at a provider, as a part of the list price. The provider bills the response itself.
+    /// Charged for responses from the client's own account at a provider, as a part of the list price. The provider bills the response itself.
     pub own_key_ppm: u32,
 }
 
-/// What the caller is charged for one generation.
+/// What the client is charged for one generation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClientCharge {
     /// The fee.
     pub fee: Money,
-    /// The whole amount: cost and fee, or only the fee if the provider bills the caller itself.
+    /// The whole amount: cost and fee, or only the fee if the provider bills the client itself.
     pub charged: Money,
 }
 

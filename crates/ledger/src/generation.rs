@@ -29,7 +29,7 @@ pub struct Generation {
     pub upstream_id: Option<String>,
     /// Groups the generations of one request.
     pub request_id: Arc<str>,
-    /// Conversation the caller named.
+    /// Conversation the client named.
     pub session_id: Option<String>,
     /// When the request arrived, milliseconds of Unix time.
     pub created_ms: u64,
@@ -43,7 +43,7 @@ pub struct Generation {
     pub router: Option<Arc<str>>,
     /// Kind of call.
     pub api_type: ApiType,
-    /// API of the caller's request, such as `chat` or `responses`; empty if it was not recorded.
+    /// API of the client's request, such as `chat` or `responses`; empty if it was not recorded.
     pub api: Cow<'static, str>,
     /// Served as a stream.
     pub streamed: bool,
@@ -67,11 +67,11 @@ pub struct Generation {
     pub itemization: Itemization,
     /// The fee that the organisation pays in addition.
     pub fee: Money,
-    /// What the caller is charged: cost and fee, or only the fee if the caller's own credential was used.
+    /// What the client is charged: cost and fee, or only the fee if the client's own credential was used.
     pub charged: Money,
     /// What the provider charges at list price.
     pub upstream_cost: Money,
-    /// Served with the caller's own credential.
+    /// Served with the client's own credential.
     pub is_byok: bool,
     /// Tier that served.
     pub service_tier: Option<String>,
@@ -87,7 +87,7 @@ pub struct Generation {
     pub app_title: Option<String>,
     /// `User-Agent` of the request.
     pub user_agent: Option<String>,
-    /// The caller's own user id.
+    /// The client's own user id.
     pub external_user: Option<String>,
     /// Preset used.
     pub preset_id: Option<Arc<str>>,
@@ -99,7 +99,7 @@ pub struct Generation {
     pub workspace: Option<Arc<str>>,
     /// Cost tags, in the form of [`crate::tags`].
     pub tags: String,
-    /// Error type that the caller got; empty if there was no error.
+    /// Error type that the client got; empty if there was no error.
     pub error_type: Cow<'static, str>,
     /// Whether the record was restored after a crash, from what the journal had noted while the response was delivered.
     pub recovered: bool,
@@ -148,7 +148,7 @@ pub struct AttemptRecord {
     pub service_tier: Option<String>,
     /// The provider's id of the response.
     pub upstream_id: Option<String>,
-    /// Sent with the caller's own credential.
+    /// Sent with the client's own credential.
     pub is_byok: bool,
 }
 

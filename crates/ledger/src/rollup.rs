@@ -1,6 +1,6 @@
 //! Usage totals: hourly, daily and all-time.
 //!
-//! Adding is commutative and exact, so the sum over all records, all charges or any roll-up is the same number. Hours and days are in UTC. Callers
+//! Adding is commutative and exact, so the sum over all records, all charges or any roll-up is the same number. Hours and days are in UTC. Clients
 //! choose the names of applications and the values of some tags, so the number of rows per period is limited: further ones count as `(other)`.
 
 mod addend;
@@ -49,7 +49,7 @@ pub struct Facets {
     pub app: Arc<str>,
     /// Region of the edge.
     pub region: Arc<str>,
-    /// The caller's end user. Only the separate totals of end users have one; see [`Increments`].
+    /// The client's end user. Only the separate totals of end users have one; see [`Increments`].
     pub user: Arc<str>,
     /// Cost tags, in the form of [`crate::tags`].
     pub tags: Arc<str>,
@@ -139,7 +139,7 @@ pub struct Rollups {
     apps: DistinctNames,
 }
 
-/// The map is searched for every record, by eight names. Callers can choose one of them, so it needs a hash of good quality.
+/// The map is searched for every record, by eight names. Clients can choose one of them, so it needs a hash of good quality.
 type Bucket = HashMap<Facets, UsageTotals, foldhash::quality::RandomState>;
 
 impl Facets {
@@ -461,7 +461,7 @@ fn wanted(buckets: &BTreeMap<u32, Bucket>, filter: &Filter, period: fn(u32) -> P
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
-/// Number of rows in one period from which new applications are no longer counted separately, because callers choose their names. About 30 MB.
+/// Number of rows in one period from which new applications are no longer counted separately, because clients choose their names. About 30 MB.
 const MOST_ROWS: usize = 100_000;
 /// Of all periods together. Beyond it, only rows with names that the operator has chosen are kept.
 const MOST_ROWS_IN_ALL: usize = 200_000;

@@ -13,7 +13,7 @@ pub(super) const REQUESTS: Section = Section {
         counter(
             "tidegate_edge_requests_total",
             &["dialect", "model", "status", "error_type"],
-            "Finished requests. A `status` of 5xx, or 200 with an `error_type` (a stream that broke off), failed by no fault of the caller. \
+            "Finished requests. A `status` of 5xx, or 200 with an `error_type` (a stream that broke off), failed by no fault of the client. \
              [errors.md](errors.md) explains `error_type`.",
         ),
         counter(

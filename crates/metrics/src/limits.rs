@@ -10,7 +10,7 @@ pub(super) const LIMITS: Section = Section {
         counter(
             "tidegate_quota_decisions_total",
             &["kind", "decision", "mode"],
-            "Decisions `allowed`, `refused` or `shadowed`. `kind` is the limit that refused, else `all`; `mode` is who decided: the store (`exact`, \
+            "Decisions `allowed`, `refused` or `shadowed`. `kind` is the limit that rejected, else `all`; `mode` is who decided: the store (`exact`, \
              `slice`), or the edge without it (`local`, `open`).",
         ),
         counter(

@@ -19,7 +19,7 @@ pub(super) const MESH: Section = Section {
         counter(
             "tidegate_mesh_refused_total",
             &["side", "reason"],
-            "Connections between members that one of them refused, such as for a wrong `authority`.",
+            "Connections between members that one of them rejected, such as for a wrong `authority`.",
         ),
     ],
 };

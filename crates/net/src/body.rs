@@ -15,10 +15,10 @@ pub trait ChunkStream: Send {
     /// A chunk may be about to come: see [`tidegate_wire_core::prefetch`].
     fn prefetch(&mut self);
 
-    /// The next bytes for the caller; `None` at the end.
+    /// The next bytes for the client; `None` at the end.
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>>;
 
-    /// The caller has been given everything. There may still be something to wait for that is not for the caller.
+    /// The client has been given everything. There may still be something to wait for that is not for the client.
     fn has_said_all(&self) -> bool;
 
     /// Nothing is left to be waited for.

@@ -28,7 +28,7 @@ use crate::tls_stream::TlsStream;
 pub async fn serve_plain(service: &Arc<impl Service>, arrival: Arrival) {
     let Arrival { stream, peer, permit: _permit, .. } = arrival;
     let Ok(stream) = TcpStream::from_std(stream) else { return };
-    // A drain does not wait for a caller who has not sent anything yet; nothing has been taken from the socket then.
+    // A drain does not wait for a client that has not sent anything yet; nothing has been taken from the socket then.
     let Some(version) = service.draining().or(pin!(spoken(&stream, service.limits().idle))).await else { return };
     speak(service, stream, ConnectionInfo { peer, is_tls: false }, version).await;
 }

@@ -66,7 +66,7 @@ fn broken(error: std::io::Error) -> Unreadable {
     Unreadable::WrongCoding { reason: error.to_string() }
 }
 
-/// What [`Coding::decode`] reads, for the error when a caller sent something else.
+/// What [`Coding::decode`] reads, for the error when a client sent something else.
 pub const READABLE: &str = "gzip, zstd";
 /// Text of conversations shrinks to a fifth or so.
 const USUAL_RATIO: usize = 5;

@@ -5,7 +5,7 @@
 //! The counterpart of [`crate::upstream`]: no task and no channel lies between a socket and the request that is served on it, and a
 //! connection that waits holds next to nothing. A head is parsed in the buffer into which the thread reads all of its sockets, and a small body
 //! with it. A response is one write; so is every chunk of a stream, the head with the first chunk when that is there. While a request is served
-//! its socket is watched, so that a caller who leaves is noticed at once, and the request to the provider ends too.
+//! its socket is watched, so that a client that leaves is noticed at once, and the request to the provider ends too.
 //!
 //! Requests may be sent ahead of responses (RFC 9112, 9.3.2); they are served one after the other. After status 101, the response's upgrade gets the
 //! connection.
@@ -39,7 +39,7 @@ use response::Frame;
 use tidegate_spec::process::Limits;
 pub use upload::{Progress, Unread, Upload};
 
-/// Serves requests until the caller leaves, a limit is hit, or the edge drains and the connection is idle.
+/// Serves requests until the client leaves, a limit is hit, or the edge drains and the connection is idle.
 pub async fn serve<S>(service: &Arc<impl Service>, stream: S, info: &ConnectionInfo)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -110,7 +110,7 @@ const REUSE_WINDOW: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Leftover {
     Nothing,
-    /// Some of its body. A caller who is still sending may read the response only afterwards, and loses it if the connection is reset.
+    /// Some of its body. A client that is still sending may read the response only afterwards, and loses it if the connection is reset.
     Body,
 }
 
@@ -137,7 +137,7 @@ struct Connection<'a, S> {
     /// Keeps the connection open during a drain, after a response whose head went out before the drain was announced. Its client may reuse the
     /// connection at once.
     reuse_timer: Option<Pin<Box<Sleep>>>,
-    /// The caller waits for a `100 Continue` before it sends the body.
+    /// The client waits for a `100 Continue` before it sends the body.
     owes_continue: bool,
 }
 
@@ -249,7 +249,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         }
     }
 
-    /// The response to a request. Its body is read when the request asks for it. `None` when the caller has left.
+    /// The response to a request. Its body is read when the request asks for it. `None` when the client has left.
     fn poll_handled<F>(&mut self, context: &mut Context<'_>, mut handled: Pin<&mut F>, upload: Option<&Upload>) -> Poll<Option<Reply>>
     where
         F: Future<Output = Reply>,
@@ -275,7 +275,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         }
     }
 
-    /// Whether the caller has left. Reads at most the beginning of a next request.
+    /// Whether the client has left. Reads at most the beginning of a next request.
     fn has_left(&mut self, context: &mut Context<'_>) -> bool {
         if !self.ahead.is_empty() {
             return false;
@@ -291,7 +291,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         })
     }
 
-    /// Sends a response to its end. After the last one no other request is read here, which the caller is told.
+    /// Sends a response to its end. After the last one no other request is read here, which the client is told.
     async fn send_reply(&mut self, reply: Reply, options: &ConnectionOptions, last: bool, now: u64) -> io::Result<()> {
         let frame = Frame::of(&reply, options);
         response::write_head(&reply, frame, options, last, now, &mut self.out);
@@ -355,7 +355,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             chunks.prefetch();
         }
         loop {
-            // The next chunk is asked for only after this one has been sent (backpressure): a caller who reads slowly slows the provider down.
+            // The next chunk is asked for only after this one has been sent (backpressure): a client that reads slowly slows the provider down.
             if relayed.due {
                 ready!(self.poll_send(context))?;
                 relayed.due = false;
@@ -387,7 +387,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                 }
                 // The head goes alone when the first chunk takes time.
                 Poll::Pending if !self.out.is_empty() => {}
-                // The caller has everything, and may leave.
+                // The client has everything, and may leave.
                 Poll::Pending if relayed.written == Written::All => return Poll::Pending,
                 Poll::Pending if self.has_left(context) => return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into())),
                 Poll::Pending => {
@@ -409,7 +409,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             while poll_fn(|context| scratch::with(|scratch| poll_read(&mut self.stream, context, scratch))).await? > 0 {}
             io::Result::Ok(())
         };
-        // A caller who has left or takes too long is not waited for.
+        // A client that has left or takes too long is not waited for.
         let _ = tokio::time::timeout(LINGER, end).await;
     }
 }
@@ -454,5 +454,5 @@ fn poll_read<S: AsyncRead + Unpin>(stream: &mut S, context: &mut Context<'_>, in
 const COPIED: usize = 2 * 1024;
 /// Bytes that are read together with a head. What they have of a long body is copied twice; the rest of it is read straight into its buffer.
 const FIRST_READ: usize = 32 * 1024;
-/// Time for a caller who is still sending to read its response.
+/// Time for a client that is still sending to read its response.
 const LINGER: Duration = Duration::from_secs(2);

@@ -1,6 +1,6 @@
 //! A client socket with a write timeout.
 //!
-//! A caller that takes no bytes for too long is cut off. Nobody asks a response body for more while a write is stuck, so no timer inside the
+//! A client that takes no bytes for too long is cut off. Nobody asks a response body for more while a write is stuck, so no timer inside the
 //! body could notice.
 
 use std::future::Future;

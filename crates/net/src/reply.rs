@@ -66,7 +66,7 @@ impl Reply {
     pub fn public(mut self) -> Self {
         self.headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
         self.headers.insert(CACHE_CONTROL, HeaderValue::from_static("public, max-age=30"));
-        // A wrong key is refused, and a good one sees more. SDKs get lists in the shape that they know.
+        // A wrong key is rejected, and a good one sees more. SDKs get lists in the shape that they know.
         self.headers.insert(
             VARY,
             HeaderValue::from_static("authorization, x-api-key, api-key, x-goog-api-key, x-goog-api-client, anthropic-version"),
@@ -127,7 +127,7 @@ impl From<Reply> for Response<EdgeBody> {
     }
 }
 
-/// The caller's fields that were left out or replaced, because the provider that served does not take them.
+/// The client's fields that were left out or replaced, because the provider that served does not take them.
 pub const CHANGED: HeaderName = HeaderName::from_static("x-tidegate-changed");
 /// Names members of the request that are unknown here.
 pub const UNKNOWN: HeaderName = HeaderName::from_static("x-tidegate-unknown");

@@ -1,8 +1,8 @@
 //! Times out HTTP/2 streams whose client opens no flow-control window.
 //!
-//! A caller can keep an HTTP/2 connection lively and yet take nothing of one stream. hyper then polls neither the socket's writes nor the
+//! A client can keep an HTTP/2 connection lively and yet take nothing of one stream. hyper then polls neither the socket's writes nor the
 //! response body, so no guard there can notice, and a provider would work for nobody. Here each stream's task is watched instead: after a body
-//! gave something and was not asked for more, the stream waits for its caller, at most for the stall limit.
+//! gave something and was not asked for more, the stream waits for its client, at most for the stall limit.
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
@@ -35,8 +35,8 @@ impl Awaits {
     }
 }
 
-/// Runs the streams of a connection, and drops those whose callers take nothing for too long; that resets the stream and ends the
-/// request as if the caller had left.
+/// Runs the streams of a connection, and drops those whose clients take nothing for too long; that resets the stream and ends the
+/// request as if the client had left.
 #[derive(Clone)]
 pub(crate) struct WatchedStreams {
     write_stall: Duration,
@@ -58,7 +58,7 @@ where
         let write_stall = self.write_stall;
         TokioExecutor::new().execute(async move {
             let mut stream = pin!(stream);
-            // Exists only while the caller is waited for.
+            // Exists only while the client is waited for.
             let mut timer: Option<Pin<Box<Sleep>>> = None;
             poll_fn(|context| {
                 LAST.set(None);

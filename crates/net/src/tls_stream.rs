@@ -1,4 +1,4 @@
-//! A connection over TLS, with a caller or with a provider.
+//! A connection over TLS, with a client or with a provider.
 //!
 //! It replaces `tokio-rustls` to save two TCP segments, one system call and a 4 KB buffer per connection.
 //!
@@ -42,7 +42,7 @@ pub(crate) trait Session {
     fn process<'c, 'i>(&'c mut self, received: &'i mut [u8]) -> UnbufferedStatus<'c, 'i, Self::Data>;
 }
 
-/// With a caller, whose server we are.
+/// With a client, whose server we are.
 pub(crate) type Server = UnbufferedServerConnection;
 /// With a provider, whose client we are.
 pub(crate) type Client = UnbufferedClientConnection;

@@ -19,7 +19,7 @@ pub enum Kind {
     Provider,
     /// A sealed secret of a vendor; body is `SealedCredential`.
     Credential,
-    /// What callers can name.
+    /// What clients can name.
     Model,
     /// One provider's deployment of one model.
     Endpoint,
@@ -43,7 +43,7 @@ pub enum Kind {
     RoleBinding,
     /// Somebody who signs in with an identity provider; body is `Person`.
     Person,
-    /// A caller's key; body is `Key`.
+    /// A client's key; body is `Key`.
     Key,
     /// What an operator forces; body is `Override`.
     Override,

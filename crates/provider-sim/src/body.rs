@@ -134,7 +134,7 @@ impl Stream {
                 self.serving.finished();
                 Poll::Ready(None)
             }
-            // Nothing wakes this body: the connection drops it when the caller leaves.
+            // Nothing wakes this body: the connection drops it when the client leaves.
             End::Silence => Poll::Pending,
             End::Break if !self.flushed => {
                 // An error makes the connection drop data that it has not sent yet, so one pause lets it send this data first.

@@ -17,7 +17,7 @@ pub(crate) enum Turn {
     Call { tool: String, arguments: Map<String, Value> },
 }
 
-/// The response that is due, with the number of its turn. `None` if nothing is prescribed, if all responses have been given, or if the caller does not
+/// The response that is due, with the number of its turn. `None` if nothing is prescribed, if all responses have been given, or if the client does not
 /// offer the tool: agents ask for a title or a summary by requests without tools.
 pub(crate) fn due(body: &Value, tools: &[Tool]) -> Result<Option<(usize, Turn)>, serde_json::Error> {
     let Some(list) = prescribed(body) else {

@@ -186,7 +186,7 @@ impl Exchange {
                 return respond(200, headers, SimBody::whole(text, self.serving));
             }
         };
-        // The full length is announced, so the caller knows that something is missing.
+        // The full length is announced, so the client knows that something is missing.
         headers.insert(CONTENT_LENGTH, HeaderValue::from(text.len()));
         let first = Due { event: Event { bytes: half, tokens: 0 }, after: Duration::ZERO };
         let body = SimBody::stream(Events::Made(vec![first]), end, self.serving);
@@ -214,7 +214,7 @@ impl Exchange {
         };
         let mut headers = self.head(error.status, content_type, standing);
         if let Some(after) = retry_after {
-            // Whole seconds, rounded up: rounded down, the header would let callers come back too early.
+            // Whole seconds, rounded up: rounded down, the header would let clients come back too early.
             headers.insert(RETRY_AFTER, HeaderValue::from(after.as_millis().div_ceil(1_000) as u64));
         }
         respond(error.status, headers, SimBody::whole(Bytes::from(text), self.serving))

@@ -107,13 +107,13 @@ pub(crate) struct Event {
 /// Where a request goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// The caller wants a response. Gemini's path names the model and says whether to stream.
+    /// The client wants a response. Gemini's path names the model and says whether to stream.
     Generate {
         dialect: Dialect,
         path_model: Option<String>,
         path_stream: bool,
     },
-    /// The caller wants vectors or a ranking.
+    /// The client wants vectors or a ranking.
     Texts {
         service: Service,
         path_model: Option<String>,
@@ -163,7 +163,7 @@ impl Route {
 }
 
 impl Dialect {
-    /// Reads a request and refuses what every provider refuses.
+    /// Reads a request and rejects what every provider rejects.
     pub(crate) fn read(self, body: &Value, headers: &HeaderMap) -> Result<ChatRequest, ApiError> {
         match self {
             Self::OpenaiChat => openai::read(body),
@@ -223,7 +223,7 @@ impl Dialect {
         Event { bytes: Bytes::from_static(text), tokens: 0 }
     }
 
-    /// The headers that tell a caller what is left of its rate limits.
+    /// The headers that tell a client what is left of its rate limits.
     pub(crate) fn rate_headers(self, standing: &RateLimitStatus, unix_now: u64, headers: &mut HeaderMap) {
         match self {
             Self::OpenaiChat | Self::OpenaiResponses => openai::rate_headers(standing, headers),

@@ -65,7 +65,7 @@ impl Exchange {
                 self.serving.finished();
                 return Err(io::Error::from(io::ErrorKind::ConnectionReset));
             }
-            // Ends when the caller leaves, and then counts as a disconnect.
+            // Ends when the client leaves, and then counts as a disconnect.
             Some(Fault::Hang) => std::future::pending().await,
             Some(Fault::Status { status, retry_after }) => {
                 let error = ApiError::of_status(*status);
@@ -163,7 +163,7 @@ impl Exchange {
         Billing::of(&self.state, model, self.serving.number)
     }
 
-    /// The body, if the caller's key is known; otherwise an error.
+    /// The body, if the client's key is known; otherwise an error.
     pub(crate) fn authorized_body<'b>(&self, body: Option<&'b Value>) -> Result<&'b Value, ApiError> {
         let keys = &self.settings.keys;
         if !keys.is_empty() && !self.arrived.presented_key().is_some_and(|key| keys.contains(&key)) {
@@ -172,7 +172,7 @@ impl Exchange {
         body.ok_or_else(|| ApiError::invalid("We could not parse the JSON body of your request.", None))
     }
 
-    /// What the vendor that is played refuses, and what it adds to a response.
+    /// What the vendor that is played rejects, and what it adds to a response.
     fn check_vendor(&self, ask: &mut ChatRequest, body: Option<&Value>) -> Result<(), ApiError> {
         let (Some(vendor), Some(body)) = (self.state.vendor, body) else {
             return Ok(());
@@ -186,7 +186,7 @@ impl Exchange {
         Ok(())
     }
 
-    /// What the vendor that is played refuses of a request for vectors or a ranking.
+    /// What the vendor that is played rejects of a request for vectors or a ranking.
     pub(crate) fn check_texts(&self, service: Service, model: &str, body: Option<&Value>) -> Result<(), ApiError> {
         let (Some(vendor), Some(body)) = (self.state.vendor, body) else { return Ok(()) };
         vendor.admit_texts(service, model, body).map_err(|rejected| {
@@ -231,7 +231,7 @@ impl Exchange {
         let response = if let (Some(billing), Some(body)) = (self.billing(&ask.model), body) {
             billing.serve(self.dialect, ask, body, words)
         } else {
-            // Anthropic caches only what the caller has marked; the others decide by themselves.
+            // Anthropic caches only what the client has marked; the others decide by themselves.
             let caches = self.dialect != Dialect::AnthropicMessages || ask.cache_marked;
             let cached = if caches { self.state.read_cache(&ask.prompt) } else { Cached::default() };
             ModelOutput::compose(ask, words, cached, self.state.seed)

@@ -4,8 +4,8 @@
 //! code with the gateway: a mistake in the gateway's reading of a dialect would otherwise be made on both sides and found by no test.
 //! Responses depend only on the seed and the prompt, so runs are reproducible.
 //!
-//! It is not a model. It refuses only what every provider refuses, unless it is told to play a [`Vendor`]: then it refuses what that
-//! vendor's models refuse, in the vendor's words. With a vendor's [`RateCard`], it also caches, reports usage and bills as that vendor
+//! It is not a model. It rejects only what every provider rejects, unless it is told to play a [`Vendor`]: then it rejects what that
+//! vendor's models reject, in the vendor's words. With a vendor's [`RateCard`], it also caches, reports usage and bills as that vendor
 //! does, and keeps an [`Invoice`] for each request.
 
 #![warn(missing_docs)]

@@ -29,7 +29,7 @@ pub(crate) struct ChatRequest {
     pub(crate) reasoning_sealed: bool,
     /// What a strict vendor signs reasoning with, to recognize it again.
     pub(crate) signature: Option<String>,
-    /// The caller marked what to cache, for the dialect that caches only then.
+    /// The client marked what to cache, for the dialect that caches only then.
     pub(crate) cache_marked: bool,
 }
 

@@ -62,7 +62,7 @@ impl Service {
         }
     }
 
-    /// Reads a request and refuses what the vendor refuses.
+    /// Reads a request and rejects what the vendor rejects.
     pub(crate) fn read(self, body: &Value, path_model: Option<String>) -> Result<RetrievalRequest, ApiError> {
         let model = path_model.or_else(|| Some(body.get("model")?.as_str()?.to_owned()));
         let model = model.ok_or_else(|| ApiError::invalid("you must provide a model parameter", Some("model")))?;

@@ -73,7 +73,7 @@ impl SimHandle {
         self.state.wait_until(wanted).await
     }
 
-    /// What the vendor that is played has refused, oldest first, the last thousand.
+    /// What the vendor that is played has rejected, oldest first, the last thousand.
     pub fn rejections(&self) -> Vec<Rejection> {
         self.state.rejections()
     }

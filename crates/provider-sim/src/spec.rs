@@ -35,11 +35,11 @@ pub struct SimSpec {
     pub vendor: Option<&'static Vendor>,
     /// The vendor whose usage is reported and billed. The models that it lists have the vendor's prompt cache instead of `prompt_cache`.
     pub rates: Option<&'static RateCard>,
-    /// Longest prompt, tokens; longer ones are refused as the dialect does.
+    /// Longest prompt, tokens; longer ones are rejected as the dialect does.
     pub context_length: Option<u32>,
     /// Prompt cache; `None` reports no cached tokens.
     pub prompt_cache: Option<PromptCacheSpec>,
-    /// Rate limits; `None` sends no such headers and never refuses.
+    /// Rate limits; `None` sends no such headers and never rejects.
     pub rate_limit: Option<RateLimitSpec>,
     /// How many of the last requests can be looked at; 0 keeps none, for load tests.
     pub keep_requests: usize,

@@ -40,11 +40,11 @@ pub struct Stats {
     pub connections: u64,
     /// Connections that are open.
     pub open_connections: u64,
-    /// Requests whose caller left before the end, the last thousand.
+    /// Requests whose client left before the end, the last thousand.
     pub disconnects: Vec<Disconnect>,
 }
 
-/// A caller that left.
+/// A client that left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Disconnect {
     /// Number of the request, from 1.
@@ -224,7 +224,7 @@ impl State {
         self.recorded.lock().iter().cloned().collect()
     }
 
-    /// A strict vendor has refused a request.
+    /// A strict vendor has rejected a request.
     pub(crate) fn rejected(&self, request: u64, rejected: &Rejected) {
         let Rejected { error, source, date } = rejected;
         let rejection =
@@ -330,7 +330,7 @@ impl Drop for OpenConnection {
     }
 }
 
-/// Held by a request while it is served. If it is dropped before the response has ended, the caller has left.
+/// Held by a request while it is served. If it is dropped before the response has ended, the client has left.
 #[derive(Debug)]
 pub(crate) struct Serving {
     state: Arc<State>,
@@ -362,7 +362,7 @@ impl Serving {
         self.state.tell();
     }
 
-    /// The response has ended on this side: a drop after this does not mean that the caller has left.
+    /// The response has ended on this side: a drop after this does not mean that the client has left.
     pub(crate) fn finished(&mut self) {
         self.finished = true;
     }

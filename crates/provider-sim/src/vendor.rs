@@ -1,4 +1,4 @@
-//! What real vendors refuse, as data: one file per vendor in `vendors/`. Every rule says where it can be read and when it was read.
+//! What real vendors reject, as data: one file per vendor in `vendors/`. Every rule says where it can be read and when it was read.
 //!
 //! The files are written from the vendors' documentation and from public reports alone. Nothing here is taken from the gateway's own tables, so that
 //! mistakes in those tables are found here. A rule that is missing lets a request pass; a rule is never guessed.
@@ -58,7 +58,7 @@ pub struct DeadAccount {
     pub date: String,
 }
 
-/// A request that a rule refuses.
+/// A request that a rule rejects.
 #[derive(Debug)]
 pub(crate) struct Rejected {
     pub(crate) error: ApiError,
@@ -67,7 +67,7 @@ pub(crate) struct Rejected {
     pub(crate) date: String,
 }
 
-/// What a strict vendor refused, for those who want to know why.
+/// What a strict vendor rejected, for those who want to know why.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rejection {
     /// Number of the request, from 1.
@@ -76,7 +76,7 @@ pub struct Rejection {
     pub status: u16,
     /// The vendor's words.
     pub message: String,
-    /// Where it can be read that the vendor refuses this, and when it was read.
+    /// Where it can be read that the vendor rejects this, and when it was read.
     pub source: String,
 }
 
@@ -101,12 +101,12 @@ impl Vendor {
         self.accounts.get(state).or_else(|| self.model_vendor()?.dead_account(state))
     }
 
-    /// Every state of an account that it is known to refuse.
+    /// Every state of an account that it is known to reject.
     pub fn dead_accounts(&self) -> impl Iterator<Item = (&str, &DeadAccount)> {
         self.accounts.iter().map(|(state, account)| (state.as_str(), account))
     }
 
-    /// Refuses what the vendor refuses for this model.
+    /// Rejects what the vendor rejects for this model.
     pub(crate) fn admit(&self, dialect: Dialect, model: &str, body: &Value) -> Result<(), Box<Rejected>> {
         let rejected = |rule: &Rule| {
             let error = rule.rejects(dialect, model, body)?;

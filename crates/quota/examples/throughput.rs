@@ -38,7 +38,7 @@ fn main() {
     memory();
 }
 
-/// Six limits: every kind, two scopes. Large enough never to refuse.
+/// Six limits: every kind, two scopes. Large enough never to reject.
 fn limits(organisation: usize) -> Arc<LimitSet> {
     let configured = [
         Limit::new(Scope::Key, Dimension::RequestsPerMinute, 60_000_000),

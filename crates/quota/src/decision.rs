@@ -65,7 +65,7 @@ pub struct Reservation {
     pub(crate) selection: Selection,
     /// One per limit that applies.
     pub entries: Vec<Entry>,
-    /// One bit per entry, set for a shadow limit that would have refused.
+    /// One bit per entry, set for a shadow limit that would have rejected.
     #[serde(rename = "shadowed")]
     pub(crate) unenforced: u64,
     /// One bit per entry, set for a limit of a model that did not serve the request.
@@ -115,7 +115,7 @@ impl Reservation {
         self.spared = others.fold(0, |bits, (index, _)| bits | 1 << index);
     }
 
-    /// The shadow limits that would have refused.
+    /// The shadow limits that would have rejected.
     pub fn unenforced(&self) -> impl Iterator<Item = &Arc<Bucket>> {
         self.entries.iter().enumerate().filter(|(index, _)| self.unenforced >> index & 1 == 1).map(|(_, entry)| &entry.bucket)
     }
@@ -141,9 +141,9 @@ impl Reservation {
 /// Why a request may not run, and when to try again.
 #[derive(Debug, Clone)]
 pub struct Rejection {
-    /// What kind of refusal it is.
+    /// What kind of rejection it is.
     pub kind: RejectionKind,
-    /// The limit that refused: the one that takes longest to recover when several did. Absent when the store is away and the key is `closed`.
+    /// The limit that rejected: the one that takes longest to recover when several did. Absent when the store is away and the key is `closed`.
     pub bucket: Option<Arc<Bucket>>,
     /// When to try again; `None` when waiting does not help.
     pub retry_after: Option<Duration>,
@@ -156,20 +156,20 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    /// The scope of the limit that refused.
+    /// The scope of the limit that rejected.
     pub fn scope(&self) -> Option<Scope> {
         self.bucket.as_ref().map(|bucket| bucket.limit.scope)
     }
 }
 
-/// What kind of refusal.
+/// What kind of rejection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RejectionKind {
     /// Too many requests, tokens or slots: 429.
     Rate,
     /// Not enough money: 402.
     Funds,
-    /// The request cannot be counted, and the key's policy forbids to let it in uncounted: 503. Says nothing about the caller.
+    /// The request cannot be counted, and the key's policy forbids to let it in uncounted: 503. Says nothing about the client.
     Unavailable,
 }
 

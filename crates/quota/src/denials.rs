@@ -1,6 +1,6 @@
-//! Caches rate-limit refusals, so that the store is not asked again before the limit can admit a request.
+//! Caches rate-limit rejections, so that the store is not asked again before the limit can admit a request.
 //!
-//! Only refusals by rates are remembered. A budget may be raised or refunded and a slot may come free at any moment, so the store is asked each time.
+//! Only rejections by rates are remembered. A budget may be raised or refunded and a slot may come free at any moment, so the store is asked each time.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher;
@@ -14,7 +14,7 @@ use crate::clock::Micros;
 use crate::decision::{Decision, Mode, Rejection, RejectionKind};
 use crate::store_request::Ask;
 
-/// The refusals of this edge that still hold.
+/// The rejections of this edge that still hold.
 #[derive(Debug)]
 pub(crate) struct Denials {
     shards: Vec<Mutex<HashMap<Arc<str>, Denial>>>,
@@ -27,16 +27,16 @@ struct Denial {
     until: Micros,
     /// When the store said that there will be room.
     again: Micros,
-    /// The refused cost: a smaller one may pass.
+    /// The rejected cost: a smaller one may pass.
     cost: Cost,
-    /// The amount of the limit that refused. When it has changed, the store is asked again.
+    /// The amount of the limit that rejected. When it has changed, the store is asked again.
     amount: u64,
 }
 
 const SHARDS: usize = 16;
-/// The longest time for which a refusal is remembered: settlements give back what was reserved but not used, so there may be room earlier.
+/// The longest time for which a rejection is remembered: settlements give back what was reserved but not used, so there may be room earlier.
 const LONGEST: Micros = 2_000_000;
-/// The most refusals in a shard. Beyond that, expired ones are dropped, and if that is not enough, all of them: this is only a cache.
+/// The most rejections in a shard. Beyond that, expired ones are dropped, and if that is not enough, all of them: this is only a cache.
 const MOST: usize = 4_096;
 
 impl Denials {
@@ -44,7 +44,7 @@ impl Denials {
         Self { shards: std::iter::repeat_with(Mutex::default).take(SHARDS).collect(), hasher: Default::default() }
     }
 
-    /// The remembered refusal of any limit of this question.
+    /// The remembered rejection of any limit of this question.
     pub(crate) fn find(&self, ask: &Ask<'_>, now: Micros) -> Option<Rejection> {
         ask.rows.iter().filter(|row| row.bucket.meter() == Meter::Rate && !row.bucket.limit.shadow).find_map(|row| {
             let denial = *self.shard(&row.bucket.key).lock().get(&row.bucket.key)?;
@@ -59,7 +59,7 @@ impl Denials {
         })
     }
 
-    /// Remembers what the store refused.
+    /// Remembers what the store rejected.
     pub(crate) fn remember(&self, ask: &Ask<'_>, decision: &Decision, now: Micros) {
         let Decision::Rejected(Rejection { bucket: Some(bucket), retry_after: Some(wait), too_big: false, .. }) = decision else { return };
         let Some(row) = ask.rows.iter().find(|row| row.bucket.key == bucket.key) else { return };

@@ -1,4 +1,4 @@
-//! The edge's interface to quotas. It combines the store, slices, cached refusals and the fallback for an unreachable store.
+//! The edge's interface to quotas. It combines the store, slices, cached rejections and the fallback for an unreachable store.
 //!
 //! [`Gate::reserve_now`] never waits, and decides most requests of busy API keys. [`Gate::reserve`] makes at most one round trip, and
 //! always decides. [`Gate::settle`] never waits: a [`GateWorker`] updates the store.
@@ -93,7 +93,7 @@ pub enum GateError {
 const QUEUE: usize = 65_536;
 /// How long a request waits for a larger share: a report to home, an agreement over three regions and the way back take half of it.
 const SHARE_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// How long a caller is told to wait while the leader has not responded.
+/// How long a client is told to wait while the leader has not responded.
 const LEADER_WAIT: Duration = Duration::from_secs(2);
 /// After a failed call a key is decided locally for this long.
 const LOCAL_FOR: Micros = 1_000_000;
@@ -383,7 +383,7 @@ impl Gate {
         }
     }
 
-    /// Remembers a refusal of the store for the next requests.
+    /// Remembers a rejection of the store for the next requests.
     fn rejected(&self, request: &ReserveRequest<'_>, decision: &Decision, now: Micros) {
         if let Decision::Rejected(rejection) = decision {
             self.local.rejected(rejection, now);
@@ -512,10 +512,10 @@ impl Gate {
     }
 }
 
-/// The share that was too small for the request, if it may soon grow. `None` when the refusal has another reason.
+/// The share that was too small for the request, if it may soon grow. `None` when the rejection has another reason.
 fn shortage(decision: &Decision, usage: &Usage, now: Micros) -> Option<Arc<Share>> {
     let Decision::Rejected(rejection @ Rejection { bucket: Some(bucket), too_big: false, .. }) = decision else { return None };
-    // When this edge refused alone, it told the store that the request holds nothing. Asked again under the same id, the store would let the request
+    // When this edge rejected alone, it told the store that the request holds nothing. Asked again under the same id, the store would let the request
     // run without counting it.
     if rejection.kind == RejectionKind::Unavailable || rejection.mode == Mode::Local {
         return None;
@@ -524,8 +524,8 @@ fn shortage(decision: &Decision, usage: &Usage, now: Micros) -> Option<Arc<Share
     share.may_grow(bucket.period_start(now), missing(rejection, share, usage)).then(|| Arc::clone(share))
 }
 
-/// Turns a refusal by a shared budget into [`RejectionKind::Unavailable`] when home has not said what is left of the budget, or when enough is left in
-/// other regions: the caller is not out of funds. Leaves refusals in [`Mode::Local`] as they are.
+/// Turns a rejection by a shared budget into [`RejectionKind::Unavailable`] when home has not said what is left of the budget, or when enough is left in
+/// other regions: the client is not out of funds. Leaves rejections in [`Mode::Local`] as they are.
 fn unknown_budget(mut decision: Decision, usage: &Usage, now: Micros) -> Decision {
     if let Decision::Rejected(rejection) = &mut decision
         && let Some(bucket) = &rejection.bucket
@@ -540,12 +540,12 @@ fn unknown_budget(mut decision: Decision, usage: &Usage, now: Micros) -> Decisio
     decision
 }
 
-/// What a refused request needs beyond what is left of its region's share.
+/// What a rejected request needs beyond what is left of its region's share.
 fn missing(rejection: &Rejection, share: &Share, usage: &Usage) -> u64 {
     usage.amount(share.name().dimension).saturating_sub(u64::try_from(rejection.remaining).unwrap_or(0))
 }
 
-/// Gives back what the store may have reserved for a caller who left before the store responded.
+/// Gives back what the store may have reserved for a client that left before the store responded.
 struct Abandoned<'a, F: Fn() -> Reservation> {
     gate: &'a Gate,
     /// The reservation as the store would know it, but holding nothing.

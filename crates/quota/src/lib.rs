@@ -8,7 +8,7 @@
 //! # The parts
 //!
 //! - [`LimitSet`]: the limits of one key, its workspace and its organisation, compiled once per configuration.
-//! - [`Gate`]: what an edge asks. Slices for hot keys, remembered refusals, each edge's own counting while the store is away. Its
+//! - [`Gate`]: what an edge asks. Slices for hot keys, remembered rejections, each edge's own counting while the store is away. Its
 //!   [`GateWorker`] runs beside it.
 //! - [`MemoryStore`]: exact on one node; its rates survive restarts by a file, its budgets by the ledger. [`RedisStore`]: shared by the edges
 //!   of a region.

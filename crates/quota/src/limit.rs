@@ -19,7 +19,7 @@ pub struct Limit {
     pub dimension: Dimension,
     /// Whose use is counted together.
     pub scope: Scope,
-    /// Counts and reports, but never refuses.
+    /// Counts and reports, but never rejects.
     pub shadow: bool,
     /// Warns from this percentage of use on (1 to 100).
     pub warn_at: Option<u8>,
@@ -189,7 +189,7 @@ impl Dimension {
         }
     }
 
-    /// Whether money is counted: refused with 402, not 429.
+    /// Whether money is counted: rejected with 402, not 429.
     pub const fn is_spend(self) -> bool {
         matches!(self, Self::Spend(_))
     }

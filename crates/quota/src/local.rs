@@ -30,7 +30,7 @@ pub(crate) struct Local {
 }
 
 const SHARDS: usize = 16;
-/// How long a caller is told to wait for the store.
+/// How long a client is told to wait for the store.
 const STORE_WAIT: Duration = Duration::from_secs(2);
 
 impl Local {
@@ -67,7 +67,7 @@ impl Local {
                     && rejection.bucket.as_ref().is_some_and(|bucket| matches!(bucket.meter(), Meter::Budget(_)))
                     && !rejection.too_big
                 {
-                    // The caller need not wait until the period ends: the store may know that enough is left.
+                    // The client need not wait until the period ends: the store may know that enough is left.
                     rejection.retry_after = Some(STORE_WAIT);
                 }
                 decision
@@ -79,7 +79,7 @@ impl Local {
         self.shard(&settlement.reservation.slot).lock().settle(settlement, now);
     }
 
-    /// Takes note of a refusal by the store. When a budget is exceeded already, this edge may let in that much less alone in the same period. (Not
+    /// Takes note of a rejection by the store. When a budget is exceeded already, this edge may let in that much less alone in the same period. (Not
     /// for a shared budget, of which the store knows only the region's part.)
     pub(crate) fn rejected(&self, rejection: &Rejection, now: Micros) {
         let Some(bucket) = rejection.bucket.as_ref().filter(|bucket| bucket.share.is_none() && rejection.remaining < 0) else { return };

@@ -24,7 +24,7 @@ pub trait QuotaStore: Send + Sync + 'static {
         None
     }
 
-    /// Settles without waiting, when this store can: its caller may be back with the next request before any other task has run.
+    /// Settles without waiting, when this store can: its client may be back with the next request before any other task has run.
     fn settle_now(&self, _settlement: &Settlement) -> Option<Settled> {
         None
     }
@@ -96,7 +96,7 @@ pub struct SliceRequest<'a> {
     pub limits: &'a Arc<LimitSet>,
     /// Those that apply.
     pub selection: Selection,
-    /// What one request needs; if less is left, the slice is refused.
+    /// What one request needs; if less is left, the slice is rejected.
     pub least: Usage,
     /// How much to buy if that much is there.
     pub want: Usage,
@@ -141,7 +141,7 @@ pub struct SpentEntry {
     pub used: u64,
 }
 
-/// Why a store gave no response. Never a verdict about the caller.
+/// Why a store gave no response. Never a verdict about the client.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
     /// No response in time.
@@ -152,7 +152,7 @@ pub enum StoreError {
         /// How long was waited.
         millis: u64,
     },
-    /// The store cannot be reached, or refuses to serve.
+    /// The store cannot be reached, or rejects commands.
     #[error("the quota store failed at `{operation}`: {detail}")]
     Unavailable {
         /// What was asked.

@@ -20,7 +20,7 @@ use crate::usage::Usage;
 
 /// How long a slot is held without being renewed.
 pub(crate) const LEASE: Micros = 60_000_000;
-/// How long a caller is told to wait for a slot. A guess: nobody knows when a running request ends.
+/// How long a client is told to wait for a slot. A guess: nobody knows when a running request ends.
 pub(crate) const SLOT_WAIT: Micros = 1_000_000;
 /// How much longer than the reservation its `done` marker is kept, because clocks may differ.
 pub(crate) const DONE_SLACK: Micros = 60_000_000;
@@ -31,7 +31,7 @@ pub(crate) struct Row<'a> {
     pub(crate) bucket: &'a Arc<Bucket>,
     pub(crate) rule: Rule,
     pub(crate) amount: u64,
-    /// The least that is useful: if less is available, the request is refused.
+    /// The least that is useful: if less is available, the request is rejected.
     pub(crate) least: Cost,
     /// The most that is granted.
     pub(crate) want: Cost,
@@ -54,7 +54,7 @@ pub(crate) struct Ask<'a> {
 pub(crate) enum StoreDecision {
     /// Per row: what was granted, what is left after that, and the microseconds until the limit is whole again.
     Granted(SmallVec<[Given; 4]>),
-    /// The row whose limit refuses, how long it will refuse, and what is left of it.
+    /// The row whose limit rejects, how long it will reject, and what is left of it.
     Rejected { row: usize, wait: Micros, left: i64 },
 }
 

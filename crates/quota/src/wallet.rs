@@ -164,7 +164,7 @@ impl Wallets {
                 wallet.observe(&reservation, now);
                 wallet.slices.push_back(Slice::new(reservation, request_lifetime, now));
             }
-            // Refused: the next requests ask the store one by one.
+            // Rejected: the next requests ask the store one by one.
             None => wallet.exact_until = now + EXACT_FOR,
         }
     }

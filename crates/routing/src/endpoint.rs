@@ -1,4 +1,4 @@
-//! One provider's deployment of one model, and how callers name it.
+//! One provider's deployment of one model, and how clients name it.
 
 use std::mem::offset_of;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub struct EndpointSpec {
     pub price: Price,
     /// How long the provider keeps a prompt cache. Zero: unknown.
     pub cache_lifetime: Duration,
-    /// How callers name it: `provider`, `provider/variant`, `provider/region`.
+    /// How clients name it: `provider`, `provider/variant`, `provider/region`.
     pub tag: Arc<str>,
     /// Where the data is processed, such as `eu` or `us-east-1`.
     pub region: Option<Arc<str>>,
@@ -149,7 +149,7 @@ impl Endpoint {
         self.model
     }
 
-    /// Whether a caller's slug means this endpoint: a base slug means every variant and region of a provider except service tiers; a full tag
+    /// Whether a client's slug means this endpoint: a base slug means every variant and region of a provider except service tiers; a full tag
     /// means exactly one endpoint. Case does not matter, and the provider's display name can be used instead of its slug.
     pub fn matches(&self, slug: &str, provider: &Provider) -> bool {
         if self.spec.tag.eq_ignore_ascii_case(slug) {

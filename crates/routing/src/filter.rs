@@ -1,7 +1,7 @@
 //! Which endpoints can serve a request at all, and why the others cannot.
 //!
 //! Every endpoint gets at most one reason: the first in a fixed order from "does not exist for you" over "policy" to "too small". When no endpoint
-//! is left, the furthest stage that any endpoint reached decides the error code, so that a caller learns what to change.
+//! is left, the furthest stage that any endpoint reached decides the error code, so that a client learns what to change.
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -44,7 +44,7 @@ pub enum Exclusion {
     Distillation,
     /// Serves another precision.
     Quantization,
-    /// Charges more than the caller accepts.
+    /// Charges more than the client accepts.
     MaxPrice,
     /// The prompt is longer than the context.
     ContextLength,
@@ -56,7 +56,7 @@ pub enum Exclusion {
     Parameters,
     /// Cannot use the request's tools or response schema.
     Capability,
-    /// Was seen to refuse a field of the request.
+    /// Was seen to reject a field of the request.
     #[serde(rename = "refusing")]
     Rejecting,
     /// Others support the output format or verbosity asked for; this one does not.
@@ -133,7 +133,7 @@ impl Exclusion {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no endpoint can serve the request: {}", code.as_str())]
 pub struct NoRoute {
-    /// What to tell the caller.
+    /// What to tell the client.
     pub code: NoRouteCode,
     /// Words of the public vocabulary, without repetition.
     pub excluded_by: Vec<&'static str>,
@@ -148,7 +148,7 @@ pub struct NoRoute {
 pub enum NoRouteCode {
     /// The intent names no model of the snapshot.
     ModelNotFound,
-    /// Nothing is routable, or the caller's lists removed all.
+    /// Nothing is routable, or the client's lists removed all.
     NoEndpoints,
     /// A data policy removed all.
     PrivacyRestricted,
@@ -181,7 +181,7 @@ impl NoRouteCode {
 pub struct Constraint {
     /// Request field.
     pub field: &'static str,
-    /// A sentence for the caller.
+    /// A sentence for the client.
     pub detail: String,
 }
 

@@ -16,7 +16,7 @@ pub enum Gate {
     Tried,
     /// This plan learned that its model cannot serve the request.
     ModelClosed,
-    /// The caller wants no other than the first choice.
+    /// The client wants no other than the first choice.
     NoFallback,
     /// Every credential is blocked.
     Blocked {

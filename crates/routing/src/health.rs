@@ -213,7 +213,7 @@ impl Health {
         }
     }
 
-    /// Why a credential was refused; `None` as soon as a request has succeeded with it. Cheap enough to call for every attempt.
+    /// Why a credential was rejected; `None` as soon as a request has succeeded with it. Cheap enough to call for every attempt.
     pub fn block_reason(&self, credential: CredentialIndex) -> Option<BlockReason> {
         self.account(credential)?.block_reason().map(|(_, reason)| reason)
     }

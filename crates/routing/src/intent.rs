@@ -21,7 +21,7 @@ pub struct Intent {
     pub needs: Needs,
     /// Endpoints that can do only something close to what is asked; other endpoints go first.
     pub only_nearly: SmallVec<[EndpointIndex; 4]>,
-    /// Endpoints that get no such request, each with the field that they refuse.
+    /// Endpoints that get no such request, each with the field that they reject.
     pub rejecting: SmallVec<[(EndpointIndex, &'static str); 1]>,
     /// Endpoints whose responses to such requests are known to be poor.
     pub poor: Vec<PoorQuality>,
@@ -34,11 +34,11 @@ pub struct Intent {
     pub is_unobserved: bool,
     /// The conversation it belongs to, if any.
     pub affinity: Option<Affinity>,
-    /// The one endpoint that this request probes, whatever other endpoints could serve it; `None` for every request of a caller.
+    /// The one endpoint that this request probes, whatever other endpoints could serve it; `None` for every request of a client.
     pub probed: Option<EndpointIndex>,
-    /// How to choose when the caller does not say.
+    /// How to choose when the client does not say.
     pub mode: Mode,
-    /// When the caller stops waiting.
+    /// When the client stops waiting.
     pub deadline: Timestamp,
     /// The client has asked for an earlier deadline than the configured one.
     pub is_shortened: bool,
@@ -95,9 +95,9 @@ pub struct PoorQuality {
 pub struct Needs {
     /// Estimated prompt size.
     pub prompt_tokens: u32,
-    /// Expected response size: the smaller of the caller's bound and what such calls usually need.
+    /// Expected response size: the smaller of the client's bound and what such calls usually need.
     pub expected_output: u32,
-    /// The caller's bound on the response.
+    /// The client's bound on the response.
     pub max_output: Option<u32>,
     /// Parameters present in the request.
     pub parameters: ParameterSet,

@@ -87,13 +87,13 @@ pub enum AttemptEnd {
     /// The account works, but the request is more than its credit or its limits allow.
     TooLargeForAccount,
     /// 403 that does not mention the key: a geographic, legal or permission rule. It says nothing about the endpoint's health, and nothing about
-    /// the account: if we blocked the account for every caller, one refused request would cause an outage.
+    /// the account: if we blocked the account for every client, one rejected request would cause an outage.
     Forbidden,
     /// The provider does not know the model.
     ModelNotFound,
-    /// The caller's fault, with this status.
+    /// The client's fault, with this status.
     Rejected(u16),
-    /// The caller's own limit for this provider or this model, or the queue of an inference server, has no room: nothing was sent.
+    /// The client's own limit for this provider or this model, or the queue of an inference server, has no room: nothing was sent.
     OverLimit,
     /// The response broke off after it had been relayed in part.
     Cut,
@@ -103,7 +103,7 @@ pub enum AttemptEnd {
     Malformed,
     /// The response had no content.
     Empty,
-    /// The caller left, or we were told to stop.
+    /// The client left, or we were told to stop.
     Cancelled,
 }
 
@@ -153,8 +153,8 @@ impl AttemptEnd {
     }
 
     /// Whether the provider itself failed. Only a retry after such a failure is paid from the retry budget, which protects a provider in trouble
-    /// from the load of retries: a refusal costs the provider almost nothing, and a faulty request or a dead account must not use up the retries
-    /// that the next caller needs.
+    /// from the load of retries: a rejection costs the provider almost nothing, and a faulty request or a dead account must not use up the retries
+    /// that the next client needs.
     pub(crate) const fn is_providers_failure(self) -> bool {
         self.blocks_account().is_none() && !matches!(self, AttemptEnd::TooLargeForAccount | AttemptEnd::Rejected(_) | AttemptEnd::OverLimit)
     }
@@ -206,7 +206,7 @@ impl AttemptEnd {
         }
     }
 
-    /// Whether the provider refused because too much was asked at once.
+    /// Whether the provider rejected because too much was asked at once.
     pub(crate) const fn sheds_load(self) -> bool {
         matches!(self, AttemptEnd::FirstTokenTimeout | AttemptEnd::Server(503) | AttemptEnd::Overloaded | AttemptEnd::RateLimited)
     }
@@ -223,7 +223,7 @@ pub(crate) enum NextStep {
     OtherCredential,
     /// An endpoint of another provider. Nothing was sent to this one, so it counts neither as an attempt nor against the retry budget.
     OtherProvider,
-    /// One other provider of the model, because providers refuse different things. If that one refuses as well, the next model.
+    /// One other provider of the model, because providers reject different things. If that one rejects as well, the next model.
     SecondOpinion,
 }
 

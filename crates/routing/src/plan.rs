@@ -71,7 +71,7 @@ pub struct Plan {
     skips_retry_budget: bool,
     /// Whether an attempt after a provider's failure was made already.
     has_retried: bool,
-    /// The model for which one provider has refused this request. If a second provider refuses too, the model is closed.
+    /// The model for which one provider has rejected this request. If a second provider rejects too, the model is closed.
     rejected_model: Option<u8>,
     decision: Decision,
 }
@@ -348,7 +348,7 @@ impl Plan {
     }
 
     /// Whether the tool calls of the response can be used to compare its endpoint with others: only if enough other endpoints could have been
-    /// chosen. If a caller insists on one endpoint, bad tool definitions would count against that endpoint alone.
+    /// chosen. If a client insists on one endpoint, bad tool definitions would count against that endpoint alone.
     pub fn is_comparable(&self) -> bool {
         self.is_comparable
     }

@@ -1,4 +1,4 @@
-//! The caller's provider preferences: the fields of the request's `provider` object (reference section 2.3).
+//! The client's provider preferences: the fields of the request's `provider` object (reference section 2.3).
 //!
 //! Unknown fields are ignored, `null` is the same as absent, and a wrong value is reported with its path. The policy of an account or a key is the
 //! same kind of object; a request can make it stricter, but never looser.
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::price::MaxPrice;
 use crate::quantization::QuantizationSet;
 
-/// What a caller, a key or an account asks of the providers. `Default` asks nothing.
+/// What a client, a key or an account asks of the providers. `Default` asks nothing.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Preferences {
     /// Slugs to try first, in this order; switches load balancing and stickiness off.

@@ -45,7 +45,7 @@ impl Price {
 /// Of the prompts of a conversation with a working cache.
 const CACHED_SHARE: f64 = 0.8;
 
-/// Upper bounds a caller accepts, in the units of [`Price`]. `None` is no bound.
+/// Upper bounds a client accepts, in the units of [`Price`]. `None` is no bound.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MaxPrice {
     /// Pico-dollars per prompt token.

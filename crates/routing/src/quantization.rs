@@ -59,12 +59,12 @@ impl Quantization {
     }
 }
 
-/// The precisions a caller accepts.
+/// The precisions a client accepts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QuantizationSet(u16);
 
 impl QuantizationSet {
-    /// Adds what the caller's value stands for: `fp4` also means its block formats, `fp8` also `mxfp8`.
+    /// Adds what the client's value stands for: `fp4` also means its block formats, `fp8` also `mxfp8`.
     pub fn admit(&mut self, asked: Quantization) {
         self.0 |= 1 << asked as u16;
         match asked {

@@ -194,11 +194,11 @@ pub enum Reason {
     Candidates,
     /// The model's retry budget is used up.
     Budget,
-    /// The caller's deadline has come, or comes too soon for any candidate.
+    /// The client's deadline has come, or comes too soon for any candidate.
     Deadline,
     /// The request has made all the attempts that it may make.
     Attempts,
-    /// Other endpoints remain, but the caller allows no fallback.
+    /// Other endpoints remain, but the client allows no fallback.
     FallbacksDisallowed,
     /// Every account that could be used is blocked.
     Blocked {
@@ -207,7 +207,7 @@ pub enum Reason {
     },
     /// Every endpoint is at its configured concurrency.
     Full,
-    /// The last attempt ended the request: it succeeded, was relayed in part, was cancelled, or was the caller's fault.
+    /// The last attempt ended the request: it succeeded, was relayed in part, was cancelled, or was the client's fault.
     Ended,
 }
 

@@ -38,7 +38,7 @@ impl Strategy {
         Strategy { mode, strict: true }
     }
 
-    /// Whether the caller was promised this order, so that neither slowness nor probes may change it.
+    /// Whether the client was promised this order, so that neither slowness nor probes may change it.
     pub(crate) fn is_strict(self) -> bool {
         self.strict || self.mode == Mode::Order
     }

@@ -230,7 +230,7 @@ const PUBLIC: u32 = 0o644;
 const A_DAY: Duration = Duration::from_secs(24 * 3_600);
 /// Long, because trusting it again is manual work.
 const CA_LIFETIME: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
-/// Operating systems refuse leaves that live longer than 825 days (Apple, since 2019).
+/// Operating systems reject leaves that live longer than 825 days (Apple, since 2019).
 const LEAF_LIFE: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// A development server may run for weeks after its start.
 const RENEW_BEFORE: Duration = Duration::from_secs(30 * 24 * 3_600);

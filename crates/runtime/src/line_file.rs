@@ -29,7 +29,7 @@ impl LineFile {
     /// Opens a file, or makes it with these rights.
     ///
     /// # Errors
-    /// When the system refuses it.
+    /// When the system rejects it.
     pub fn open(path: &Path, mode: u32) -> io::Result<Self> {
         let file = OpenOptions::new().create(true).append(true).mode(mode).open(path)?;
         Ok(Self { torn: is_torn(path, &file).unwrap_or(false), file })
@@ -38,7 +38,7 @@ impl LineFile {
     /// The process's standard output, which may be a file as well.
     ///
     /// # Errors
-    /// When the system refuses another handle of it.
+    /// When the system rejects another handle of it.
     pub fn stdout() -> io::Result<Self> {
         Ok(Self { file: io::stdout().as_fd().try_clone_to_owned()?.into(), torn: false })
     }

@@ -40,7 +40,7 @@ pub struct TelemetryConfig {
     pub headers: http::HeaderMap,
     /// Authorities to trust for `https` beside the system's; a PEM file.
     pub ca: Option<PathBuf>,
-    /// Share of new traces that are exported, 0 to 1. A caller's own decision comes first.
+    /// Share of new traces that are exported, 0 to 1. A client's own decision comes first.
     pub sample_ratio: f64,
     /// Export failed requests whatever the ratio.
     pub always_on_error: bool,
@@ -163,7 +163,7 @@ impl Telemetry {
         self.exporting.is_some()
     }
 
-    /// The context of a new request: a child of the caller's, or the root of a new trace. A caller's decision to sample is kept.
+    /// The context of a new request: a child of the client's, or the root of a new trace. A client's decision to sample is kept.
     pub fn begin(&self, client: Option<TraceContext>, random: &mut fastrand::Rng) -> TraceContext {
         if let Some(client) = client {
             return client.child(random);

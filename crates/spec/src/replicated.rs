@@ -206,7 +206,7 @@ pub fn key_policy(body: &[u8]) -> Result<KeyPolicy, Vec<Problem>> {
 }
 
 /// What the leader needs to know of a resource: the limits that it declares, or, for the mesh's defaults, the regions that share
-/// limits. A resource that cannot be read declares none; edges refuse it as well.
+/// limits. A resource that cannot be read declares none; edges reject it as well.
 pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
     let limits = |limits| SharedLimits { limits, regions: Vec::new() };
     match kind {
@@ -243,7 +243,7 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
     }
 }
 
-/// Reads the body of an experiment. `None` if it cannot be read; edges refuse it as well.
+/// Reads the body of an experiment. `None` if it cannot be read; edges reject it as well.
 #[must_use]
 pub fn experiment(name: &str, body: &[u8]) -> Option<tidegate_quality::Experiment> {
     validate_body(body, |_, raw: &ExperimentConfig, _| raw.named(name))

@@ -55,7 +55,7 @@ pub enum Event {
 }
 
 impl TestClient {
-    /// A caller without a key, over plain HTTP/1.1.
+    /// A client without a key, over plain HTTP/1.1.
     #[must_use]
     pub fn new(address: SocketAddr) -> Self {
         Self { address, key: None, headers: HeaderMap::new(), tls: None, http2: false }

@@ -243,7 +243,7 @@ impl ControlNode {
         index
     }
 
-    /// Agrees on a command that may be refused.
+    /// Agrees on a command that may be rejected.
     pub fn try_agree(&self, body: command::Body) -> Reply {
         self.propose(body).1
     }
@@ -335,7 +335,7 @@ impl ControlNode {
         until(|| self.edge(name).filter(|status| status.applied >= index)).await
     }
 
-    /// Waits until an edge refuses an index.
+    /// Waits until an edge rejects an index.
     pub async fn until_rejected(&self, name: &str, index: u64) -> EdgeStatus {
         until(|| self.edge(name).filter(|status| status.rejected.as_ref().is_some_and(|nack| nack.index >= index))).await
     }

@@ -2,7 +2,7 @@
 //! strict as the real ones.
 //!
 //! Each cell is a real request through a real edge. It may be served as asked, served with the closest substitute and a header that says
-//! so, or rejected by the edge with the field's name. Nothing is dropped silently. A vendor's own refusal reaches a caller only for a paid
+//! so, or rejected by the edge with the field's name. Nothing is dropped silently. A vendor's own rejection reaches a client only for a paid
 //! option of the vendor's own API that the model lacks. In every cell, the edge must charge exactly what the vendor's own invoice says.
 
 mod api;

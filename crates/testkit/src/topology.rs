@@ -36,7 +36,7 @@ pub struct Topology {
     pub presets: Vec<PresetConfig>,
     /// The key that [`Mesh`] calls with; changeable before the start.
     pub key: KeyConfig,
-    /// Further keys, with the text as callers send it.
+    /// Further keys, with the text as clients send it.
     pub more_keys: Vec<KeyConfig>,
     /// Who pays for keys.
     pub organisations: Vec<OrganisationConfig>,
@@ -278,7 +278,7 @@ impl Mesh {
         self.sims.get(slug).expect("a provider of this topology")
     }
 
-    /// A caller with the first key, to be changed.
+    /// A client with the first key, to be changed.
     #[must_use]
     pub fn client(&self) -> TestClient {
         self.client.clone()
@@ -290,7 +290,7 @@ impl Mesh {
         self.edge.bound().listeners[1].1
     }
 
-    /// A caller of the operations port.
+    /// A client of the operations port.
     #[must_use]
     pub fn operations(&self) -> TestClient {
         TestClient::new(self.edge.bound().operations.expect("the operations port is on"))

@@ -130,7 +130,7 @@ impl Wan {
         })
     }
 
-    /// A single-threaded tokio runtime on a thread inside a region, for callers of a test. It runs `work` to its end.
+    /// A single-threaded tokio runtime on a thread inside a region, for clients of a test. It runs `work` to its end.
     ///
     /// # Errors
     /// When the namespace cannot be entered.

@@ -95,7 +95,7 @@ fn secretive(config: &MeshConfig) -> MeshConfig {
     config
 }
 
-/// The same endpoints and accounts under names without a history: one that was refused once would not be asked again.
+/// The same endpoints and accounts under names without a history: one that was rejected once would not be asked again.
 fn renamed(mut config: MeshConfig, suffix: &str) -> MeshConfig {
     for endpoint in &mut config.endpoints {
         endpoint.name = format!("{}/{suffix}", endpoint.name);
@@ -106,7 +106,7 @@ fn renamed(mut config: MeshConfig, suffix: &str) -> MeshConfig {
     config
 }
 
-/// A chat request with a canary wherever a caller can put one.
+/// A chat request with a canary wherever a client can put one.
 fn marked(streamed: bool) -> Value {
     let mut request = if streamed { stream("m", PROMPT) } else { chat("m", PROMPT) };
     request["user"] = json!("canary-user-12ab34");
@@ -130,7 +130,7 @@ fn client(mesh: &Mesh, key: &str) -> tidegate_testkit::TestClient {
         .with_header("tracestate", "canary=canary")
 }
 
-/// What a generation's record shows to its own caller and to operators, as the API prescribes. Everything else must be clean.
+/// What a generation's record shows to its own client and to operators, as the API prescribes. Everything else must be clean.
 fn without_attribution(mut record: Value) -> Value {
     for field in ["external_user", "session_id", "http_referer", "user_agent", "origin"] {
         record[field] = Value::Null;

@@ -101,7 +101,7 @@ impl World {
         let command = Command { leader_time_ms: self.now_ms, actor: "test".to_owned(), body: Some(body), ..Command::default() };
         let index = self.log.len() as u64 + 1;
         let reply = self.newest.apply(index, 1, &command);
-        // What is refused is part of the log too.
+        // What is rejected is part of the log too.
         let _ = matches!(reply.outcome, Some(reply::Outcome::Rejected(_)));
         self.log.push(command);
         self.digests.insert(index, self.newest.for_edge(EDGE).digest());

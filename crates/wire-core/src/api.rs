@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::{dialect::Dialect, media::Media};
 
-/// An API that callers speak.
+/// An API that clients speak.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Api {
     /// `POST /chat/completions` of OpenAI, with OpenRouter's extensions.

@@ -1,7 +1,7 @@
 //! Reads requests: the facts that all calls share ([`RequestFacts`]), and a chat request with the offsets of its fields ([`ChatCall`]).
 //!
 //! Reading walks the body once. It checks all of it as JSON, checks the known fields against the ranges that the API promises, and remembers
-//! spans; unknown fields are neither checked nor lost. A request that gives a top-level field twice is refused: JSON does not say which one
+//! spans; unknown fields are neither checked nor lost. A request that gives a top-level field twice is rejected: JSON does not say which one
 //! counts, and a gateway must never check one and forward the other. `null` means absent.
 
 mod body;

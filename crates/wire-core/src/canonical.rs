@@ -1,6 +1,6 @@
 //! The canonical form of a request: a chat completion as borrowed, typed parts.
 //!
-//! Only translated calls use it; calls of the same dialect are spliced. Parsing borrows from the caller's bytes and keeps text as JSON
+//! Only translated calls use it; calls of the same dialect are spliced. Parsing borrows from the client's bytes and keeps text as JSON
 //! literals ([`JsonStr`]) and schemas as raw values, so that property order and escape sequences are kept and nothing is copied twice. The
 //! form is typed and not a generic value tree, so JSON fields without a matching struct field are skipped. Ranges are not checked here,
 //! because [`crate::ChatCall::read`] did that.
@@ -28,7 +28,7 @@ use crate::{
     reasoning::{Effort, Thinking},
 };
 
-/// The caller's request, as far as a translation can use it. Absent and `null` are the same.
+/// The client's request, as far as a translation can use it. Absent and `null` are the same.
 #[derive(Debug, Deserialize)]
 pub struct Request<'a> {
     #[serde(borrow)]
@@ -184,7 +184,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Whether the caller wants reasoning left out of the response.
+    /// Whether the client wants reasoning left out of the response.
     pub fn hides_reasoning(&self) -> bool {
         match self.reasoning.as_ref().and_then(|reasoning| reasoning.exclude) {
             Some(exclude) => exclude,
@@ -192,7 +192,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Whether the caller expects reasoning in the response: a caller who only says how hard to think is used to responses without it.
+    /// Whether the client expects reasoning in the response: a client that only says how hard to think is used to responses without it.
     pub fn asks_for_reasoning(&self) -> bool {
         !self.hides_reasoning() && (self.reasoning.is_some() || self.include_reasoning == Some(true))
     }
@@ -224,7 +224,7 @@ impl<'a> Request<'a> {
         self.system().any(|(_, message)| message.has_content())
     }
 
-    /// The messages after [`Request::system`], with their index in the caller's list.
+    /// The messages after [`Request::system`], with their index in the client's list.
     pub fn turns(&self) -> impl Iterator<Item = (usize, &Message<'a>)> {
         self.messages.iter().enumerate().skip(self.first_turn())
     }

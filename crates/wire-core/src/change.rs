@@ -3,14 +3,14 @@
 /// A part of the request that is replaced by something similar.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Change {
-    /// The caller's field.
+    /// The client's field.
     pub field: &'static str,
-    /// What was done instead, as a sentence for the caller.
+    /// What was done instead, as a sentence for the client.
     pub instead: &'static str,
 }
 
 impl Change {
-    /// The output limit, named `field` in the caller's API, was lowered.
+    /// The output limit, named `field` in the client's API, was lowered.
     pub fn output_limit(field: &'static str) -> Self {
         Self { field, instead: "lowered to the model's limit, or to the room left in its context" }
     }
@@ -22,5 +22,5 @@ pub const SYSTEM_AS_USER: &str = "system messages between turns are sent as text
 /// A turn that an API demands and the conversation lacks, such as the user's before a first message of the assistant.
 pub const CONTINUED: &str = "(continued)";
 
-/// Sent to a model that does not by itself continue a response that the caller has begun.
+/// Sent to a model that does not by itself continue a response that the client has begun.
 pub const GO_ON: &str = "Go on with your last message exactly where it ends. Do not repeat any of it.";

@@ -119,7 +119,7 @@ impl<'a> Detail<'a> {
         self.as_seen(ReasoningVisibility::Hidden).map(Cow::into_owned)
     }
 
-    /// The part that the caller may see, if any.
+    /// The part that the client may see, if any.
     pub fn as_seen(&self, reasoning_visibility: ReasoningVisibility) -> Option<Cow<'_, Self>> {
         match (reasoning_visibility, &self.body) {
             (ReasoningVisibility::Shown, _) | (ReasoningVisibility::Hidden, DetailBody::Encrypted { .. }) => Some(Cow::Borrowed(self)),
@@ -183,7 +183,7 @@ pub enum Source<'a> {
 /// The name of the field for arguments that are no JSON object.
 pub(crate) const MODELS_WORDS: &str = "arguments";
 
-/// Writes the arguments as an object, for APIs that require one. If the model did not write an object, the caller gets the model's text in one field.
+/// Writes the arguments as an object, for APIs that require one. If the model did not write an object, the client gets the model's text in one field.
 pub fn write_input(arguments: Fragment<'_>, json: &mut Json<'_>) {
     let text = arguments.decode();
     let text = text.trim();

@@ -35,7 +35,7 @@ pub struct Namespaced {
     pub name: String,
 }
 
-/// What the reader of a request saw in its contents. Most conversations have nothing that Google refuses, and are not read again.
+/// What the reader of a request saw in its contents. Most conversations have nothing that Google rejects, and are not read again.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct History {
     pub has_foreign_seal: bool,

@@ -12,7 +12,7 @@ use tidegate_json::{Json, JsonStr, Text, escape};
 
 use crate::content::Fragment;
 
-/// What callers are told when a grammar was replaced by words.
+/// What clients are told when a grammar was replaced by words.
 pub const GRAMMAR_IN_WORDS: &str = "the grammar of a tool's input is told in words";
 /// The name of the argument with the text.
 const INPUT: &str = "input";

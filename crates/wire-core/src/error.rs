@@ -1,16 +1,16 @@
-//! Errors returned to callers: the fixed set of error types, and their JSON body.
+//! Errors returned to clients: the fixed set of error types, and their JSON body.
 
 use std::time::Duration;
 
 use tidegate_json::Json;
 
-/// A request that was refused before any upstream saw it.
+/// A request that was rejected before any upstream saw it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct RequestError {
     /// HTTP status to respond with.
     pub status: u16,
-    /// The error type that callers see.
+    /// The error type that clients see.
     pub error_type: ErrorType,
     /// Path of the offending field, such as `messages[2].role`.
     pub param: Option<String>,
@@ -177,7 +177,7 @@ impl ErrorType {
     }
 }
 
-/// One failed attempt, as callers may see it: never the upstream's raw body.
+/// One failed attempt, as clients may see it: never the upstream's raw body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PreviousError {
     /// Display name of the provider.
@@ -188,14 +188,14 @@ pub struct PreviousError {
     pub status: u16,
 }
 
-/// Why no endpoint could serve the request, and whether the caller should try again.
+/// Why no endpoint could serve the request, and whether the client should try again.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Availability {
     /// A word of the availability vocabulary, such as `constraint_filtered`.
     pub code: &'static str,
     /// Whether the same request may succeed later.
     pub retryable: bool,
-    /// What the caller asked for.
+    /// What the client asked for.
     pub requested_models: Vec<String>,
     /// Address of the documentation about this.
     pub docs_url: String,
@@ -238,7 +238,7 @@ pub struct ErrorBody<'a> {
     pub reason: Option<&'a str>,
     /// `metadata.limit_source`: whose limit was reached.
     pub limit_source: Option<&'a str>,
-    /// `metadata.remedy_hint`: what the caller can do about it.
+    /// `metadata.remedy_hint`: what the client can do about it.
     pub remedy_hint: Option<&'a str>,
     /// More fields of `metadata`: name and raw JSON.
     pub extra: &'a [(&'a str, &'a str)],
@@ -260,7 +260,7 @@ impl ErrorBody<'_> {
         self.message.into()
     }
 
-    /// What callers read instead of the details of an internal fault.
+    /// What clients read instead of the details of an internal fault.
     pub const MASKED: &'static str = "Internal server error. The request was not completed.";
 
     /// Writes only `metadata` and `availability`, after other fields of the error.

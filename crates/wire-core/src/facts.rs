@@ -49,7 +49,7 @@ pub struct Facts {
     pub upstream_cost: Option<String>,
     /// Bytes of generated text, reasoning and tool arguments as they were on the wire (escapes included).
     pub output_bytes: u64,
-    /// The text that the upstream says it stopped at. It may be a token of the chat template, and not one of the caller's stop sequences.
+    /// The text that the upstream says it stopped at. It may be a token of the chat template, and not one of the client's stop sequences.
     pub stop_sequence: Option<Box<str>>,
     /// What the upstream bills beyond `usage`. Boxed: most responses have none.
     pub extras: Option<Box<Extras>>,
@@ -161,7 +161,7 @@ pub const UNEXPLAINED_TOKENS: &str = "unexplained_tokens";
 /// Providers choose the names of some units. Those beyond this number become the unit `other`, which has no price.
 const MAX_UNITS: usize = 32;
 
-/// Why a generation ended, in the five values that callers can rely on.
+/// Why a generation ended, in the five values that clients can rely on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FinishReason {
     /// The model was finished, or a stop sequence was reached.
@@ -189,7 +189,7 @@ impl FinishReason {
     }
 
     /// Normalises an upstream's word. Vendors differ in case and spelling. An unknown word counts as an ordinary stop, because the response before
-    /// it is complete; the caller also gets the original word.
+    /// it is complete; the client also gets the original word.
     pub fn from_native(native: &str) -> Self {
         let mut lower = [0_u8; 40];
         let Some(word) = lower.get_mut(..native.len()) else { return Self::Stop };
@@ -243,7 +243,7 @@ impl FinishReason {
 pub struct Closing<'a> {
     /// Money; left out of `usage` when unknown.
     pub cost: Option<Cost<'a>>,
-    /// Router metadata as raw JSON, for callers who asked for it.
+    /// Router metadata as raw JSON, for clients that asked for it.
     pub metadata: Option<&'a str>,
     /// Name of the field that carries the metadata, such as `openrouter_metadata`.
     pub metadata_field: &'a str,
@@ -252,7 +252,7 @@ pub struct Closing<'a> {
 /// The cost of one response. Every amount is the text of a decimal JSON number in US dollars.
 #[derive(Debug, Clone, Copy)]
 pub struct Cost<'a> {
-    /// What the caller is charged.
+    /// What the client is charged.
     pub total: &'a str,
     /// What the upstream charges.
     pub upstream: &'a str,
@@ -260,7 +260,7 @@ pub struct Cost<'a> {
     pub upstream_prompt: &'a str,
     /// The upstream's charge for the completion.
     pub upstream_completion: &'a str,
-    /// Whether the caller's own provider key was used.
+    /// Whether the client's own provider key was used.
     pub is_byok: bool,
 }
 

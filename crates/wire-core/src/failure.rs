@@ -30,11 +30,11 @@ pub struct Failure {
     pub kind: FailureKind,
     /// The upstream's HTTP status, if it gave one.
     pub status: Option<u16>,
-    /// The error type that callers see.
+    /// The error type that clients see.
     pub error_type: ErrorType,
     /// The provider's own code or type.
     pub provider_code: Option<String>,
-    /// The provider's message; bounded, and free of credentials. See [`Failure::public_message`] for what callers may read.
+    /// The provider's message; bounded, and free of credentials. See [`Failure::public_message`] for what clients may read.
     pub message: String,
     /// How long the provider wants us to wait.
     pub retry_after: Option<Duration>,
@@ -65,7 +65,7 @@ pub enum FailureKind {
     ModelNotFound,
     /// The prompt is longer than the model's context.
     ContextLength,
-    /// The provider's content policy refused.
+    /// The provider's content policy rejected.
     ContentPolicy,
     /// The request contains earlier reasoning of the model that belongs to another account. It may succeed without it.
     ForeignReasoning,
@@ -90,7 +90,7 @@ pub enum FailureKind {
 }
 
 impl Failure {
-    /// The message that a caller may read: the upstream's if the request is wrong, our own if the upstream failed.
+    /// The message that a client may read: the upstream's if the request is wrong, our own if the upstream failed.
     pub fn public_message(&self) -> &str {
         match self.kind {
             FailureKind::ContextLength
@@ -117,7 +117,7 @@ impl Failure {
         }
     }
 
-    /// Whether a filter that the provider's customer configures has refused the request, and not the model or its vendor.
+    /// Whether a filter that the provider's customer configures has rejected the request, and not the model or its vendor.
     pub fn is_by_customer_filter(&self) -> bool {
         self.kind == FailureKind::ContentPolicy
             && matches!(self.provider_code.as_deref(), Some("content_filter" | "ResponsibleAIPolicyViolation"))
@@ -183,7 +183,7 @@ impl FailureKind {
         }
     }
 
-    /// What callers are told. Trouble with *our* account at the provider does not concern them: for them, the provider is unavailable.
+    /// What clients are told. Trouble with *our* account at the provider does not concern them: for them, the provider is unavailable.
     fn error_type(self) -> ErrorType {
         match self {
             Self::RateLimited => ErrorType::RateLimitExceeded,

@@ -25,7 +25,7 @@ use crate::{
 pub struct ProviderInfo {
     /// Stable lower-case name in configuration, preferences and metric labels.
     pub slug: String,
-    /// Display name, as callers see it in `provider`.
+    /// Display name, as clients see it in `provider`.
     pub name: String,
     /// Prefix of every path, without a trailing slash. `{…}` marks what the operator must fill in, such as a region.
     pub base_url: String,
@@ -202,7 +202,7 @@ pub struct ProviderCatalog {
     providers: Vec<ProviderInfo>,
 }
 
-/// Why a file of providers was refused; names the entry and the key.
+/// Why a file of providers was rejected; names the entry and the key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("provider `{entry}`: {detail}")]
 pub struct ProviderError {

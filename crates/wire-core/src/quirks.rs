@@ -44,9 +44,9 @@ macro_rules! quirks {
         #[serde(deny_unknown_fields, default)]
         pub struct Corrections {
             $($(#[$doc])* pub $name: Option<$kind>,)*
-            /// Further top-level fields that are refused.
+            /// Further top-level fields that are rejected.
             pub also_rejects: Vec<String>,
-            /// Top-level fields that are not refused after all.
+            /// Top-level fields that are not rejected after all.
             pub accepts: Vec<String>,
         }
 
@@ -105,7 +105,7 @@ quirks! {
     custom_tools: bool = false,
     /// Whether the model can be made to call a tool.
     forced_tools: ForcedTools = ForcedTools::Always,
-    /// It goes on with a response that the caller began: the last message may be the assistant's.
+    /// It goes on with a response that the client began: the last message may be the assistant's.
     prefill: bool = true,
     /// It takes system messages between the turns; otherwise they are sent as text of the user. For `anthropic-messages`.
     late_system: bool = false,
@@ -150,9 +150,9 @@ quirks! {
     /// The user and the model must take turns: what one of them says in a row becomes one message, and system messages after the first turn are
     /// the user's. For `openai-chat`.
     alternates: bool = false,
-    /// It reads the arguments of earlier calls and refuses what is no JSON, even no text at all, which becomes `{}`. For `openai-chat`.
+    /// It reads the arguments of earlier calls and rejects what is no JSON, even no text at all, which becomes `{}`. For `openai-chat`.
     reads_arguments: bool = false,
-    /// It refuses tools without `parameters`; they get the schema of an empty object. For `openai-chat`.
+    /// It rejects tools without `parameters`; they get the schema of an empty object. For `openai-chat`.
     needs_parameters: bool = false,
     /// It takes `stop` as a list only. For `openai-chat`.
     stop_as_list: bool = false,
@@ -160,13 +160,13 @@ quirks! {
     temperature_to_one: bool = false,
     /// Function tools exclude search and a fixed form of the response. For `gemini`.
     functions_alone: bool = false,
-    /// It refuses calls of the turn in progress without a signature. For `gemini`.
+    /// It rejects calls of the turn in progress without a signature. For `gemini`.
     signs_calls: bool = false,
     /// Which images and files it takes within the result of a tool; others follow the result.
     result_media: ResultMedia = ResultMedia::Any,
     /// In whose shape it is asked for embeddings. For `openai-chat`.
     embeddings_api: EmbeddingsApi = EmbeddingsApi::Openai,
-    /// It accepts `input_type` beside texts that are to become vectors, in the caller's words. For `openai-chat`.
+    /// It accepts `input_type` beside texts that are to become vectors, in the client's words. For `openai-chat`.
     input_type: bool = false,
     /// How it wants the length of vectors to be called.
     dimensions_field: DimensionsField = DimensionsField::Dimensions,
@@ -218,14 +218,14 @@ pub enum CallIds {
 #[serde(rename_all = "kebab-case")]
 #[cfg_attr(feature = "schema", schemars(rename = "ThoughtsMember"))]
 pub enum ReasoningField {
-    /// Whatever the caller used.
+    /// Whatever the client used.
     #[default]
     AsSent,
     /// `reasoning`.
     Reasoning,
     /// `reasoning_content`.
     ReasoningContent,
-    /// `reasoning_content`, and a message of the assistant without it is refused.
+    /// `reasoning_content`, and a message of the assistant without it is rejected.
     ReasoningContentAlways,
 }
 
@@ -381,14 +381,14 @@ pub struct TokenRange {
     pub off: u32,
 }
 
-/// The parts of a request that some models refuse.
+/// The parts of a request that some models reject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequiredFeatures {
     thinking: Thinking,
     tools: bool,
     custom_tools: bool,
     forced_tool: bool,
-    /// Whether the caller has already begun the response.
+    /// Whether the client has already begun the response.
     prefill: bool,
     /// The only dialect that can express everything that was asked, if there is only one.
     only: Option<Dialect>,
@@ -407,7 +407,7 @@ impl RequiredFeatures {
 }
 
 impl Quirks {
-    /// Whether the top-level field `name` is refused if the caller asks for this `thinking`.
+    /// Whether the top-level field `name` is rejected if the client asks for this `thinking`.
     pub fn rejects(&self, name: &str, thinking: impl FnOnce() -> Thinking) -> bool {
         let is_in = |names: &[String]| names.iter().any(|known| known == name);
         let can_be_off = || self.efforts.is_empty() || self.efforts.contains(&Effort::None);
@@ -438,7 +438,7 @@ impl Quirks {
         thinks && calls && reasons && speaks && (self.prefill || !required.prefill)
     }
 
-    /// The API that a provider of the dialect `own` uses for `call`: the Responses API accepts what chat completions refuse.
+    /// The API that a provider of the dialect `own` uses for `call`: the Responses API accepts what chat completions reject.
     pub fn dialect_for(&self, own: Dialect, call: &RequestFacts) -> Dialect {
         let shows = || self.result_media == ResultMedia::None && call.prompt().media_in_results;
         let searches = || !self.chat_search && call.paid_options().is_some() && call.raw(Field::WebSearchOptions).is_some();
@@ -451,7 +451,7 @@ impl Quirks {
         }
     }
 
-    /// Whether chat completions refuse `call` because it has tools and the model would reason.
+    /// Whether chat completions reject `call` because it has tools and the model would reason.
     pub fn chat_rejects_tools(&self, call: &RequestFacts) -> bool {
         self.chat_tools != ChatTools::Always && call.has_tools() && self.chat_rejects_tools_while(call.thinking())
     }

@@ -1,6 +1,6 @@
 //! Reasoning effort: effort names, token budgets, and the conversion between them.
 //!
-//! Callers ask for an effort (`low`, `high`, ...) or a number of tokens; upstreams accept one or the other, and rarely all names. This file has
+//! Clients ask for an effort (`low`, `high`, ...) or a number of tokens; upstreams accept one or the other, and rarely all names. This file has
 //! the tables, and nothing that belongs to a single dialect. A dialect asks it for a budget within its bounds, or for the nearest name on its own
 //! list.
 
@@ -40,7 +40,7 @@ impl Effort {
     /// Every step, lowest first.
     pub const ALL: [Effort; 7] = [Effort::None, Effort::Minimal, Effort::Low, Effort::Medium, Effort::High, Effort::Xhigh, Effort::Max];
 
-    /// The step that a caller named, if it is a name we know.
+    /// The step that a client named, if it is a name we know.
     pub fn parse(name: &str) -> Option<Effort> {
         Effort::ALL.into_iter().find(|effort| effort.as_str() == name)
     }
@@ -82,7 +82,7 @@ impl Effort {
         Effort::ALL.into_iter().find(|effort| u64::from(max_tokens) * effort.percent() >= wanted).unwrap_or(Effort::Max)
     }
 
-    /// The entry of `supported` that is the fewest steps away. If two are equally near, the higher one, because a caller notices too little
+    /// The entry of `supported` that is the fewest steps away. If two are equally near, the higher one, because a client notices too little
     /// thinking sooner than too much. An effort other than `none` becomes `none` only if there is no other choice. `None` when the list is empty.
     pub fn nearest(self, supported: &[Effort]) -> Option<Effort> {
         let steps = |other: Effort| (other as i8 - self as i8).unsigned_abs();
@@ -107,12 +107,12 @@ impl Bounds {
     }
 }
 
-/// What the caller asked for, after the several spellings were combined.
+/// What the client asked for, after the several spellings were combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Thinking {
-    /// The caller said nothing: the upstream's default applies.
+    /// The client said nothing: the upstream's default applies.
     Unset,
-    /// The caller wants no thinking.
+    /// The client wants no thinking.
     Off,
     /// An effort, by its name.
     Effort(Effort),

@@ -2,7 +2,7 @@
 //! of its vendor.
 //!
 //! A model needs its sealed reasoning back in the next turn, but the next turn may go to another vendor. So a seal from any vendor other
-//! than the API's own is given to the caller with a marker, which identifies it when it comes back: `tidegate1|kind|format|id|data`.
+//! than the API's own is given to the client with a marker, which identifies it when it comes back: `tidegate1|kind|format|id|data`.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use tidegate_json::{Json, JsonStr, escape};

@@ -26,7 +26,7 @@ pub struct Target<'a> {
     pub supports: &'a dyn Fn(&str) -> bool,
     /// Longest prompt and response together, tokens.
     pub context_length: Option<u32>,
-    /// Most tokens that this response may have. A higher limit of the caller is lowered to it, and dialects that require a limit fall back to it.
+    /// Most tokens that this response may have. A higher limit of the client is lowered to it, and dialects that require a limit fall back to it.
     pub max_output: Option<u32>,
     /// The end user, already hashed with the account; `None` sends no user at all.
     pub user: Option<&'a str>,
@@ -57,15 +57,15 @@ impl std::fmt::Debug for Target<'_> {
 pub struct UpstreamRequest {
     /// Path and query below the provider's base URL, with a leading slash.
     pub path: String,
-    /// The body in order. More than one segment when slices of the caller's own bytes are reused.
+    /// The body in order. More than one segment when slices of the client's own bytes are reused.
     pub body: SmallVec<[Bytes; 4]>,
     /// Headers that this request needs beyond the provider's fixed ones.
     pub headers: SmallVec<[(HeaderName, HeaderValue); 4]>,
-    /// Parameters that the caller gave and that are not sent to this endpoint.
+    /// Parameters that the client gave and that are not sent to this endpoint.
     pub dropped: SmallVec<[&'static str; 4]>,
-    /// Parameters that are sent in another way than the caller gave them, because the endpoint refuses that way.
+    /// Parameters that are sent in another way than the client gave them, because the endpoint rejects that way.
     pub changed: SmallVec<[Change; 2]>,
-    /// Whether a response in the caller's own API can be forwarded as it is, because the request used the same names as the caller.
+    /// Whether a response in the client's own API can be forwarded as it is, because the request used the same names as the client.
     pub response_fits: bool,
 }
 

@@ -1,8 +1,8 @@
 //! Validates the tool calls of a response.
 //!
-//! Only errors that would stop any caller count: arguments that are not valid JSON, a tool that was not offered, or arguments that the tool's own
+//! Only errors that would stop any client count: arguments that are not valid JSON, a tool that was not offered, or arguments that the tool's own
 //! schema forbids. Whether the call was a good idea is not judged. While a response passes, the deltas of its calls are only copied. They are
-//! judged afterwards, with a limited amount of work, whatever callers put into their schemas and models into their arguments.
+//! judged afterwards, with a limited amount of work, whatever clients put into their schemas and models into their arguments.
 
 mod fit;
 
@@ -97,7 +97,7 @@ impl ToolCalls {
         self.calls.iter().map(|call| (decode(&call.name), decode(&call.arguments)))
     }
 
-    /// Reads a `tool_calls` array of the caller's dialect, from a whole response or a chunk. It was already checked as JSON.
+    /// Reads a `tool_calls` array of the client's dialect, from a whole response or a chunk. It was already checked as JSON.
     pub fn read(&mut self, array: &[u8]) {
         if self.read_chunks(array).is_err() {
             self.given_up = true;

@@ -49,7 +49,7 @@ fn main() {
     }
     for (kind, content) in KINDS_OF_EVERY_API {
         for from in &vendors {
-            // What a vendor of that API is sent is also what a caller of that API sends.
+            // What a vendor of that API is sent is also what a client of that API sends.
             let content = |bytes| read(&content(bytes).into(), Api::Chat, from).body.concat().into();
             for to in &vendors {
                 measure(&format!("{kind} from-{} to-{}", from.api.as_str(), to.api.as_str()), from.api, to, &content);

@@ -1,6 +1,6 @@
 //! Parses and writes the wire formats (dialects) of LLM providers, and extracts the few facts that a router needs.
 //!
-//! The caller speaks any [`Api`], the upstream any [`Dialect`]. When both speak the same one, the caller's bytes are forwarded, and only what must
+//! The client speaks any [`Api`], the upstream any [`Dialect`]. When both speak the same one, the client's bytes are forwarded, and only what must
 //! change is edited; when they differ, the request is translated through one canonical form. Nothing here does I/O, waits, or asks for the time: a
 //! request is a function from bytes to bytes, and a stream is a state machine that gets chunks. This crate only reports what the provider said
 //! ([`Failure`]); it does not decide what a failure *means for routing*.

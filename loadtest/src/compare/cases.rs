@@ -24,7 +24,7 @@ pub(super) struct Case {
     /// Requests that are counted under callgrind: so many that the start and end of connections do not show.
     pub(super) requests: u64,
     tls: bool,
-    /// The API of the caller, if that is a coding agent.
+    /// The API of the client, if that is a coding agent.
     agent: Option<Dialect>,
 }
 

@@ -373,7 +373,7 @@ impl Bench<'_> {
         Ok(())
     }
 
-    /// Long conversations with tools, each nearly the same as the one before; TLS from the caller and to the upstream; long streams.
+    /// Long conversations with tools, each nearly the same as the one before; TLS from the client and to the upstream; long streams.
     fn agent(&mut self) -> Result<()> {
         let length = AGENT.stream().map_or(Duration::ZERO, |stream| stream.pace() * stream.chunks);
         let mut rows: Vec<_> = self.contenders.iter().map(|one| (one, TLS, one.name.clone())).collect();

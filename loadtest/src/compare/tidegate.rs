@@ -10,7 +10,7 @@ use std::path::Path;
 use super::certificate::Certificate;
 use crate::scenario::Scenario;
 
-/// Author of the models whose upstream speaks the caller's dialect.
+/// Author of the models whose upstream speaks the client's dialect.
 pub(crate) const SAME_DIALECT: &str = "bench";
 /// Author of the models whose upstream speaks Anthropic Messages.
 pub(crate) const ANTHROPIC: &str = "bench-anthropic";
@@ -18,7 +18,7 @@ pub(crate) const ANTHROPIC: &str = "bench-anthropic";
 pub(crate) const GEMINI: &str = "bench-gemini";
 /// Author of the models whose upstream speaks OpenAI's Responses API.
 pub(crate) const RESPONSES: &str = "bench-responses";
-/// Author of the models whose upstream speaks the caller's dialect over TLS, with HTTP/1.1 as it does with the other contenders.
+/// Author of the models whose upstream speaks the client's dialect over TLS, with HTTP/1.1 as it does with the other contenders.
 pub(crate) const TLS: &str = "bench-tls";
 /// The same with HTTP/2.
 pub(crate) const HTTP2: &str = "bench-http2";
@@ -51,7 +51,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) access_log: &'a Path,
     /// Folder of the journal.
     pub(crate) ledger: &'a Path,
-    /// Models of the same dialect that callers can name.
+    /// Models of the same dialect that clients can name.
     pub(crate) scenarios: &'a [Scenario],
     /// Also serve the models of the other dialects, and those of the upstream with TLS.
     pub(crate) all_authors: bool,
@@ -64,7 +64,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) without: &'a [Part],
 }
 
-/// The n-th caller's key.
+/// The n-th client's key.
 pub(crate) fn key(number: usize) -> String {
     format!("sk-tg-loadtest-{number:0>40}")
 }
@@ -131,7 +131,7 @@ pub(super) fn catalog(setup: &Setup<'_>) -> String {
             line(2, &format!("{author}-{number}:"));
             line(4, &format!("dialect: {dialect}"));
             line(4, &format!("base_url: \"{base_url}\""));
-            // As at the real vendors, so that the history of an agent is looked through for what they refuse.
+            // As at the real vendors, so that the history of an agent is looked through for what they reject.
             match *dialect {
                 "openai-chat" => line(4, "quirks: { call_ids: at-most-forty, message_rejects: [reasoning, cache_control] }"),
                 "gemini" => line(4, "quirks: { signs_calls: true }"),

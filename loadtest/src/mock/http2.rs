@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use super::{LARGEST_BODY, Pace, Prepared, responses, scenario_of};
 use crate::dialect::Dialect;
 
-/// Serves one connection until the caller leaves.
+/// Serves one connection until the client leaves.
 pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(socket: S, prepared: &Rc<Prepared>) -> Result<()> {
     let mut builder = Builder::new();
     builder.max_concurrent_streams(STREAMS).initial_window_size(WINDOW).initial_connection_window_size(WINDOW);

@@ -53,7 +53,7 @@ pub struct HealthTable {
     pub quality: super::QualityTable,
 }
 
-/// A field of requests that an endpoint refuses.
+/// A field of requests that an endpoint rejects.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[schemars(rename = "RefusalRow")]
 pub struct RejectionRow {
@@ -69,7 +69,7 @@ pub struct RejectionRow {
     pub edges: u32,
 }
 
-/// A credential that its provider refuses.
+/// A credential that its provider rejects.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct CredentialRow {
     /// Slug of the provider.
@@ -78,7 +78,7 @@ pub struct CredentialRow {
     pub credential: String,
     /// credit_exhausted, unauthorized, account_disabled, key_leaked or wrong_region.
     pub reason: String,
-    /// Edges that were refused.
+    /// Edges that were rejected.
     pub edges: u32,
 }
 

@@ -130,7 +130,7 @@ async fn look_at_the_disk(node: &Node, ballast: &Ballast, shortened: &mut bool) 
         }
         Room::None | Room::Low => {}
     }
-    // The other voters may have room, so a leader that refuses every proposal hands leadership over.
+    // The other voters may have room, so a leader that rejects every proposal hands leadership over.
     if room == Room::None
         && let Some(running) = node.running()
         && running.raft.is_leader()

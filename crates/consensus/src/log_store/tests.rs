@@ -112,7 +112,7 @@ fn power_lost_at_any_operation_loses_nothing_that_was_acknowledged() {
     seeds::run("TIDEGATE_CRASH_SEEDS", CRASHES, power_loss_at_every_operation);
 }
 
-/// A disk that reports an error is not used again: everything after the error is refused, and nothing that was acknowledged is lost.
+/// A disk that reports an error is not used again: everything after the error is rejected, and nothing that was acknowledged is lost.
 fn disk_error(seed: u64) -> Result<(), String> {
     let mut random = fastrand::Rng::with_seed(seed);
     let script = Script::random(&mut random, 4);

@@ -145,7 +145,7 @@ impl World {
                 return;
             };
             host.incarnation = 0;
-            // The image for the restart is made now, and the disk refuses the old incarnation.
+            // The image for the restart is made now, and the disk rejects the old incarnation.
             host.disk = host.disk.pull_the_plug(random);
             host.raft.take()
         };

@@ -84,7 +84,7 @@ pub(super) async fn list(admin: Admin, consistency: Consistency) -> Result<Json<
     Ok(Json(OfferList { offers: admin.offered_providers().iter().map(offer).collect() }))
 }
 
-/// It is a `PUT` of the provider in the caller's name, which checks their roles and responds.
+/// It is a `PUT` of the provider in the client's name, which checks their roles and responds.
 pub(super) async fn accept(
     admin: Admin,
     Path(Slug { slug }): Path<Slug>,
@@ -101,7 +101,7 @@ pub(super) async fn accept(
     let put = json!({ "spec": spec, "revision": 0, "secrets": secrets, "reason": context.reason });
     let manager: String = form_urlencoded::byte_serialize(manager.as_deref().unwrap_or("api").as_bytes()).collect();
     let request = Request::put(format!("{PREFIX}/resources/provider/{slug}?manager={manager}"));
-    // Hashed, because it has the caller's name, which may be too long for the header.
+    // Hashed, because it has the client's name, which may be too long for the header.
     let idempotency_key = blake3::hash(context.request_id.as_bytes()).to_string();
     let request = request.header("idempotency-key", idempotency_key).body(Bytes::from(put.to_string()));
     let request = request.map_err(|error| AdminError::bad_request(error.to_string()))?;

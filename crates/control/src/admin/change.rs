@@ -47,7 +47,7 @@ pub(super) struct SecretInput {
     /// Without it the secret has to be there already.
     #[schemars(with = "Option<String>")]
     pub(super) secret: Option<SecretString>,
-    /// Where the caller looked for it, for messages.
+    /// Where the client looked for it, for messages.
     pub(super) reference: Option<String>,
 }
 

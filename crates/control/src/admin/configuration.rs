@@ -91,7 +91,7 @@ struct Upsert {
     kind: String,
     name: String,
     spec: Value,
-    /// A model or an endpoint from the caller's catalog. It gives way to other managers' values, and is removed with its provider.
+    /// A model or an endpoint from the client's catalog. It gives way to other managers' values, and is removed with its provider.
     #[serde(default)]
     from_catalog: bool,
 }

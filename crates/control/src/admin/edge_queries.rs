@@ -147,7 +147,7 @@ pub(super) struct ConnectionTests {
     missing: Vec<String>,
 }
 
-/// The caller names only the provider. Edges use the address and the credentials of the configuration that they have.
+/// The client names only the provider. Edges use the address and the credentials of the configuration that they have.
 pub(super) async fn test_connection(
     admin: Admin,
     Path(ProviderSlug { slug }): Path<ProviderSlug>,

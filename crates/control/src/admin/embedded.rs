@@ -41,7 +41,7 @@ impl Admin {
         self.embedded.is_some()
     }
 
-    /// Lets a caller use a change with their next request. Before the edge has started, there is nothing to wait for.
+    /// Lets a client use a change with their next request. Before the edge has started, there is nothing to wait for.
     pub(super) async fn wait_for_embedded_edge(&self, revision: u64) {
         if self.is_embedded() {
             self.parts.edges.here_when(CHANGE_TIMEOUT, |edges| edges.iter().all(|edge| has_tried(edge, revision))).await;
@@ -59,7 +59,7 @@ impl Admin {
         }
     }
 
-    /// Stores an API key whose text the caller has chosen. No route does this, because such a text may be easy to guess.
+    /// Stores an API key whose text the client has chosen. No route does this, because such a text may be easy to guess.
     pub async fn add_key(&self, actor: &str, known: KnownKey<'_>) -> Result<()> {
         let key = Key {
             public_id: known.key.public_id().to_owned(),

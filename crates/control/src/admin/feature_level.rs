@@ -46,7 +46,7 @@ pub(super) async fn finalize(admin: Admin, Write(context, body): Write<Finalize>
         if !body.dry_run {
             context.needs_reason()?;
             admin.write(&context, raise_feature_level(to, fastrand::u64(1..))).await?;
-            // Every node does this too, and tries again. Done here, it cannot conflict with the caller's next change.
+            // Every node does this too, and tries again. Done here, it cannot conflict with the client's next change.
             let _ = admin.bind_credentials().await;
         }
     }

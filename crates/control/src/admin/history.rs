@@ -307,7 +307,7 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
     Ok(Json(RollbackResponse { plan, rejecting_edges, written: Some((&applied).into()) }))
 }
 
-/// Secrets that were removed with their providers. History does not keep secrets, and edges would refuse a provider without one.
+/// Secrets that were removed with their providers. History does not keep secrets, and edges would reject a provider without one.
 fn missing_secrets(state: &State, wanted: &BTreeMap<Id, Option<Bytes>>) -> Vec<Problem> {
     let providers = wanted.iter().filter(|(id, _)| id.kind() == Some(Kind::Provider));
     let missing = providers.flat_map(|(id, body)| {

@@ -1,6 +1,6 @@
 //! OpenRouter's `/keys` API for management keys, whose requests edges forward.
 //!
-//! The caller's key is checked here, by its text, so that an edge can act only for keys that were sent to it. A management key reaches
+//! The client's key is checked here, by its text, so that an edge can act only for keys that were sent to it. A management key reaches
 //! inference keys only: those of its workspace where it has one, else of its organisation where it has one, else all. The keys that it creates get its policy.
 
 mod body;
@@ -176,7 +176,7 @@ impl Managing<'_> {
         let applied = self.write(command::Body::CreateKey(create)).await?;
         let mut body = json!({ "data": self.now(&applied.name)? });
         if applied.name == text.public_id() {
-            // Otherwise the caller has repeated a request, and the text of that key is no longer known here.
+            // Otherwise the client has repeated a request, and the text of that key is no longer known here.
             body["key"] = text.expose().into();
         }
         Ok(Done { status: StatusCode::CREATED, body, revision: applied.revision })

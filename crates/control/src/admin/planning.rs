@@ -1,4 +1,4 @@
-//! Turns what a caller asks for into the resources and managers that change. Pure.
+//! Turns what a client asks for into the resources and managers that change. Pure.
 //!
 //! `crate::ownership` merges one resource. This module decides about the set: what the catalog adds (`catalog`), and what a removal or a prune
 //! takes along or must leave (`removal`). It does not validate.
@@ -19,11 +19,11 @@ use super::validation::Changes;
 use crate::ownership::{CATALOG, Conflict, Managed, Writer, holds};
 use crate::state::{Id, ManagerChanges, State};
 
-/// What a caller asks for.
+/// What a client asks for.
 pub(super) struct Intent {
     pub(super) writer: Writer,
     pub(super) upserts: BTreeMap<Id, Value>,
-    /// Models and endpoints that the caller has taken from its own catalog.
+    /// Models and endpoints that the client has taken from its own catalog.
     pub(super) from_catalog: BTreeMap<Id, Value>,
     /// Whether this node adds its catalog's entries for the providers among the upserts.
     pub(super) catalog: CatalogUse,

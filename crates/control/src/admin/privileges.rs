@@ -1,7 +1,7 @@
 //! Which roles a change of the configuration needs besides `operator`, and where stored secrets may go afterwards. Pure.
 //!
 //! An operator may keep or end any use of a secret, but never begin one: to send a secret to a destination that it is not bound to takes
-//! `secret-admin`. Every route that writes resources of the caller's choice asks [`Review`]. To revert a rollout needs no review, because it
+//! `secret-admin`. Every route that writes resources of the client's choice asks [`Review`]. To revert a rollout needs no review, because it
 //! returns to what most edges still use.
 //!
 //! A sealed secret is bound to the destinations that use it now, in the newest configuration or in the one before a running rollout. So the
@@ -196,7 +196,7 @@ impl Staging {
     }
 }
 
-/// Fails with 403 unless the caller has all these roles.
+/// Fails with 403 unless the client has all these roles.
 pub(super) fn authorize(principal: &Principal, needed: &[NeededRole]) -> Result<()> {
     let Some(NeededRole { role, resource, reason, .. }) = needed.iter().find(|needed| !principal.roles.contains(&needed.role)) else {
         return Ok(());

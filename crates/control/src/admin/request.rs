@@ -63,9 +63,9 @@ pub(super) struct Write<B>(pub(super) WriteContext, pub(super) B);
 /// Who makes a change, and why.
 pub(super) struct WriteContext {
     pub(super) principal: Principal,
-    /// For the audit log; empty if the caller gave none.
+    /// For the audit log; empty if the client gave none.
     pub(super) reason: String,
-    /// The idempotency key; random if the caller gave none.
+    /// The idempotency key; random if the client gave none.
     pub(super) request_id: String,
     /// BLAKE3 of method, path and body. It is stored with the idempotency key, so its input must not change between versions.
     pub(super) digest: Bytes,
@@ -98,7 +98,7 @@ impl<S: Send + Sync, B: WriteBody> FromRequest<S> for Write<B> {
             Some(key) if key.is_empty() || key.len() > MAX_KEY => {
                 return Err(AdminError::bad_request(format!("`Idempotency-Key` has 1 to {MAX_KEY} characters")));
             }
-            // With the caller's name in it, two callers never have the same id.
+            // With the client's name in it, two clients never have the same id.
             Some(key) => format!("{}/{key}", client.principal.name),
             None => format!("auto/{:032x}", fastrand::u128(..)),
         };

@@ -18,7 +18,7 @@ pub(super) type Pending = Mutex<HashMap<String, oneshot::Sender<()>>>;
 impl Admin {
     /// Stores what a sign-in to the console says about a person. One that changes nothing needs no leader.
     ///
-    /// If the caller stops waiting, this node keeps trying until it succeeds or stops, or the person signs in here again.
+    /// If the client stops waiting, this node keeps trying until it succeeds or stops, or the person signs in here again.
     pub async fn record_sign_in(&self, actor: &str, sign_in: RecordSignIn) -> Result<()> {
         let (keep, given_up) = oneshot::channel();
         let earlier = {

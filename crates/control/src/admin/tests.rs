@@ -68,7 +68,7 @@ impl Api {
         Api::start_with_anonymous(&[]).await
     }
 
-    /// `anyone` has the roles of callers without a token.
+    /// `anyone` has the roles of clients without a token.
     async fn start_with_anonymous(anyone: &[Role]) -> Api {
         let machine = Machine::new();
         let published = machine.published().clone();

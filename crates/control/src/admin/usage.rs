@@ -142,7 +142,7 @@ fn name_of(key: &Resource) -> Option<String> {
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct EraseQuery {
-    /// The end user, as callers send it.
+    /// The end user, as clients send it.
     user: String,
     /// Only the totals in this organisation. Without it: in all.
     #[serde(alias = "organization")]

@@ -34,7 +34,7 @@ use crate::publisher::{BOOKMARK_EVERY_MS, Cursor, Followers, Introduction, Step,
 /// What this node says of itself to edges.
 #[derive(Debug, Clone)]
 pub struct Presence {
-    /// The cluster; an edge of another one is refused.
+    /// The cluster; an edge of another one is rejected.
     pub cluster_id: String,
     /// Name of this node.
     pub node: String,
@@ -229,7 +229,7 @@ fn introduced(hello: &Hello, peer: Option<&Peer>, presence: &Presence) -> Result
     Ok(Introduction { edge, region, build: hello.build.clone(), max_feature_level, address, instance: hello.instance })
 }
 
-/// Refuses an edge of an earlier cluster of the same name. It would replace its keys and configuration with those of this cluster.
+/// Rejects an edge of an earlier cluster of the same name. It would replace its keys and configuration with those of this cluster.
 fn check_cluster_uid(hello: &Hello, own: u64) -> Result<(), Status> {
     if hello.cluster_uid == 0 || hello.cluster_uid == own {
         return Ok(());

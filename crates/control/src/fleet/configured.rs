@@ -49,7 +49,7 @@ impl ConfiguredFleet {
         let discovered = discovered.iter().filter_map(|resource| Some((resource.id.as_ref()?, &resource.body)));
         let discovered = discovered.filter(|(id, _)| id.kind == Kind::Endpoint.as_str()).map(|(id, body)| (id.name.as_str(), body));
         let endpoints = configured.chain(discovered).filter_map(|(name, body)| {
-            // An endpoint whose body cannot be read is shown by its name only: edges refuse it.
+            // An endpoint whose body cannot be read is shown by its name only: edges reject it.
             let body: Body = serde_json::from_slice(body).unwrap_or_default();
             let is_forced = |action| {
                 here().filter(|forced| forced.action() == action).filter_map(|forced| forced.target.as_ref()).any(|target| {

@@ -248,7 +248,7 @@ impl EndpointState {
         }
     }
 
-    /// Collects what each edge saw, by window. Also notes the share of all requests in the longest window that were refused with a 429.
+    /// Collects what each edge saw, by window. Also notes the share of all requests in the longest window that were rejected with a 429.
     fn look(&mut self, edges: &Edges, seen: &mut [Seen; WINDOWS], now: Timestamp) {
         seen.iter_mut().for_each(|window| window.reporters.clear());
         let [shorter @ .., longest] = seen;

@@ -25,11 +25,11 @@ pub struct EdgeView {
     pub region: String,
     /// Newest index that it routes by.
     pub applied: u64,
-    /// Newest index that it has refused, and why; absent once the edge uses a newer one.
+    /// Newest index that it has rejected, and why; absent once the edge uses a newer one.
     pub rejected: Option<(u64, String)>,
     /// Attempts at providers lately.
     pub attempts: Outcomes,
-    /// Requests of callers lately.
+    /// Requests of clients lately.
     pub requests: Outcomes,
 }
 
@@ -81,7 +81,7 @@ pub fn step(rollout: &Rollout, edges: &[EdgeView], now_ms: u64, bake: Duration) 
     }) {
         return revert(rollout, format!("edge `{}` rejected it: {reason}", edge.name));
     }
-    // Requests of callers are compared first, because no retry hides a response that failed by the edge's own fault. Attempts come second, because
+    // Requests of clients are compared first, because no retry hides a response that failed by the edge's own fault. Attempts come second, because
     // retries elsewhere hide a provider that fails.
     let requests = worse(&with, &without, |edge| edge.requests).map(|worse| (worse, "client requests"));
     if let Some((worse, what)) = requests.or_else(|| Some((worse(&with, &without, |edge| edge.attempts)?, "attempts at providers"))) {

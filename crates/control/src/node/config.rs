@@ -50,7 +50,7 @@ pub struct ControlConfig {
     pub access: Access,
     /// Seals providers' credentials.
     pub keyring: Option<PublicKeyring>,
-    /// The secret with which callers' keys are hashed.
+    /// The secret with which clients' keys are hashed.
     pub pepper: Option<SecretString>,
     /// How long a stage of a rollout lasts.
     pub bake: Duration,

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use crate::agreement::Agreement;
 use crate::relay::{Peers, change_here};
 
-/// Asks until this node is no member any more, the request is refused, or the time is over.
+/// Asks until this node is no member any more, the request is rejected, or the time is over.
 pub(super) async fn leave(consensus: &Consensus, peers: &Peers, limit: Duration) {
     let own = consensus.status().node_id;
     match timeout(limit, taken_out(consensus, peers)).await {

@@ -85,7 +85,7 @@ struct Progress {
     rejected: Option<Nack>,
     /// Attempts at providers.
     attempts: Tally,
-    /// Requests of callers.
+    /// Requests of clients.
     requests: Tally,
 }
 
@@ -123,7 +123,7 @@ impl Followers {
         follower
     }
 
-    /// Takes an edge out, unless it has connected again. The edge is remembered, because one that did not say goodbye may still serve callers.
+    /// Takes an edge out, unless it has connected again. The edge is remembered, because one that did not say goodbye may still serve clients.
     pub fn leave(&self, follower: &Arc<Follower>, now_ms: u64) {
         let key = (follower.introduction.edge.clone(), follower.introduction.instance);
         let mut by_name = self.inner.by_name.lock();
@@ -294,7 +294,7 @@ impl Follower {
         }
     }
 
-    /// Counts the responses that it reports having sent to callers.
+    /// Counts the responses that it reports having sent to clients.
     pub(crate) fn record_counts(&self, responses: RequestCounts, now_ms: u64) {
         let mut progress = self.progress.lock();
         progress.heard_ms = now_ms;

@@ -47,7 +47,7 @@ pub(super) fn apply(state: &mut State, index: u64, term: u64, command: &Command)
         }
         Err(rejection) => rejected(state, rejection),
     };
-    // A refusal is not kept, because its reason may be gone when the request comes again.
+    // A rejection is not kept, because its reason may be gone when the request comes again.
     let done = matches!(reply.outcome, Some(reply::Outcome::Applied(_)));
     if done && !command.request_id.is_empty() {
         state.requests.push(AnsweredRequest {
@@ -61,7 +61,7 @@ pub(super) fn apply(state: &mut State, index: u64, term: u64, command: &Command)
 }
 
 fn rejected(state: &State, rejection: Rejected) -> Reply {
-    // A refusal that is about one resource has that resource's revision, because its caller knows no other.
+    // A rejection that is about one resource has that resource's revision, because its client knows no other.
     let revision = if rejection.revision == 0 { state.revision } else { rejection.revision };
     Reply { outcome: Some(reply::Outcome::Rejected(Rejected { revision, ..rejection })) }
 }

@@ -184,7 +184,7 @@ pub(super) fn is_declared(id: &Id) -> bool {
     id.kind().is_none_or(Kind::is_configuration)
 }
 
-/// A refusal at a revision that the caller fills in.
+/// A rejection at a revision that the caller fills in.
 pub(super) fn reject(code: RejectionCode, message: impl Into<String>) -> Rejected {
     Rejected { code: code.into(), message: message.into(), revision: 0 }
 }

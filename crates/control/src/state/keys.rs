@@ -9,7 +9,7 @@ use super::draft::{Draft, reject};
 use super::resources::Reach;
 use super::{Id, people};
 
-/// Time that an expired key stays known, seconds: its caller is told that it has expired, not that it does not exist.
+/// Time that an expired key stays known, seconds: its client is told that it has expired, not that it does not exist.
 pub const KEY_TOMBSTONE_SECONDS: u64 = 30 * 24 * 3600;
 /// Secrets that a key may have at once: one in use, one that replaces it.
 const SECRETS: usize = 2;

@@ -1,6 +1,6 @@
 //! Converts the state to and from the named sections of a snapshot.
 //!
-//! A section is one protobuf message. Sections that this build does not know are refused: a state that is read in part is another state.
+//! A section is one protobuf message. Sections that this build does not know are rejected: a state that is read in part is another state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ fn world(endpoints: usize, seed: u64) -> World {
     World::new(Shape { edges: EDGES, endpoints, rate: 4.0, ..Shape::default() }, seed)
 }
 
-/// Callers' errors over requests from one second to another.
+/// Clients' errors over requests from one second to another.
 fn failed(world: &World, from: u64, until: u64) -> f64 {
     let sum = world.clients.range(from..until).fold((0, 0), |sum, (_, tally)| (sum.0 + tally.0, sum.1 + tally.1));
     f64::from(sum.1) / f64::from(sum.0)
@@ -92,7 +92,7 @@ fn bursts_of_429_eject_nobody_and_reach_no_client() {
     });
 }
 
-/// What breaks off after the first byte cannot be sent elsewhere, so that every one of them is a caller's error: few there must be.
+/// What breaks off after the first byte cannot be sent elsewhere, so that every one of them is a client's error: few there must be.
 #[test]
 fn an_endpoint_that_cuts_responses_off_is_avoided_soon() {
     let mut sum = 0.0;

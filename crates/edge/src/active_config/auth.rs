@@ -48,13 +48,13 @@ pub fn digest(key: &str, pepper: Option<&SecretString>) -> [u8; 32] {
     Digester::new(pepper).digest(key)
 }
 
-/// A caller that may be served. One per key, and there may be a million keys: what many keys share stands in [`Policy`]. The fields have this
+/// A principal that may be served. One per key, and there may be a million keys: what many keys share stands in [`Policy`]. The fields have this
 /// order in memory: what every request reads comes first, because with so many keys, the one of a request is rarely in a core's own cache.
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct Principal {
     pub(crate) first: Secret,
-    /// Unix seconds after which the key is refused; 0 means never.
+    /// Unix seconds after which the key is rejected; 0 means never.
     pub(crate) expires_at: u64,
     pub(crate) disabled: bool,
     /// Manages other keys; cannot call models.
@@ -68,13 +68,13 @@ pub(crate) struct Principal {
     account: ArcSwapOption<Account>,
     /// Mixes into affinity keys and hashed user ids, so that two keys never share either.
     pub(crate) salt: u64,
-    /// The id by which those who manage the key know it; the name for a key of a file, empty for anonymous callers.
+    /// The id by which those who manage the key know it; the name for a key of a file, empty for anonymous clients.
     pub(crate) public_id: Arc<str>,
     /// Name in logs and records.
     pub(crate) name: Arc<str>,
     /// While a key is rotated, both of its secrets are valid.
     pub(crate) second: Option<Box<Secret>>,
-    /// When a request of this caller last ended with a pending settlement for a remote store, microseconds.
+    /// When a request of this principal last ended with a pending settlement for a remote store, microseconds.
     pub(crate) ended_at: AtomicU64,
     /// Shared by the keys of one owner.
     pub(crate) membership: Arc<Membership>,
@@ -88,7 +88,7 @@ pub(crate) struct Principal {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Secret {
     pub(crate) digest: [u8; 32],
-    /// Unix seconds after which the secret is refused; 0 means never.
+    /// Unix seconds after which the secret is rejected; 0 means never.
     pub(crate) expires_at: u64,
 }
 
@@ -103,7 +103,7 @@ fn fingerprint_of(digest: &[u8; 32]) -> u64 {
     u64::from_le_bytes(digest[..8].try_into().unwrap_or_default())
 }
 
-/// Why a caller is not served.
+/// Why a principal is not served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AuthFailure {
     Missing,
@@ -209,7 +209,7 @@ impl Principal {
         }
     }
 
-    /// The edge itself, as the caller of probes or shadow traffic: nobody's key, with a limit of its own.
+    /// The edge itself, as the principal of probes or shadow traffic: nobody's key, with a limit of its own.
     pub(crate) fn of_gateway(name: &str, limit: Limit) -> Self {
         let own = KeyPolicy { limits: vec![limit], on_store_down: StoreDown::Closed, ..KeyPolicy::default() };
         Self {
@@ -286,7 +286,7 @@ impl Principal {
         })
     }
 
-    /// The message that this caller was made from, as far as an edge needs it: to be kept over a restart.
+    /// The message that this principal was made from, as far as an edge needs it: to be kept over a restart.
     pub(crate) fn to_agreed(&self) -> tidegate_proto::v1::Key {
         use tidegate_proto::v1::{Key, KeyRole, KeySecret};
         let secret = |secret: &Secret| KeySecret {
@@ -310,7 +310,7 @@ impl Principal {
         }
     }
 
-    /// The same key, refused from now on.
+    /// The same key, rejected from now on.
     pub(crate) fn rejected(&self) -> Self {
         Self { disabled: true, ..self.with_person(self.person.clone()) }
     }
@@ -412,7 +412,7 @@ impl Principal {
         self.policy.own.mode
     }
 
-    /// Hex digest, shown by `GET /key`; empty for anonymous callers.
+    /// Hex digest, shown by `GET /key`; empty for anonymous clients.
     pub(crate) fn hash(&self) -> String {
         if self.public_id.is_empty() {
             return String::new();
@@ -426,12 +426,12 @@ impl Principal {
         self.policy.own.grace.into_iter().chain(of_mapping).min()
     }
 
-    /// Whether callers see the provider's own error body.
+    /// Whether clients see the provider's own error body.
     pub(crate) fn raw_errors(&self) -> bool {
         self.policy.own.raw_errors
     }
 
-    /// What goes upstream instead of the caller's end-user id: stable per key and user, and meaningless elsewhere.
+    /// What goes upstream instead of the client's end-user id: stable per key and user, and meaningless elsewhere.
     pub(crate) fn hashed_user(&self, user: &str) -> String {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&self.salt.to_le_bytes());

@@ -1,4 +1,4 @@
-//! Callers with a JWT instead of an API key. A token is verified here, with public keys that are fetched in the background.
+//! Clients with a JWT instead of an API key. A token is verified here, with public keys that are fetched in the background.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,7 +17,7 @@ pub(crate) struct Issuers {
     pub(crate) all: Vec<Issuer>,
     /// By their hash: a signature is checked once.
     tokens: Cache<[u8; 32], Arc<Verified>>,
-    /// By issuer, mapping and subject. The next token of a person finds the same caller, with its account.
+    /// By issuer, mapping and subject. The next token of a person finds the same principal, with its account.
     principals: Cache<(usize, usize, String), Arc<Principal>>,
 }
 
@@ -129,7 +129,7 @@ impl Issuers {
     }
 }
 
-/// Whether the caller was made from the newest version of its person, and so knows all their keys.
+/// Whether the principal was made from the newest version of its person, and so knows all their keys.
 fn is_current(principal: &Principal, id: &PersonId, people: &People) -> bool {
     principal.person.as_ref().map(|person| person.revision) == people.stored(id).map(|person| person.revision)
 }

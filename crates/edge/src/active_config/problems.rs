@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 /// Troubles with which an edge can go on, and since when each lasts.
 #[derive(Debug, Default)]
 pub(crate) struct StatusProblems {
-    /// The configuration file is refused.
+    /// The configuration file is rejected.
     pub(crate) file: Since,
-    /// What the control plane sent last is refused.
+    /// What the control plane sent last is rejected.
     pub(crate) revision: Since,
     /// No control node is followed.
     pub(crate) control_lost: Since,

@@ -158,7 +158,7 @@ impl RoutingState {
         self.credentials[credential.get()].query.as_ref()
     }
 
-    /// Removes our credential from what a provider said: some repeat a key that they refuse.
+    /// Removes our credential from what a provider said: some repeat a key that they reject.
     pub(crate) fn redact(&self, endpoint: EndpointIndex, credential: CredentialIndex, failure: &mut Failure) {
         let token = self.target(endpoint).provider.identity.as_ref().and_then(|identity| identity.latest());
         let configured = self.credentials[credential.get()].secret.as_ref().map(ExposeSecret::expose_secret);
@@ -179,12 +179,12 @@ impl RoutingState {
         hasher.finalize().to_hex()[..16].to_owned()
     }
 
-    /// The account of this credential is the callers' own.
+    /// The account of this credential is the clients' own.
     pub(crate) fn is_own_key(&self, credential: CredentialIndex) -> bool {
         self.credentials[credential.get()].own_key
     }
 
-    /// Whether a request to this endpoint may be sent with an account that is the callers' own.
+    /// Whether a request to this endpoint may be sent with an account that is the clients' own.
     pub(crate) fn may_use_principals_account(&self, endpoint: EndpointIndex) -> bool {
         let provider = self.snapshot.provider(self.endpoint(endpoint).provider());
         provider.credentials().any(|(credential, _)| self.is_own_key(credential))
@@ -194,7 +194,7 @@ impl RoutingState {
         &self.credentials[credential.get()].name
     }
 
-    /// The credentials that their providers refuse, until a request gets through with them.
+    /// The credentials that their providers reject, until a request gets through with them.
     pub(crate) fn credentials_out(&self, now: Timestamp) -> impl Iterator<Item = CredentialOut<'_>> {
         let all = self.snapshot.providers().iter().flat_map(|provider| provider.credentials().map(move |(index, _)| (provider, index)));
         all.filter_map(move |(provider, index)| {

@@ -1,4 +1,4 @@
-//! Exchanges a caller's token for one that an MCP server accepts (RFC 8693), and remembers the result for a short time.
+//! Exchanges a client's token for one that an MCP server accepts (RFC 8693), and remembers the result for a short time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,10 +18,10 @@ use crate::net::upstream::{ConnectionPool, Origin, Outgoing, SegmentBody};
 pub(crate) struct Exchanger {
     origin: Arc<Origin>,
     uri: Uri,
-    /// The request up to the caller's token.
+    /// The request up to the client's token.
     form: String,
     client_secret: Option<HeaderValue>,
-    /// By a hash of the caller's token: the header for the server, and the Unix second until which it is used.
+    /// By a hash of the client's token: the header for the server, and the Unix second until which it is used.
     tokens: Cache<[u8; 32], (HeaderValue, u64)>,
 }
 

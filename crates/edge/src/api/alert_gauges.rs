@@ -86,5 +86,5 @@ fn takes_requests(state: &RoutingState, index: EndpointIndex, now: Timestamp) ->
     !(state.endpoint(index).drained || is_shut || is_blocked)
 }
 
-/// Longer than providers ask callers to wait for a limit of a minute.
+/// Longer than providers ask clients to wait for a limit of a minute.
 const A_MOMENT: std::time::Duration = std::time::Duration::from_secs(90);

@@ -45,7 +45,7 @@ impl Collector for ScrapedGauges {
     }
 }
 
-/// What is open, refused and old.
+/// What is open, rejected and old.
 fn of_the_edge(shared: &Shared, workers: Option<&Workers>) -> [Series; 10] {
     let state = shared.state.load();
     let now = Timestamp(shared.clock.micros());

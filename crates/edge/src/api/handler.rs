@@ -72,7 +72,7 @@ pub(crate) struct Reading<'a> {
     pub(crate) api: Api,
     pub(crate) fields: &'a Fields,
     pub(crate) query: Query<'a>,
-    /// Those of the caller, on a route that needs no key and got one.
+    /// Those of the client, on a route that needs no key and got one.
     pub(crate) restrictions: Option<Arc<Restrictions>>,
     /// What the `{…}` segments matched.
     pub(crate) segments: Vec<&'a str>,
@@ -83,7 +83,7 @@ impl Reading<'_> {
         Timestamp(self.shared.clock.micros())
     }
 
-    /// With the restrictions of the caller, if there is one and they have any.
+    /// With the restrictions of the client, if there is one and they have any.
     fn for_principal(self) -> Result<Self, EdgeError> {
         let restrictions = check_key(&self)?.map(|principal| Arc::clone(&principal.resolve(&self.state.owners).restrictions));
         Ok(Self { restrictions: restrictions.filter(|restrictions| restrictions.is_any()), ..self })
@@ -142,7 +142,7 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
     let mut reply = respond(worker, connection, arrived, &mut id, request)
         .await
         .unwrap_or_else(|error| rejection(shared, called, &error, &id, created_ms));
-    // Not where callers need no key: there, any web page that somebody visits could read responses.
+    // Not where clients need no key: there, any web page that somebody visits could read responses.
     if from_a_page && !shared.state.load().config.defaults.anonymous {
         reply.headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
         reply.headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED));
@@ -268,7 +268,7 @@ fn root(shared: &Shared, connection: &ConnectionInfo, head: &Head) -> Result<Rep
     }
 }
 
-/// Public routes need no key, but a wrong key is refused: people test their keys this way. While the edge cannot tell whether a key is
+/// Public routes need no key, but a wrong key is rejected: people test their keys this way. While the edge cannot tell whether a key is
 /// wrong, it responds anyway.
 fn check_key(reading: &Reading<'_>) -> Result<Option<Arc<Principal>>, EdgeError> {
     match authenticate(reading.shared, reading.connection, reading.fields, reading.now()) {

@@ -54,7 +54,7 @@ pub fn document() -> Value {
 }
 
 /// Schemas of requests and responses. Requests are described by what is checked here, no more: unknown fields go on to the provider.
-/// Responses name the members that callers can rely on and allow others, because providers add their own.
+/// Responses name the members that clients can rely on and allow others, because providers add their own.
 fn schemas() -> Value {
     tidegate_json::tree(include_bytes!("openapi/schemas.json"), usize::MAX).expect("a part of this program, read by its tests")
 }

@@ -8,7 +8,7 @@ use crate::active_config::auth::Principal;
 use crate::shared::Shared;
 use crate::spend::quota::{Bound, Budgets, MeshRegion, Spent};
 
-/// Whether a budget of `caller` will have room for `wanted` micro-dollars if the work that is running costs nothing.
+/// Whether a budget of `principal` will have room for `wanted` micro-dollars if the work that is running costs nothing.
 pub(super) async fn is_only_reserved(shared: &Shared, principal: &Principal, bucket: &Bucket, wanted: u64) -> bool {
     let state = shared.state.load_full();
     let now = shared.clock.unix_micros();

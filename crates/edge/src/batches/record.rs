@@ -18,7 +18,7 @@ pub(crate) struct Batch {
     /// The path that all lines call.
     pub(crate) endpoint: String,
     pub(crate) owner: Owner,
-    /// The ID of the API key; empty for anonymous callers.
+    /// The ID of the API key; empty for anonymous clients.
     pub(crate) key: String,
     pub(crate) key_name: String,
     pub(crate) workspace: Option<String>,

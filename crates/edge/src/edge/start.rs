@@ -68,7 +68,7 @@ pub struct Services {
     pub clock: Clock,
     /// What an edge that follows the control plane needs; its configuration then has to name control nodes.
     pub control: Option<ControlServices>,
-    /// The certificate that other members of the mesh see, to be measured with those that callers see.
+    /// The certificate that other members of the mesh see, to be measured with those that clients see.
     pub identity: Option<Arc<Identity>>,
     /// Whether `/usage`, `/explain` and `/quota/shares` on the operations port need an admin token.
     pub protects_reports: bool,

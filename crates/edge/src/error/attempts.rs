@@ -28,7 +28,7 @@ pub(crate) struct FailedAttempts {
     pub(crate) retires: Option<u64>,
     /// The stream had begun.
     midstream: bool,
-    /// The refusal by a caller's limit for a provider or a model; of several, the one whose limit has room again first.
+    /// The rejection by a client's limit for a provider or a model; of several, the one whose limit has room again first.
     rejected: Option<Box<Rejected>>,
     /// The last failure allows no further attempt.
     pub(crate) is_final: bool,
@@ -130,7 +130,7 @@ impl FailedAttempts {
         let mut fault = if let Some(status) = last.rejected_as() {
             Fault { status, param: last.param.clone(), ..Fault::of(last.failure.error_type, last.failure.public_message()) }
         } else if self.midstream {
-            // What an upstream says about its internals is not for callers.
+            // What an upstream says about its internals is not for clients.
             Fault::of(broken_type(&last.failure), last.failure.public_message())
         } else if let Some(short) = self.tried.iter().find(|tried| tried.is_local_shortage()) {
             let message = format!("A provider could not be called, because {}. Try again shortly.", short.failure.message);
@@ -203,7 +203,7 @@ impl FailedAttempts {
         Some(self.decisive(self.tried.last()?).failure.message.as_str()).filter(|message| !message.is_empty())
     }
 
-    /// If a provider of the last model refused the request itself, the caller learns that, whatever another provider returned.
+    /// If a provider of the last model refused the request itself, the client learns that, whatever another provider returned.
     fn decisive<'a>(&'a self, last: &'a Tried) -> &'a Tried {
         let rejected = self.tried.iter().find(|tried| tried.model == last.model && tried.rejected_as().is_some());
         rejected.filter(|_| !self.is_final).unwrap_or(last)
@@ -246,7 +246,7 @@ impl Tried {
         self.end == AttemptEnd::OverLimit && self.failure.provider_code.as_deref() == Some(LOCAL_SHORTAGE)
     }
 
-    /// The status with which the provider refused the request itself, if it did.
+    /// The status with which the provider rejected the request itself, if it did.
     fn rejected_as(&self) -> Option<u16> {
         match self.end {
             AttemptEnd::Rejected(status) => Some(status),

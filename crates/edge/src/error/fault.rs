@@ -9,7 +9,7 @@ use tidegate_wire::{Api, Availability, ClientApi, ErrorBody, ErrorType, Previous
 use crate::net::reply::{Content, Reply};
 use crate::spend::quota::LimitHeaders;
 
-/// What the caller reads.
+/// What the client reads.
 #[derive(Debug, Default)]
 pub(crate) struct Fault {
     pub(crate) status: u16,
@@ -24,7 +24,7 @@ pub(crate) struct Fault {
     pub(super) retry_after: Option<Duration>,
     /// Allowed methods of a 405.
     pub(super) allow: Option<&'static str>,
-    /// The rest of what the caller sends is not going to be read.
+    /// The rest of what the client sends is not going to be read.
     pub(super) close: bool,
     pub(crate) metadata: Option<String>,
     pub(crate) metadata_field: &'static str,
@@ -33,7 +33,7 @@ pub(crate) struct Fault {
     pub(super) reason: Option<&'static str>,
     pub(super) limit_source: Option<&'static str>,
     pub(super) remedy: Option<&'static str>,
-    /// Headers about the limit that refused.
+    /// Headers about the limit that rejected.
     pub(super) limit_headers: LimitHeaders,
 }
 
@@ -51,7 +51,7 @@ impl Fault {
         self.retry_after.is_some()
     }
 
-    /// The message for the caller.
+    /// The message for the client.
     pub(crate) fn message(&self) -> &str {
         &self.message
     }
@@ -114,7 +114,7 @@ impl Fault {
         })
     }
 
-    /// The response to a caller of this API, before any byte was sent.
+    /// The response to a client of this API, before any byte was sent.
     pub(crate) fn into_reply(self, api: Api) -> Reply {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut reply = Reply::whole(status, Content::Json, self.with_body(|body| api.error_json(body)));

@@ -12,7 +12,7 @@ use tidegate_wire::{Api, Call};
 
 use crate::active_config::hash;
 
-/// What identifies a conversation among those of one caller.
+/// What identifies a conversation among those of one client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Identity<'a> {
     Session(&'a str),
@@ -37,7 +37,7 @@ impl Identity<'_> {
         }
     }
 
-    /// The same for every model, and on every edge. `salt` is the caller's.
+    /// The same for every model, and on every edge. `salt` is the client's.
     pub(crate) fn id(self, salt: u64) -> u64 {
         mix(salt
             ^ match self {
@@ -54,7 +54,7 @@ impl Default for Conversations {
 }
 
 impl Conversations {
-    /// `salt` is the caller's, and `header` the session in a header.
+    /// `salt` is the client's, and `header` the session in a header.
     pub(crate) fn identify<'a>(&self, salt: u64, call: &'a Call, header: Option<&'a str>, now: Timestamp) -> Identity<'a> {
         let given = |id: Option<&'a str>| id.filter(|id| !id.is_empty());
         let session = given(call.session_id()).or(header);

@@ -15,7 +15,7 @@ pub(crate) struct AttemptFailure {
     pub(crate) failure: Failure,
     /// The field to blame, when the request cannot be put into this provider's dialect.
     pub(crate) param: Option<String>,
-    /// The caller's limit that refused it.
+    /// The client's limit that rejected it.
     pub(crate) rejected: Option<Box<Rejected>>,
 }
 

@@ -18,7 +18,7 @@ use crate::active_config::state::{RoutingState, Target};
 pub(crate) struct LearnedQuirks {
     /// Number of lessons ever learnt. It does not fall when a lesson ends: that is checked behind the lock.
     learnt: AtomicUsize,
-    /// By the stable id of the endpoint. Endpoints that refused nothing have no entry.
+    /// By the stable id of the endpoint. Endpoints that rejected nothing have no entry.
     endpoints: Mutex<HashMap<u64, Known>>,
 }
 
@@ -28,7 +28,7 @@ struct Known {
 }
 
 impl LearnedQuirks {
-    /// Learns from an attempt that failed at `target` for a caller with this `key`; `now` is in Unix seconds.
+    /// Learns from an attempt that failed at `target` for a client with this `key`; `now` is in Unix seconds.
     pub(crate) fn learn_from(&self, target: &Target, call: &Call, key: u64, failure: &Failure, now: u64) {
         let Some(field) = rejected_field(call, failure) else { return };
         let mut endpoints = self.endpoints.lock();

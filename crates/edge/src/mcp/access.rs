@@ -2,7 +2,7 @@
 
 use tidegate_quota::matches_pattern;
 
-/// The allow-lists of a caller.
+/// The allow-lists of a client.
 #[derive(Clone, Copy)]
 pub(super) enum Access<'a> {
     Nothing,

@@ -64,7 +64,7 @@ impl Client {
         self.head.fields.text(name)
     }
 
-    /// The caller's JWT. An API key is none, and never leaves the edge.
+    /// The client's JWT. An API key is none, and never leaves the edge.
     pub(super) fn token(&self) -> Option<&[u8]> {
         key_of(&self.head.fields).filter(|_| self.principal.is_person() && !self.principal.is_personal_key)
     }
@@ -79,7 +79,7 @@ impl Client {
         self.shared().notes.add(&self.id, note);
     }
 
-    /// A key or a name in the storage that belongs to this caller alone.
+    /// A key or a name in the storage that belongs to this client alone.
     pub(super) fn derive(&self, parts: &[&str]) -> Name {
         let own = ["mcp", self.account.organisation.as_deref().unwrap_or_default(), self.principal.counted_as()];
         self.shared().storage.derive(&own.iter().chain(parts).map(|part| part.as_bytes()).collect::<Vec<_>>())
@@ -90,13 +90,13 @@ impl Client {
         if lists.is_empty() && self.account.restrictions.limits_models() { Access::Nothing } else { Access::Lists(lists) }
     }
 
-    /// The servers of which the caller may use anything.
+    /// The servers of which the client may use anything.
     pub(super) fn servers(&self) -> Vec<Server> {
         let providers = self.state.config.providers.iter().filter(|provider| provider.token_exchange.is_none() || self.token().is_some());
         providers.filter_map(|provider| self.find(&provider.info.slug)).collect()
     }
 
-    /// A server that the caller may not use looks like one that does not exist.
+    /// A server that the client may not use looks like one that does not exist.
     pub(super) fn server(&self, name: &str) -> Result<Server> {
         self.find(name).ok_or_else(|| {
             let names = self.servers().iter().map(Server::name).collect::<Vec<_>>().join("`, `");

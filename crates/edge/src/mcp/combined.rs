@@ -234,7 +234,7 @@ async fn call(client: &Arc<Client>, mut message: Message, session: Option<&Sessi
     relay.reply(response).await
 }
 
-/// After a refusal, the next request asks the server for its version again.
+/// After a rejection, the next request asks the server for its version again.
 async fn forget_stale(client: &Client, server: &Server, session: Option<&Session>, failure: Box<Failure>) -> Box<Failure> {
     if failure.end == Some(AttemptEnd::Malformed) {
         Link::forget(client, server, session).await;

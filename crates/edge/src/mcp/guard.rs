@@ -1,4 +1,4 @@
-//! Applies the caller's guardrails to the messages of a server.
+//! Applies the principal's guardrails to the messages of a server.
 
 use tidegate_wire::mcp::message::Object;
 use tidegate_wire::{Api, ApiTexts, Texts};

@@ -24,7 +24,7 @@ pub(super) struct Link(String, Option<String>);
 /// What the ID of a session at `/mcp` holds.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Session {
-    /// Tells the sessions of one caller apart.
+    /// Tells the sessions of one client apart.
     pub(super) id: String,
     /// The client's, as far as they are relayed.
     pub(super) capabilities: Object,

@@ -154,7 +154,7 @@ impl Admissible for Outgoing<'_> {
     }
 }
 
-/// Whether a caller needs it who may use only some tools.
+/// Whether a client needs it who may use only some tools.
 fn is_about_tools(message: &Message) -> bool {
     match message.method.as_str() {
         _ if message.request_id().is_none() => true,

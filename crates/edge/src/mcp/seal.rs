@@ -1,4 +1,4 @@
-//! Encrypted, authenticated tokens that a client holds for the gateway. Each is bound to its caller and its purpose.
+//! Encrypted, authenticated tokens that a client holds for the gateway. Each is bound to its principal and its purpose.
 //!
 //! The format is base64url of a 24-byte nonce and XChaCha20-Poly1305 of JSON.
 

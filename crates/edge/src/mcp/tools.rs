@@ -43,7 +43,7 @@ impl Known {
         Self::load(client, server).await.unwrap_or_default()
     }
 
-    /// Compares listed tools with what is known of them, marks those that have changed, and removes those that the caller may not use.
+    /// Compares listed tools with what is known of them, marks those that have changed, and removes those that the client may not use.
     pub(super) async fn review(client: &Client, server: &Server, tools: &mut Vec<Object>) -> Self {
         let shared = client.shared();
         let loaded = Self::load(client, server).await;

@@ -20,7 +20,7 @@ use crate::provider_client::{NotSent, OnSent, ProviderClient};
 /// Names and values.
 pub(super) type Headers = Vec<(String, String)>;
 
-/// A response that is a success, or the server's refusal of the message.
+/// A response that is a success, or the server's rejection of the message.
 pub(super) struct Response {
     pub(super) status: StatusCode,
     pub(super) session: Option<String>,

@@ -80,7 +80,7 @@ fn look(
     hosts
 }
 
-/// Endpoints that may be tried, and that no caller's request has tried for a while.
+/// Endpoints that may be tried, and that no client's request has tried for a while.
 fn due(shared: &Shared, state: &RoutingState, turns: &mut Turns, now: Timestamp) -> Vec<EndpointIndex> {
     let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
     let is_due = |index: &EndpointIndex| {

@@ -59,7 +59,7 @@ pub(crate) fn generation(line: &mut Vec<u8>, generation: &Generation, end: End, 
     fields.end();
 }
 
-/// Appends the line of a request that never became a generation: refused, or only a question about the catalog or a key. `nowhere` is the
+/// Appends the line of a request that never became a generation: rejected, or only a question about the catalog or a key. `nowhere` is the
 /// method and the path of a request for something that does not exist.
 pub(crate) fn plain(
     line: &mut Vec<u8>,

@@ -114,7 +114,7 @@ impl Prepared {
 /// A failed attempt, and what happened to it.
 pub(crate) type Failed = (AttemptPlan, Box<AttemptFailure>);
 
-/// Makes the attempt that `generation` has just taken up, and a second one elsewhere (a hedge) if the caller wants that.
+/// Makes the attempt that `generation` has just taken up, and a second one elsewhere (a hedge) if the client wants that.
 pub(crate) async fn run(
     generation: &mut Generation,
     ask: &Arc<AttemptInput>,
@@ -122,7 +122,7 @@ pub(crate) async fn run(
     failures: &mut FailedAttempts,
 ) -> Result<UpstreamResponse, Failed> {
     if generation.has_attempt_limits() {
-        // Boxed: few callers have such limits, and every request's future would carry its state.
+        // Boxed: few clients have such limits, and every request's future would carry its state.
         Box::pin(reserve(generation)).await.map_err(|failed| (attempt, failed))?;
     }
     // The rare paths are boxed, because every request's future would carry their state.
@@ -153,7 +153,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Reserves from those limits of the caller that apply to a single attempt, for the one that `generation` has just taken up.
+/// Reserves from those limits of the client that apply to a single attempt, for the one that `generation` has just taken up.
 pub(crate) async fn reserve(generation: &mut Generation) -> Result<(), Box<AttemptFailure>> {
     let Err(rejected) = generation.reserve_attempt().await else { return Ok(()) };
     let failure = seen(FailureKind::RateLimited, "a limit of the client has no room for it");
@@ -185,7 +185,7 @@ pub(crate) fn settle(
     }
 }
 
-/// Notes a failed attempt, for the plan and for the error that the caller gets if no attempt succeeds.
+/// Notes a failed attempt, for the plan and for the error that the client gets if no attempt succeeds.
 pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (attempt, failed): Failed) {
     let mut failed = *failed;
     generation.not_accepted(&attempt, &failed);
@@ -468,7 +468,7 @@ fn with_details(failure: Failure, end: AttemptEnd, rate: Option<RateHint>) -> Bo
     failed
 }
 
-/// The request cannot be written in this dialect: the caller's fault, and no reason to blame the endpoint.
+/// The request cannot be written in this dialect: the client's fault, and no reason to blame the endpoint.
 fn not_encodable(error: RequestError) -> Box<AttemptFailure> {
     let failure = Failure { status: Some(error.status), error_type: error.error_type, ..seen(FailureKind::InvalidRequest, error.message) };
     Box::new(AttemptFailure { param: error.param, ..*with_details(failure, AttemptEnd::Rejected(error.status), None) })
@@ -568,7 +568,7 @@ fn output_limit(call: &Call, endpoint: &Endpoint, dialect: Dialect, adaptation: 
     [endpoint.max_output, room, adaptation.max_output].into_iter().flatten().min()
 }
 
-/// Headers by allow-list: of the caller's head, only what is named here goes upstream.
+/// Headers by allow-list: of the client's head, only what is named here goes upstream.
 fn headers_of(
     generation: &Generation,
     ask: &AttemptInput,

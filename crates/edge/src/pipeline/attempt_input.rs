@@ -14,9 +14,9 @@ pub(crate) struct AttemptInput {
     pub(crate) call: Call,
     /// An aggregator must keep it too.
     pub(crate) policy: EffectivePolicy,
-    /// The caller's end user, hashed with the account.
+    /// The client's end user, hashed with the account.
     pub(crate) user: Option<String>,
-    /// The caller's `anthropic-beta` flags.
+    /// The client's `anthropic-beta` flags.
     pub(crate) anthropic_beta: Option<HeaderValue>,
     /// Another account than before serves the conversation, and cannot read the reasoning made under the earlier one: the request is sent without
     /// that reasoning.

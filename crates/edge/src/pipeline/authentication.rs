@@ -10,7 +10,7 @@ use crate::error::EdgeError;
 use crate::net::request::ConnectionInfo;
 use crate::shared::Shared;
 
-/// Finds the caller of a request that came at `now`, and slows guessers down.
+/// Finds the principal of a request that came at `now`, and slows guessers down.
 pub(crate) fn authenticate(
     shared: &Shared,
     connection: &ConnectionInfo,
@@ -34,7 +34,7 @@ pub(crate) fn authenticate(
     if failure != AuthFailure::Unknown {
         return Err(EdgeError::Auth(failure));
     }
-    // Only requests with wrong keys are slowed down: callers with right keys may have the same address, that of a company or of a load balancer.
+    // Only requests with wrong keys are slowed down: clients with right keys may have the same address, that of a company or of a load balancer.
     let address = connection.peer.ip();
     if shared.auth_failures.is_blocked(address, now) {
         return Err(EdgeError::Guessing);

@@ -36,7 +36,7 @@ impl Burst {
         self.quick = if self.paused || gap < QUICK { self.quick.saturating_add(1) } else { 0 };
     }
 
-    /// All that has come so far was read, and goes to the caller. `in_flight` counts the requests of the edge.
+    /// All that has come so far was read, and goes to the client. `in_flight` counts the requests of the edge.
     pub(super) fn caught_up(&mut self, in_flight: impl FnOnce() -> usize) {
         if self.quick >= IN_A_ROW && in_flight() >= BUSY {
             self.pause = Some(Box::pin(sleep(NEXT_TICK)));

@@ -18,7 +18,7 @@ pub(crate) fn midstream(generation: &Generation, mut failure: Failure) -> EdgeEr
     EdgeError::Attempts(Box::new(FailedAttempts::midstream(end_of(&failure), provider, failure)))
 }
 
-/// What the caller of this generation reads of an error: with the provider's own words and router metadata where they are wanted.
+/// What the client of this generation reads of an error: with the provider's own words and router metadata where they are wanted.
 pub(crate) fn fault(error: &EdgeError, generation: &Generation) -> Fault {
     let mut fault = error.plain_fault(generation.context.principal.raw_errors());
     if let Some(field) = generation.context.hints.metadata_field

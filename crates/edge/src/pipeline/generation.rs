@@ -1,6 +1,6 @@
 //! One accounted model call, from the first attempt to the last byte.
 //!
-//! A [`Generation`] is a guard: however the request ends, also when the caller's connection simply vanishes and everything is dropped,
+//! A [`Generation`] is a guard: however the request ends, also when the client's connection simply vanishes and everything is dropped,
 //! the attempt in progress is reported to health, the cost is computed, one line is logged and one record kept. Nothing here waits.
 
 mod abandoned_billing;
@@ -52,7 +52,7 @@ pub(crate) struct Generation {
     other_attempt: Option<Box<Current>>,
     attempts: SmallVec<[AttemptNote; 2]>,
     times: Times,
-    /// Bodies that were sent upstream, for callers who debug their requests; empty unless asked for.
+    /// Bodies that were sent upstream, for clients that debug their requests; empty unless asked for.
     echoes: Vec<Bytes>,
     settled: bool,
     /// Its end, while that waits for a review.
@@ -70,20 +70,20 @@ pub(crate) struct Generation {
 pub(crate) struct Admission {
     /// Identifies the conversation, whose prompt a provider may have in its cache.
     pub(crate) conversation: Option<u64>,
-    /// The caller named the conversation.
+    /// The client named the conversation.
     pub(crate) session_named: bool,
     /// A class chose the model.
     pub(crate) is_of_class: bool,
     /// Set if the response goes to the cache or through guardrails.
     pub(crate) review: Option<Arc<Review>>,
     pub(crate) prompt_tokens: u32,
-    /// When the caller stops waiting.
+    /// When the client stops waiting.
     pub(crate) deadline: Timestamp,
     pub(crate) trace: RequestTrace,
     /// Its place among the requests in flight.
     #[expect(dead_code, reason = "the place is given back when this is dropped")]
     pub(crate) place: InFlight,
-    /// What it holds of the caller's limits.
+    /// What it holds of the client's limits.
     pub(crate) held: ReservationGuard,
     /// The request and its response, if the key opted in to have them stored.
     pub(crate) captured: Option<Box<Captured>>,
@@ -140,7 +140,7 @@ impl Generation {
         })
     }
 
-    /// When the caller stops waiting.
+    /// When the client stops waiting.
     pub(crate) fn deadline(&self) -> Timestamp {
         self.admission.deadline
     }
@@ -191,17 +191,17 @@ impl Generation {
         std::mem::replace(&mut self.admission.held, ReservationGuard::nothing(&self.worker.shared.quotas))
     }
 
-    /// Keeps the body of an attempt for the caller.
+    /// Keeps the body of an attempt for the client.
     pub(crate) fn echo(&mut self, body: Bytes) {
         self.echoes.push(body);
     }
 
-    /// The bodies that the caller wanted to see, one per attempt.
+    /// The bodies that the client wanted to see, one per attempt.
     pub(crate) fn take_echoes(&mut self) -> Vec<Bytes> {
         std::mem::take(&mut self.echoes)
     }
 
-    /// The first byte goes to the caller: from here on there is no retry elsewhere. Returns the time of this.
+    /// The first byte goes to the client: from here on there is no retry elsewhere. Returns the time of this.
     pub(crate) fn committed(&mut self) -> Timestamp {
         let now = self.now();
         self.times.committed = Some(now);
@@ -223,7 +223,7 @@ impl Generation {
         prefetch(&self.context.state);
     }
 
-    /// Notes how much of the response went to the caller.
+    /// Notes how much of the response went to the client.
     pub(crate) fn delivered(&mut self, facts: &Facts, bytes: &[u8]) {
         // After a crash, the next start charges what was delivered.
         if self.deferred.is_none() {

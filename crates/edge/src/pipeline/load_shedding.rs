@@ -227,7 +227,7 @@ fn announced(body: &RequestBody) -> Option<usize> {
     bytes.map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX))
 }
 
-/// Refuses bodies that come too slowly. The timer exists only once the body makes us wait.
+/// Rejects bodies that come too slowly. The timer exists only once the body makes us wait.
 struct Pace<'a> {
     limits: &'a Limits,
     timer: Option<Pin<Box<Sleep>>>,
@@ -256,7 +256,7 @@ impl<'a> Pace<'a> {
 }
 
 const PIECE: usize = 256 << 10;
-/// Overload passes quickly, so a caller may retry soon.
+/// Overload passes quickly, so a client may retry soon.
 const SATURATED_RETRY: Duration = Duration::from_secs(1);
 const LARGE_BODY: usize = 2 << 20;
 /// Sets the slowest pace of an upload: 25 MB at 0.7 Mbit/s.

@@ -1,4 +1,4 @@
-//! Model names as callers write them: their parts, and suggestions for unknown ones.
+//! Model names as clients write them: their parts, and suggestions for unknown ones.
 
 use tidegate_routing::{ModelIndex, SortBy};
 use tidegate_wire::ErrorType;

@@ -62,7 +62,7 @@ pub(crate) struct ModelRequest<'a> {
     /// The parsed body, with its preset merged in. Providers receive what this holds when the attempts start.
     pub(super) call: Call,
     pub(super) policy: EffectivePolicy,
-    /// The model as the caller wrote it; kept only for router metadata.
+    /// The model as the client wrote it; kept only for router metadata.
     pub(super) requested: Option<Box<str>>,
     pub(super) preset: Option<Arc<str>>,
     /// Size of the body as received, before decompression.
@@ -70,14 +70,14 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) received: Timestamp,
     /// When the last byte of the body was read.
     pub(super) complete: Timestamp,
-    /// Total time that the caller allows.
+    /// Total time that the client allows.
     pub(super) timeout: Duration,
     pub(super) place: InFlight,
     /// Set for a line of a batch.
     pub(super) deferral: Option<Arc<Deferral>>,
 
     // policy
-    /// The models that may serve, in the caller's order. `policy` finds at least one; a phase that would remove the last must reject instead.
+    /// The models that may serve, in the client's order. `policy` finds at least one; a phase that would remove the last must reject instead.
     pub(super) models: SmallVec<[ModelIndex; 2]>,
     /// The sort order that a model variant such as `:nitro` selects.
     pub(super) variant_sort: Option<SortBy>,
@@ -89,7 +89,7 @@ pub(crate) struct ModelRequest<'a> {
     // reserve
     /// The response, if the cache has it.
     pub(super) hit: Option<Box<cache::Hit>>,
-    /// Rate limit headers for the response, if the caller asked for them.
+    /// Rate limit headers for the response, if the client asked for them.
     pub(super) limit_headers: Option<Box<LimitHeaders>>,
 
     // route
@@ -97,7 +97,7 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) conversation_id: u64,
     /// Key in the affinity table; `None` when sticky routing is off.
     pub(super) conversation: Option<u64>,
-    /// The caller named a session, so any success makes the endpoint sticky.
+    /// The client named a session, so any success makes the endpoint sticky.
     pub(super) session_named: bool,
     /// A class chose the model, so the conversation stays there even without a prompt cache.
     pub(super) is_of_class: bool,

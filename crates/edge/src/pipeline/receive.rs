@@ -1,4 +1,4 @@
-//! Finds the caller of a request and reads its body, for every route that may send client data somewhere.
+//! Finds the principal of a request and reads its body, for every route that may send client data somewhere.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +50,7 @@ impl<'a> Sender<'a> {
     }
 }
 
-/// A complete request of a known caller.
+/// A complete request of a known client.
 pub(crate) struct Received {
     /// The configuration that this request uses from start to end.
     pub(crate) state: Arc<RoutingState>,
@@ -65,7 +65,7 @@ pub(crate) struct Received {
     pub(crate) received: Timestamp,
     /// When the last byte of the body was read.
     pub(crate) complete: Timestamp,
-    /// The total time that the caller allows.
+    /// The total time that the client allows.
     pub(crate) timeout: Duration,
     pub(crate) place: InFlight,
 }

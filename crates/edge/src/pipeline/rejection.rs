@@ -9,7 +9,7 @@ use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::shared::Shared;
 
-/// Tells a caller what is wrong, in the API of the path if it has one.
+/// Tells a client what is wrong, in the API of the path if it has one.
 pub(crate) fn rejection(shared: &Shared, api: Option<Api>, error: &EdgeError, id: &Arc<str>, created_ms: u64) -> Reply {
     let fault = error.plain_fault(false);
     if fault.status < 500 && shared.missed.is_ours(error) {

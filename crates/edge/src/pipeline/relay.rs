@@ -1,7 +1,7 @@
 //! Relays a stream from the provider to the client, chunk by chunk.
 //!
-//! [`Relay`] is polled by the connection itself: no task, no channel, no buffer between the two legs. A caller who reads slowly therefore
-//! slows the provider down, and a caller who leaves drops the relay, which stops the attempt. A chunk that came in one
+//! [`Relay`] is polled by the connection itself: no task, no channel, no buffer between the two legs. A client that reads slowly therefore
+//! slows the provider down, and a client that leaves drops the relay, which stops the attempt. A chunk that came in one
 //! network read goes out in one write.
 
 use std::future::Future;
@@ -38,7 +38,7 @@ pub(crate) struct Relay {
     phase: Phase,
     timer: Option<Pin<Box<Sleep>>>,
     keep_alive: Duration,
-    /// The caller's API, which has its own form of a keep-alive.
+    /// The client's API, which has its own form of a keep-alive.
     api: Api,
 }
 
@@ -47,10 +47,10 @@ pub(crate) type Attempts = Pin<Box<dyn Future<Output = Result<Committed, (Box<Ge
 
 #[expect(clippy::large_enum_variant, reason = "a relay is boxed, and a second box is a further wait for memory with each piece")]
 enum Phase {
-    /// The caller has the head already, because the first token takes long; failing over is still possible.
+    /// The client has the head already, because the first token takes long; failing over is still possible.
     Waiting(Attempts),
     Relaying(Relaying),
-    /// The caller has everything; the upstream's last bytes are read so that its connection can be used again.
+    /// The client has everything; the upstream's last bytes are read so that its connection can be used again.
     Lingering(ResponseBody),
     Done,
 }
@@ -83,7 +83,7 @@ impl Relay {
         Self { phase: Phase::Relaying(Relaying::new(generation, stream)), timer: None, keep_alive, api }
     }
 
-    /// Sends keep-alives to the caller until the attempts have ended.
+    /// Sends keep-alives to the client until the attempts have ended.
     pub(crate) fn waiting(attempts: Attempts, keep_alive: Duration, api: Api) -> Self {
         Self { phase: Phase::Waiting(attempts), timer: None, keep_alive, api }
     }
@@ -107,18 +107,18 @@ impl ChunkStream for Relay {
         matches!(self.phase, Phase::Done)
     }
 
-    /// The caller has been given everything; see [`Phase::Lingering`].
+    /// The client has been given everything; see [`Phase::Lingering`].
     fn has_said_all(&self) -> bool {
         matches!(self.phase, Phase::Done | Phase::Lingering(_))
     }
 
-    /// The next bytes for the caller; `None` at the end.
+    /// The next bytes for the client; `None` at the end.
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
         loop {
             match &mut self.phase {
                 Phase::Done => return Poll::Ready(None),
                 Phase::Lingering(body) => {
-                    // Whatever else comes is not for the caller.
+                    // Whatever else comes is not for the client.
                     while let Poll::Ready(data) = body.poll_data(context) {
                         if !matches!(data, Some(Ok(_))) {
                             self.phase = Phase::Done;
@@ -168,7 +168,7 @@ impl ChunkStream for Relay {
 }
 
 impl Relay {
-    /// The attempts ended after the caller got the head: there is a stream to relay, or an error to send as an event.
+    /// The attempts ended after the client got the head: there is a stream to relay, or an error to send as an event.
     fn begin(&mut self, outcome: Result<Committed, (Box<Generation>, EdgeError)>) -> Option<Bytes> {
         match outcome {
             Ok(Committed { generation, response: UpstreamResponse::Stream(stream) }) => {
@@ -421,7 +421,7 @@ impl Relaying {
         self.take_out()
     }
 
-    /// The time that the caller granted is up in the middle of the response: nobody's fault, so it does not count for health.
+    /// The time that the client granted is up in the middle of the response: nobody's fault, so it does not count for health.
     fn out_of_time(&mut self) -> Bytes {
         self.fail(seen(FailureKind::Timeout, "the time granted for this request is up"), AttemptEnd::Cancelled)
     }
@@ -450,7 +450,7 @@ impl Relaying {
 impl Drop for Relaying {
     fn drop(&mut self) {
         self.generation.worker.shared.metrics.streams.dec();
-        // The generation is settled already, unless the caller left: then what was delivered until now is accounted for.
+        // The generation is settled already, unless the client left: then what was delivered until now is accounted for.
         let details = self.details();
         self.generation.note_leaving(self.last);
         self.generation.end_attempt(AttemptEnd::Cancelled, details);
@@ -499,7 +499,7 @@ fn error_event(generation: &mut Generation, error: &EdgeError) -> Bytes {
     out.freeze()
 }
 
-/// Bytes that go out without looking for more: what a caller's socket takes in one write.
+/// Bytes that go out without looking for more: what a client's socket takes in one write.
 const BATCH: usize = 16 * 1024;
 /// Time for the last bytes of a finished upstream to come in; after it the connection is closed instead of used again.
 const LINGER: Duration = Duration::from_millis(100);

@@ -25,7 +25,7 @@ use crate::worker::Worker;
 /// What a session was opened with. It is checked again for as long as the session lasts.
 #[derive(Clone)]
 pub(crate) enum Credential {
-    /// The header with an API key or a token; none for an anonymous caller.
+    /// The header with an API key or a token; none for an anonymous client.
     Sent(Arc<Fields>, ConnectionInfo),
     /// The ID of the API key that has issued a client secret, and the fingerprint of its own secret.
     Key(Arc<str>, Option<u64>),

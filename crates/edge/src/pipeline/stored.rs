@@ -441,7 +441,7 @@ fn object(fields: &Fields<'_>) -> String {
 }
 
 const NO_STORE: &str = "this edge has neither `storage.redis` nor `storage.directory`";
-/// Other references expand only to what the caller has stored before.
+/// Other references expand only to what the client has stored before.
 const MAX_REPEATED_BYTES: usize = 1 << 20;
 /// So many turns are read together: 200 turns take 7 round trips to Redis.
 const LISTED_TURNS: usize = 32;

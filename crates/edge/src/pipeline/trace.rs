@@ -36,7 +36,7 @@ impl RequestTrace {
         Self { context: self.attempt(), principal: Some(self.context) }
     }
 
-    /// Continues the caller's trace, or begins one.
+    /// Continues the client's trace, or begins one.
     pub(crate) fn begin(telemetry: &Telemetry, fields: &Fields) -> Self {
         let principal = fields.text("traceparent").and_then(parse_traceparent);
         let mut random = fastrand::Rng::with_seed(fastrand::u64(..));

@@ -74,7 +74,7 @@ impl Captured {
         Self { request, response: Vec::new(), truncated: false }
     }
 
-    /// A chunk of the response, as the caller gets it.
+    /// A chunk of the response, as the client gets it.
     pub(crate) fn record_response(&mut self, chunk: &[u8]) {
         let room = MAX_RESPONSE_BYTES - self.response.len().min(MAX_RESPONSE_BYTES);
         self.truncated |= chunk.len() > room;

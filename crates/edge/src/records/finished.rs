@@ -18,7 +18,7 @@ use crate::spend::bill::Bill;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct End {
     pub(crate) ending: Ending,
-    /// As sent; 499 when the caller left before any.
+    /// As sent; 499 when the client left before any.
     pub(crate) status: u16,
     /// Empty when all went well.
     pub(crate) error_type: &'static str,
@@ -48,7 +48,7 @@ pub(crate) struct AttemptNote {
 /// A finished generation.
 pub(crate) struct Finished<'a> {
     pub(crate) context: &'a Arc<RequestContext>,
-    /// Of the caller.
+    /// Of the client.
     pub(crate) account: &'a Account,
     pub(crate) attempts: &'a [AttemptNote],
     pub(crate) times: &'a Times,
@@ -136,7 +136,7 @@ pub(crate) fn api_type(api: Api) -> ApiType {
     }
 }
 
-/// The attempt that served, or the last one that failed. An attempt that a limit of the caller refused, so that nothing was sent, counts only if
+/// The attempt that served, or the last one that failed. An attempt that a limit of the client rejected, so that nothing was sent, counts only if
 /// there is no other.
 pub(crate) fn serving_attempt(attempts: &[AttemptNote]) -> Option<&AttemptNote> {
     attempts.iter().rfind(|note| note.end != AttemptEnd::OverLimit).or(attempts.last())

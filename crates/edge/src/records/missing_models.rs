@@ -31,7 +31,7 @@ impl Missed {
         }
     }
 
-    /// Whether a refusal is the configuration's fault rather than the caller's.
+    /// Whether a rejection is the configuration's fault rather than the client's.
     pub(crate) fn is_ours(&self, error: &EdgeError) -> bool {
         match error {
             EdgeError::NoRoute { why, .. } => why.excluded_by.is_empty(),

@@ -15,7 +15,7 @@ pub(crate) struct Times {
     pub(crate) sent: Option<Timestamp>,
     /// The provider's first token came.
     pub(crate) first_response_at: Option<Timestamp>,
-    /// The caller's first byte was handed over.
+    /// The client's first byte was handed over.
     pub(crate) committed: Option<Timestamp>,
 }
 
@@ -25,7 +25,7 @@ impl Times {
         Self { received, complete, sent: None, first_response_at: None, committed: None }
     }
 
-    /// Time spent in the gateway itself, waiting for the caller's body and for providers excluded.
+    /// Time spent in the gateway itself, waiting for the client's body and for providers excluded.
     pub(crate) fn overhead(&self) -> Duration {
         let before = self.sent.map_or(Duration::ZERO, |sent| sent - self.complete);
         let after = match (self.first_response_at, self.committed) {

@@ -31,7 +31,7 @@ pub(crate) struct Failed<'a> {
 }
 
 impl Shared {
-    /// Records a request that was rejected. `caller` and `model` are absent if that happened before they were known.
+    /// Records a request that was rejected. `principal` and `model` are absent if that happened before they were known.
     #[cold]
     pub(crate) fn rejected(&self, arrived: &Arrived, principal: Option<&Principal>, model: Option<&str>, error: &EdgeError) {
         let fault = error.plain_fault(false);

@@ -19,14 +19,14 @@ pub(crate) struct Bill {
     pub(crate) usage: Usage,
     pub(crate) charge: Charge,
     pub(crate) itemization: Itemization,
-    /// What the caller is charged, and the part of it that is a fee.
+    /// What the client is charged, and the part of it that is a fee.
     pub(crate) toll: ClientCharge,
     /// What the provider says that it charges, where it says so; else the list price.
     pub(crate) upstream: Money,
     pub(crate) estimated: bool,
     /// False if the response is free, because it has failed or has no result.
     pub(crate) is_priced: bool,
-    /// Served by the caller's own account at the provider.
+    /// Served by the client's own account at the provider.
     pub(crate) own_key: bool,
 }
 

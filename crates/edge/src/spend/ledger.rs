@@ -5,7 +5,7 @@
 //! after its record was written, so that a crash in between is settled by the next start and not forgotten.
 //!
 //! When the disk takes nothing, up to 16 MiB of entries wait in memory and are tried again; then the batches fill (65 536 notes in all), then
-//! notes are lost and counted in `tidegate_ledger_dropped_total`. No request waits or is refused because of this. Reservations are settled all
+//! notes are lost and counted in `tidegate_ledger_dropped_total`. No request waits or is rejected because of this. Reservations are settled all
 //! the same, so that quotas stay right while records are lost.
 
 mod batch;

@@ -22,7 +22,7 @@ pub(crate) struct MeshTotals {
     channel: ArcSwapOption<Channel>,
     /// Empty until a control node has said it.
     cluster_id: watch::Sender<String>,
-    /// Callers decide how often `GET /key` is asked. The cache and the permits keep that from reaching control nodes.
+    /// Clients decide how often `GET /key` is asked. The cache and the permits keep that from reaching control nodes.
     recent: Cache<Vec<u8>, Arc<UsageFound>>,
     permits: Semaphore,
     /// A lookup has failed: another control node may do better.
@@ -74,7 +74,7 @@ impl MeshTotals {
         Ok((UsageStoreClient::new(Channel::clone(&channel)).max_decoding_message_size(LARGEST_RESPONSE), cluster_id))
     }
 
-    /// The rows for each question of a caller, with what this edge has served since its last report.
+    /// The rows for each question of a client, with what this edge has served since its last report.
     pub(crate) async fn for_principal(&self, questions: &[UsageQuestion]) -> Result<Vec<Vec<Row>>, Status> {
         let lookup = UsageLookup { source: self.unsent.source().clone(), questions: questions.to_vec(), ..UsageLookup::default() };
         let key = lookup.encode_to_vec();
@@ -123,7 +123,7 @@ fn rows_of(found: &UsageFound) -> Vec<Vec<Row>> {
 const CACHED_FOR: Duration = Duration::from_secs(1);
 const CACHED_BYTES: u64 = 4 << 20;
 const LOOKUPS_AT_ONCE: usize = 16;
-/// After this time the caller gets the region's totals.
+/// After this time the client gets the region's totals.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 const BUDGETS_TIMEOUT: Duration = Duration::from_secs(10);
 const LARGEST_RESPONSE: usize = 64 << 20;

@@ -1,6 +1,6 @@
 //! Enforces limits: reserves quota before a request is planned, and settles the actual usage afterwards.
 //!
-//! The `quota` crate does the counting. This module converts a request to an estimate, and a refusal to a client error. An in-process store
+//! The `quota` crate does the counting. This module converts a request to an estimate, and a rejection to a client error. An in-process store
 //! or a reserved slice needs no waiting. Only an API key without a slice costs a round trip to Redis.
 
 mod attempt;
@@ -58,7 +58,7 @@ pub(crate) struct Demand<'a> {
     pub(crate) id: &'a str,
     /// Time that the request may take.
     pub(crate) timeout: Duration,
-    /// How often a limit has refused this request for other models.
+    /// How often a limit has rejected this request for other models.
     pub(crate) round: u8,
 }
 
@@ -81,11 +81,11 @@ pub(crate) struct FixedDemand<'a> {
     pub(crate) timeout: Duration,
 }
 
-/// A refusal, with what its response says.
+/// A rejection, with what its response says.
 #[derive(Debug)]
 pub(crate) struct Rejected {
     pub(crate) rejection: Rejection,
-    /// When the store refused, in milliseconds of Unix time.
+    /// When the store rejected, in milliseconds of Unix time.
     pub(crate) at_ms: u64,
     /// The micro-dollars that were asked for.
     pub(crate) wanted: u64,
@@ -115,10 +115,10 @@ impl Quotas {
         &self.gate
     }
 
-    /// Reserves the estimate of a request, or refuses the request. The store is not asked about a caller without limits.
+    /// Reserves the estimate of a request, or rejects the request. The store is not asked about a client without limits.
     pub(crate) async fn reserve(self: &Arc<Self>, demand: &Demand<'_>) -> Result<ReservationGuard, Box<Rejected>> {
         let Some(limits) = demand.account.limits.as_ref() else { return Ok(ReservationGuard::nothing(self)) };
-        // A caller who names several models may be served by any of them: the request counts as free only if all of them are free.
+        // A client that names several models may be served by any of them: the request counts as free only if all of them are free.
         let is_free = demand.models.iter().all(|model| demand.state.model(*model).ceiling.free);
         let asked = ForModel { is_free, ..demand.state.model(demand.models[0]).as_limited() };
         let selection = limits.select(asked, None);
@@ -154,7 +154,7 @@ impl Quotas {
         Ok(held.with(by_attempt))
     }
 
-    /// Reserves a request that uses no tokens and costs nothing, or refuses it.
+    /// Reserves a request that uses no tokens and costs nothing, or rejects it.
     pub(crate) async fn reserve_request(
         self: &Arc<Self>,
         principal: &Principal,
@@ -166,12 +166,12 @@ impl Quotas {
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
             return Ok(ReservationGuard::nothing(self));
         };
-        // If it is refused, the request may still try the usual rounds.
+        // If it is rejected, the request may still try the usual rounds.
         let id = id_of_round(id, u8::MAX);
         self.decide(&ReserveRequest { id, limits, selection, estimate: ONE_REQUEST, lifetime: RESERVATION_GRACE }, principal).await
     }
 
-    /// Reserves one request whose estimate is known, or refuses it.
+    /// Reserves one request whose estimate is known, or rejects it.
     pub(crate) async fn reserve_fixed(
         self: &Arc<Self>,
         principal: &Principal,
@@ -254,8 +254,8 @@ impl Quotas {
         }
     }
 
-    /// Asks a remote store. A slot may still look taken because the end of the caller's last request is on its way to the store: then this waits
-    /// a moment and retries, because a caller who sends one request after the other must never be refused by a limit of one.
+    /// Asks a remote store. A slot may still look taken because the end of the client's last request is on its way to the store: then this waits
+    /// a moment and retries, because a client that sends one request after the other must never be rejected by a limit of one.
     async fn ask(&self, request: &ReserveRequest<'_>, principal: &Principal) -> Decision {
         let mut decision = self.gate.reserve(request).await;
         for pause in SLOT_PAUSES {
@@ -270,7 +270,7 @@ impl Quotas {
         decision
     }
 
-    /// Shadow limits that would have refused, and soft thresholds that are reached: counted each time, logged once in a while.
+    /// Shadow limits that would have rejected, and soft thresholds that are reached: counted each time, logged once in a while.
     fn notice(&self, reservation: &Reservation, request: &ReserveRequest<'_>, principal: &Principal) {
         for bucket in reservation.unenforced() {
             self.metrics.noticed("shadow", bucket.limit.dimension.as_str());
@@ -315,7 +315,7 @@ pub(crate) fn request_id(id: &str) -> Ulid {
     id.strip_prefix("gen-").and_then(|ulid| ulid.parse().ok()).unwrap_or_default()
 }
 
-/// Each round has its own: a store takes a repeated ID for the request that it has refused.
+/// Each round has its own: a store takes a repeated ID for the request that it has rejected.
 fn id_of_round(id: &str, round: u8) -> Ulid {
     Ulid(request_id(id).0 ^ u128::from(round) << 56)
 }

@@ -17,7 +17,7 @@ use crate::spend::mesh_totals::MeshTotals;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TotalsUnavailable;
 
-/// What a caller has used.
+/// What a client has used.
 pub(crate) struct Totals {
     /// For each question. They may be split more finely than was asked.
     pub(crate) rows: Vec<Vec<Row>>,
@@ -42,7 +42,7 @@ impl TotalsSource {
         }
     }
 
-    /// The rows for each question about a caller, by day or since the beginning: those of the mesh if control nodes respond, otherwise those that this
+    /// The rows for each question about a client, by day or since the beginning: those of the mesh if control nodes respond, otherwise those that this
     /// source has.
     pub(crate) async fn read(
         &self,
@@ -72,7 +72,7 @@ impl TotalsSource {
         Ok(Totals { rows, scope: if self.region().is_some() { UsageScope::Region } else { UsageScope::Edge } })
     }
 
-    /// What the caller has used in these hours, by model; for a person, with all their keys and tokens. It is never less than the whole mesh
+    /// What the client has used in these hours, by model; for a person, with all their keys and tokens. It is never less than the whole mesh
     /// where control nodes have the totals.
     pub(crate) async fn hours(
         &self,

@@ -41,7 +41,7 @@ pub(super) fn prepare(client: &Client, settings: &mut Configuration, attempt: &A
     Ok(())
 }
 
-/// A provider's handle for resuming a session. Only the account that has issued it knows it, and only the same caller may use it.
+/// A provider's handle for resuming a session. Only the account that has issued it knows it, and only the same client may use it.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Resumption {
     /// The endpoint's ID in the mesh.

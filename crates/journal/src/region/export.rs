@@ -449,7 +449,7 @@ const _: () = assert!(14 + AT_ONCE * (3 * 8 + 1 + 3) <= MOST_REDIS_ARGUMENTS && 
 /// Entries of the journal that are read in one go, also when none of them is passed on.
 const READ_AT_ONCE: usize = 20_000;
 /// When an owner's totals of one period have more fields than this, some 1 300 rows, applications are no longer counted separately, because
-/// callers choose their names. Every question about usage reads all of these fields.
+/// clients choose their names. Every question about usage reads all of these fields.
 const MOST_FIELDS: u64 = 16_000;
 /// `GET /generation` works on another edge within this and a round trip.
 const LOOK_EVERY: Duration = Duration::from_millis(100);

@@ -203,7 +203,7 @@ proptest! {
             Some(byte) => text[index] = byte,
             None => { text.remove(index); }
         }
-        // serde_json also refuses numbers beyond f64, which JSON allows. `RawValue` does not convert numbers, so it is used here.
+        // serde_json also rejects numbers beyond f64, which JSON allows. `RawValue` does not convert numbers, so it is used here.
         let theirs = std::str::from_utf8(&text).is_ok_and(|s| serde_json::from_str::<&serde_json::value::RawValue>(s).is_ok());
         prop_assert_eq!(accepts(&text), theirs, "{}", String::from_utf8_lossy(&text));
     }

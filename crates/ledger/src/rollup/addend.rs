@@ -40,11 +40,11 @@ pub struct Addend<'a> {
     pub charge: &'a Charge,
     /// The fee that the organisation pays in addition.
     pub fee: Money,
-    /// What the caller is charged.
+    /// What the client is charged.
     pub charged: Money,
     /// What the provider charges.
     pub upstream_cost: Money,
-    /// Served with the caller's own credential.
+    /// Served with the client's own credential.
     pub is_byok: bool,
     /// Time to the first token of a stream, µs. `None` for other responses, which arrive whole.
     pub first_token_us: Option<u64>,
@@ -53,7 +53,7 @@ pub struct Addend<'a> {
 }
 
 impl Addend<'_> {
-    /// Whether attempts with these outcomes include a failure and another attempt. A hedge that lost its race, or that a limit of the caller
+    /// Whether attempts with these outcomes include a failure and another attempt. A hedge that lost its race, or that a limit of the client
     /// prevented, is no failure.
     pub fn has_failed_over<'a>(mut outcomes: impl ExactSizeIterator<Item = &'a str>) -> bool {
         outcomes.len() > 1 && outcomes.any(|outcome| !matches!(outcome, "success" | "cancelled" | "over_limit"))

@@ -1,6 +1,6 @@
 //! The usage of an edge since its last report to the control plane.
 //!
-//! Callers choose the names of applications and end users and the values of request tags, and control nodes store a row for each.
+//! Clients choose the names of applications and end users and the values of request tags, and control nodes store a row for each.
 //! So a key gets a bounded number of distinct
 //! names per day, and the rest count as `(other)`.
 

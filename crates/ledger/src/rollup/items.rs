@@ -24,7 +24,7 @@ pub(super) struct Items(Vec<(ItemName<'static>, Counts)>);
 struct Counts {
     quantity: u64,
     amount: Money,
-    /// The part of `amount` that a provider has billed to the caller's own account.
+    /// The part of `amount` that a provider has billed to the client's own account.
     own_key_amount: Money,
 }
 

@@ -13,7 +13,7 @@ pub struct UsageTotals {
     pub requests: u64,
     /// Requests that failed.
     pub failed: u64,
-    /// Requests whose caller left.
+    /// Requests whose client left.
     pub cancelled: u64,
     /// Requests whose response was cut off.
     pub cut: u64,
@@ -23,7 +23,7 @@ pub struct UsageTotals {
     pub unavailable: u64,
     /// The quantity of a line item. Only the separate totals of line items have one.
     pub quantity: u64,
-    /// Requests that used the caller's own credential.
+    /// Requests that used the client's own credential.
     pub own_key: u64,
     /// Requests that completed although an attempt failed.
     pub saved_by_retry: u64,
@@ -43,9 +43,9 @@ pub struct UsageTotals {
     pub upstream: Money,
     /// The fees in addition to the cost.
     pub fee: Money,
-    /// What callers were charged.
+    /// What clients were charged.
     pub charged: Money,
-    /// The list price of requests that used the callers' own credentials.
+    /// The list price of requests that used the clients' own credentials.
     pub own_key_cost: Money,
     /// What prompt caching saved; negative where cache writes cost more than cache reads saved.
     pub cache_savings: Money,

@@ -4,7 +4,7 @@ use super::{Dashboard, Panel, Row, Unit, Variable, View};
 
 /// What most processes say of an endpoint of a region.
 pub(super) const UP: &str = r#"quantile by (provider, endpoint, region) (0.5, tidegate_provider_up{region=~"$region"})"#;
-/// Requests that failed by no fault of their callers: with a 5xx, or in the middle of a stream.
+/// Requests that failed by no fault of their clients: with a 5xx, or in the middle of a stream.
 const FAILED: &str = r#"rate(tidegate_edge_requests_total{region=~"$region", status=~"5.."}[$__rate_interval])
     or rate(tidegate_edge_requests_total{region=~"$region", status="200", error_type=~"provider_overloaded|provider_unavailable|server|timeout|unmapped"}[$__rate_interval])"#;
 /// Those whose model the configuration has lost. There is a value while an edge is there, so a sum with them is 0 when nothing fails.

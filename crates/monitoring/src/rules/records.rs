@@ -43,7 +43,7 @@ fn availability() -> Vec<Rule> {
 /// The error types with a 5xx status. A stream that has begun keeps its status 200.
 const SERVER_ERRORS: &str = "provider_overloaded|provider_unavailable|server|timeout|unmapped";
 
-/// Requests per second that failed by no fault of their callers.
+/// Requests per second that failed by no fault of their clients.
 fn failed(window: &str) -> String {
     format!(
         "sum by (region) (\n  rate(tidegate_edge_requests_total{{status=~\"5..\"}}[{window}])\n    or \

@@ -10,13 +10,13 @@ use crate::body::Kind;
 use crate::reply::{ID_HEADERS, Reply};
 use tidegate_http::ConnectionOptions;
 
-/// How the caller learns where a body ends.
+/// How the client learns where a body ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Frame {
     /// By its length, bytes.
     Length(usize),
     Chunks,
-    /// By the end of the connection, to callers who know no chunks.
+    /// By the end of the connection, to clients that know no chunks.
     Close,
     /// There is no body.
     None,
@@ -52,7 +52,7 @@ impl Frame {
     }
 }
 
-/// Writes the head of a response. `last` tells the caller that no other request is read on this connection; `now` is in Unix seconds.
+/// Writes the head of a response. `last` tells the client that no other request is read on this connection; `now` is in Unix seconds.
 pub(super) fn write_head(reply: &Reply, frame: Frame, options: &ConnectionOptions, last: bool, now: u64, out: &mut Vec<u8>) {
     // The body follows in the same memory, if it is a small one.
     out.reserve(if let Frame::Length(length @ ..=COPIED) = frame { HEAD + length } else { HEAD });

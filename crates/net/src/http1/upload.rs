@@ -1,6 +1,6 @@
 //! Passes the rest of a request's body from the connection, which reads it, to the handler.
 //!
-//! Nothing is read before it is wanted, so that no memory is spent on the bytes of a caller without a key. Both sides run in one task: the
+//! Nothing is read before it is wanted, so that no memory is spent on the bytes of a client without a key. Both sides run in one task: the
 //! request is polled again when there is news, and nobody has to be woken.
 
 use std::pin::Pin;
@@ -175,7 +175,7 @@ mod tests {
 
     use super::*;
 
-    /// What becomes of an upload whose caller sends `parts` and leaves.
+    /// What becomes of an upload whose client sends `parts` and leaves.
     async fn collected(rest: Rest, first: &[u8], parts: &[&[u8]], most: usize) -> (Result<Vec<u8>, Unread>, bool) {
         let (mut client, mut stream) = tokio::io::duplex(7);
         let upload = Upload::new(rest, first.to_vec());

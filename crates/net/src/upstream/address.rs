@@ -142,7 +142,7 @@ mod tests {
             for v6 in wrapped {
                 prop_assert_eq!(is_public(IpAddr::V6(v6)), is_public(IpAddr::V4(v4)), "{} as {}", v4, v6);
             }
-            // The compatible form shares its beginning with `::1`; it may be refused, but never let through what is refused as IPv4.
+            // The compatible form shares its beginning with `::1`; it may be rejected, but never let through what is rejected as IPv4.
             let compatible = Ipv6Addr::new(0, 0, 0, 0, 0, 0, high, low);
             prop_assert!(!is_public(IpAddr::V6(compatible)) || is_public(IpAddr::V4(v4)), "{}", compatible);
         }

@@ -4,7 +4,7 @@
 //!
 //! There is no task, no channel and no buffer behind a connection: the request that waits for the response polls the socket itself. Bytes are read
 //! into one buffer of the thread and leave it as exactly the chunks that are kept, so that a thousand open streams hold next to nothing, a chunk
-//! costs one wake-up, and a caller who does not read holds the provider back. All chunks of one read become one chunk.
+//! costs one wake-up, and a client that does not read holds the provider back. All chunks of one read become one chunk.
 //!
 //! Only what a gateway needs: one POST at a time with a known length, no trailers, no upgrades.
 

@@ -46,7 +46,7 @@ impl Connection {
         let (sender, driver) = Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
             .initial_stream_window_size(STREAM_WINDOW)
-            // Room for the windows of all streams: a caller who does not read holds back its own response, and no other.
+            // Room for the windows of all streams: a client that does not read holds back its own response, and no other.
             .initial_connection_window_size(STREAM_WINDOW * MOST_STREAMS as u32)
             .keep_alive_interval(PING)
             .keep_alive_timeout(PING_TIMEOUT)
@@ -102,7 +102,7 @@ impl Stream {
     }
 }
 
-/// Whether the request can be sent again: it was never written, it came after the last stream that a GOAWAY names, or its stream was refused
+/// Whether the request can be sent again: it was never written, it came after the last stream that a GOAWAY names, or its stream was rejected
 /// (RFC 9113, section 8.7).
 pub(super) fn was_not_processed(error: &TrySendError<Request<SegmentBody>>) -> bool {
     let is_rejection = |cause: &h2::Error| cause.is_remote() && (cause.is_go_away() || cause.reason() == Some(h2::Reason::REFUSED_STREAM));
@@ -112,7 +112,7 @@ pub(super) fn was_not_processed(error: &TrySendError<Request<SegmentBody>>) -> b
 /// Connections are long-lived; a ping finds a dead one before a request does.
 pub(super) const PING: Duration = Duration::from_secs(20);
 pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(10);
-/// Bytes of a response that may wait here for a slow caller. At a round trip of 50 ms, a response comes with up to 20 MB/s.
+/// Bytes of a response that may wait here for a slow client. At a round trip of 50 ms, a response comes with up to 20 MB/s.
 const STREAM_WINDOW: u32 = 1024 * 1024;
 /// Streams on one connection, even if the provider allows more: all of them fail when it breaks.
 const MOST_STREAMS: usize = 256;

@@ -256,7 +256,7 @@ const STALE_WITHIN: Duration = Duration::from_secs(1);
 
 /// A handshake every few minutes costs nothing that can be measured.
 const MAX_AGE: Duration = Duration::from_secs(300);
-/// A request is sent again this often after an HTTP/2 server has refused it unread.
+/// A request is sent again this often after an HTTP/2 server has rejected it unread.
 const MAX_REJECTIONS: u32 = 5;
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use smallvec::SmallVec;
 
-/// A request body made of slices of the caller's bytes and what was spliced between them. Cloning it costs reference counts, so that
+/// A request body made of slices of the client's bytes and what was spliced between them. Cloning it costs reference counts, so that
 /// a failover sends the same bytes again.
 #[derive(Debug, Clone)]
 pub struct SegmentBody {

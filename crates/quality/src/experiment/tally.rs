@@ -82,7 +82,7 @@ pub(super) struct Sum(pub(super) f64, pub(super) u64);
 pub struct TurnOutcome {
     /// US dollars.
     pub cost: f64,
-    /// It failed, stalled, was refused or filtered, or a fallback served it.
+    /// It failed, stalled, was rejected or filtered, or a fallback served it.
     pub is_error: bool,
     /// To the end of the response; `None` if that did not come.
     pub latency: Option<Duration>,

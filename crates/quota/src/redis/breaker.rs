@@ -18,7 +18,7 @@ const FAILURES: usize = 5;
 const WITHIN: Micros = 1_000_000;
 /// ... for this long.
 const OPEN_FOR: Micros = 2_000_000;
-/// A probe whose caller left is forgotten after this.
+/// A probe whose client left is forgotten after this.
 const PROBE: Micros = 250_000;
 
 impl Breaker {

@@ -1,6 +1,6 @@
 //! The connections to the servers: several multiplexed ones, which are replaced when they fail.
 //!
-//! A call that finds its connection dead makes one new attempt on a fresh one, within the time that the caller has left. Everything slower (all lines
+//! A call that finds its connection dead makes one new attempt on a fresh one, within the time that the client has left. Everything slower (all lines
 //! down, another primary) is repaired in the background by [`Lines::tend`].
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -26,7 +26,7 @@ impl RedisLink {
     /// Runs a command on a primary. In a cluster all its keys must be in one slot.
     ///
     /// # Errors
-    /// When the server does not respond in time, or refuses.
+    /// When the server does not respond in time, or rejects.
     pub async fn run(&self, operation: &'static str, command: &Cmd) -> Result<Value, StoreError> {
         match tokio::time::timeout(self.call_timeout, self.lines.run(command)).await {
             Ok(response) => response.map_err(|error| StoreError::Unavailable { operation, detail: error.to_string() }),

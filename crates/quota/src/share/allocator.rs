@@ -43,7 +43,7 @@ pub struct ShareReport {
     pub amount: u64,
     /// Microseconds until its lease is over.
     pub left: Micros,
-    /// Units asked for per minute lately, refused ones included.
+    /// Units asked for per minute lately, rejected ones included.
     pub demand: u64,
     /// What was spent in this cell since the period began, plus what running requests hold; read after `holding` was taken over (budgets).
     pub spent: u64,

@@ -36,7 +36,7 @@ pub struct Share {
     taken: AtomicU64,
     /// Regions among which the floors are divided.
     regions: AtomicU64,
-    /// Units asked for, refused ones included; only ever grows.
+    /// Units asked for, rejected ones included; only ever grows.
     asked: AtomicU64,
     /// The reporter knows that the share is used.
     awake: AtomicBool,
@@ -238,7 +238,7 @@ impl Share {
         }
     }
 
-    /// Whether the `missing` units that caused a refusal may come with home's next response, so that a request should wait for it.
+    /// Whether the `missing` units that caused a rejection may come with home's next response, so that a request should wait for it.
     pub(crate) fn may_grow(&self, period_start: Micros, missing: u64) -> bool {
         let now = monotonic();
         if !self.leader.linked.load(Ordering::Relaxed) || self.leader.is_away(now) {
@@ -250,7 +250,7 @@ impl Share {
         }
     }
 
-    /// Whether the budget may have enough left although `missing` units caused a refusal: the leader is away, has not responded about this
+    /// Whether the budget may have enough left although `missing` units caused a rejection: the leader is away, has not responded about this
     /// period, or has enough that is not granted.
     pub(crate) fn is_unknown(&self, period_start: Micros, missing: u64) -> bool {
         let lacks = || self.is_of_period(period_start) && self.left.load(Ordering::Relaxed) < missing;

@@ -671,7 +671,7 @@ async fn rounds_of_kills_and_pauses_lose_and_double_nothing() {
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
         running.store(false, Ordering::SeqCst);
-        // Slots last: by then all callers have ended, and every slice is settled.
+        // Slots last: by then all clients have ended, and every slice is settled.
         wait_async("all slots to be free", async || {
             stores[0].snapshot(&limits, limits.select_all()).await.is_ok_and(|snapshot| snapshot.limits[1].used == 0)
         })

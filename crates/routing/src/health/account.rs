@@ -12,7 +12,7 @@ use crate::{BlockReason, RateHint, Settings, Timestamp};
 /// means that nothing is known against the account.
 ///
 /// When a block has ended, one request tries the account out while the others still stay away. So we find out that a bill was paid without many
-/// requests that are refused for the same reason.
+/// requests that are rejected for the same reason.
 #[derive(Debug, Default)]
 pub(crate) struct AccountCell(AtomicU64);
 
@@ -52,7 +52,7 @@ impl AccountCell {
         }
     }
 
-    /// Why the account was refused, and when its block ends or has ended. Also known after the end of the block, until a request succeeds.
+    /// Why the account was rejected, and when its block ends or has ended. Also known after the end of the block, until a request succeeds.
     pub(crate) fn block_reason(&self) -> Option<(Timestamp, BlockReason)> {
         let word = self.0.load(Ordering::Relaxed);
         (word != 0).then(|| read(word))

@@ -163,7 +163,7 @@ impl Breaker {
         }
     }
 
-    /// Gives the probe token back without a verdict: after a 429, a mistake of the caller, or a caller who left.
+    /// Gives the probe token back without a verdict: after a 429, a mistake of the client, or a client that left.
     pub(crate) fn abandon_probe(&mut self) {
         if let Phase::Tripped { probing, .. } = &mut self.phase {
             *probing = false;

@@ -53,7 +53,7 @@ pub(crate) struct State {
     timed: u8,
     /// Prompt classes whose [tails](State::tails) are known, one bit each.
     tailed: u8,
-    /// Whether an account was refused here, or the provider said what is left of its limit.
+    /// Whether an account was rejected here, or the provider said what is left of its limit.
     limited: bool,
     /// Percent of its traffic that it gives up because it is slow; set by [`SlowEndpoints`](super::SlowEndpoints).
     pub(crate) slow: u8,
@@ -134,7 +134,7 @@ impl EndpointCell {
             self.in_flight.fetch_add(1, Ordering::Relaxed);
             return true;
         }
-        // Adding first and subtracting afterwards would wrongly refuse other requests for a moment.
+        // Adding first and subtracting afterwards would wrongly reject other requests for a moment.
         let place = |taken: u32| (taken < most).then_some(taken + 1);
         self.in_flight.fetch_update(Ordering::Relaxed, Ordering::Relaxed, place).is_ok()
     }
@@ -430,7 +430,7 @@ impl State {
         }
     }
 
-    /// Whether the endpoint has lately throttled requests, refused them under load, or slowed down.
+    /// Whether the endpoint has lately throttled requests, rejected them under load, or slowed down.
     pub(crate) fn is_strained(&self, now: Timestamp) -> bool {
         let is_throttled = |all: &Measured| all.throttled.is_some_and(|at| now.since(at) < THROTTLED_FOR);
         self.limiter.is_backing_off(now)

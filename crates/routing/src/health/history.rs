@@ -1,4 +1,4 @@
-//! An endpoint's statistics for the last minutes, hours and days. The public lists and the caller's percentile bounds read them.
+//! An endpoint's statistics for the last minutes, hours and days. The public lists and the client's percentile bounds read them.
 //!
 //! Its size is bounded, and it is allocated only when an endpoint sees its first request: about 6 KiB then. Windows move in whole slots.
 

@@ -3,7 +3,7 @@
 //! This is a gradient limiter: the limit is multiplied by the ratio of tolerated to current slowness and grows by its square root, so it
 //! stays just above the endpoint's capacity. Total time depends on the length of the response, so only the time to first token counts. The
 //! limit moves only when concurrency can be the cause: it grows only if at least half of it was used, and slowness shrinks it only if more
-//! requests than the lowest limit were in flight. Refusals (429, 503, 529) shrink it if they rise with load; see [`Rejections`].
+//! requests than the lowest limit were in flight. Rejections (429, 503, 529) shrink it if they rise with load; see [`Rejections`].
 
 use super::ewma::Ewma;
 use super::rejections::{Reaction, Rejections};
@@ -60,12 +60,12 @@ impl Limiter {
         course.stepped = now;
     }
 
-    /// Counts an attempt when it begins. Refusals end much sooner than responses, so counting ends would overstate their share.
+    /// Counts an attempt when it begins. Rejections end much sooner than responses, so counting ends would overstate their share.
     pub(crate) fn count_attempt(&mut self) {
         self.attempts = self.attempts.wrapping_add(1);
     }
 
-    /// Learns that the provider refused a request as if because of load, with `in_flight` requests at once.
+    /// Learns that the provider rejected a request as if because of load, with `in_flight` requests at once.
     pub(crate) fn rejected(&mut self, in_flight: u32, settings: &Settings, now: Timestamp) {
         let limit = f64::from(self.limit);
         let limit = match self.course.get_or_insert_default().rejections.add(self.attempts, in_flight, limit, settings, now) {
@@ -76,7 +76,7 @@ impl Limiter {
         self.limit = limit.clamp(settings.limit_least, settings.limit_most) as f32;
     }
 
-    /// Whether refusals have lowered the limit lately.
+    /// Whether rejections have lowered the limit lately.
     pub(crate) fn is_backing_off(&self, now: Timestamp) -> bool {
         self.course.as_ref().is_some_and(|course| course.rejections.is_backing_off(now))
     }
@@ -136,7 +136,7 @@ mod tests {
         assert!(limiter.limit() < 90, "{}", limiter.limit());
     }
 
-    /// Offers 10 requests a second for 5 minutes; each takes 10 s. Returns the shares that were turned away by the limit and refused by the
+    /// Offers 10 requests a second for 5 minutes; each takes 10 s. Returns the shares that were turned away by the limit and rejected by the
     /// provider in the last 2 minutes.
     fn offer(seed: u64, rejects: impl Fn(usize, &mut fastrand::Rng) -> bool) -> (f64, f64) {
         let settings = Settings::default();

@@ -184,7 +184,7 @@ const LEAST_IN_A_ROW: u32 = 3;
 const DOWN_SHARE: f64 = 0.9;
 /// A single failure can be chance.
 const LEAST_FAILURES: u32 = 2;
-/// A fifth: callers notice it although most requests are retried elsewhere.
+/// A fifth: clients notice it although most requests are retried elsewhere.
 const DEGRADED_SHARE: f64 = 0.2;
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Detects whether our load causes an endpoint's rejections (429, 503, 529, timeouts), in which case a lower concurrency limit helps.
 //!
-//! Providers refuse a few percent of requests whatever one customer sends, and that is ignored. A clearly higher share lowers the limit. If the
+//! Providers reject a few percent of requests whatever one customer sends, and that is ignored. A clearly higher share lowers the limit. If the
 //! share stays high although the limit has cut the load by 30 %, load is not the cause: the limit is restored, and that share is ignored too.
 
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::{Settings, Timestamp};
 pub(super) struct Rejections {
     count: Option<Count>,
     episode: Option<Episode>,
-    /// A share of refusals that a lower load did not reduce, and when that was found.
+    /// A share of rejections that a lower load did not reduce, and when that was found.
     background: Option<(f64, Timestamp)>,
 }
 
@@ -23,7 +23,7 @@ pub(super) enum Reaction {
     Restore(f64),
 }
 
-/// The refusals after one that began the count.
+/// The rejections after one that began the count.
 #[derive(Clone, Copy, Debug)]
 struct Count {
     began: Timestamp,
@@ -43,7 +43,7 @@ struct Episode {
 }
 
 impl Rejections {
-    /// Adds a refusal. `attempts` counts all attempts so far, and wraps around.
+    /// Adds a rejection. `attempts` counts all attempts so far, and wraps around.
     pub(super) fn add(&mut self, attempts: u32, in_flight: u32, limit: f64, settings: &Settings, now: Timestamp) -> Reaction {
         let fresh = Count { began: now, attempts_before: attempts, rejections: 0 };
         let Some(count) = self.count.as_mut().filter(|count| now.since(count.began) < COUNT_LENGTH) else {
@@ -81,7 +81,7 @@ impl Rejections {
     }
 }
 
-/// Whether the refusals exceed this share of the attempts by two standard deviations.
+/// Whether the rejections exceed this share of the attempts by two standard deviations.
 fn is_clearly_above(share: f64, rejections: f64, attempts: f64) -> bool {
     let share = share.min(1.0);
     rejections >= LEAST_REJECTIONS && rejections > attempts * share + 2.0 * (attempts * share * (1.0 - share)).sqrt()
@@ -92,7 +92,7 @@ const TOLERATED_SHARE: f64 = 0.1;
 const LEAST_REJECTIONS: f64 = 3.0;
 const COUNT_LENGTH: Duration = Duration::from_secs(10);
 const EPISODE_GAP: Duration = Duration::from_secs(60);
-/// More than one back-off below the load that was refused.
+/// More than one back-off below the load that was rejected.
 const LOWER_LOAD: f64 = 0.7;
 /// After this time, a lower limit is tried again.
 const BACKGROUND_LIFETIME: Duration = Duration::from_secs(300);

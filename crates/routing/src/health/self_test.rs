@@ -36,7 +36,7 @@ pub struct SelfTest {
 pub struct SelfVerdict {
     /// It considers itself sick: its reports carry no weight.
     pub suspect: bool,
-    /// It should take no new callers.
+    /// It should take no new clients.
     pub leave: bool,
 }
 
@@ -93,7 +93,7 @@ const PROVIDERS: usize = 3;
 const LEAST_SAMPLES: f64 = 5.0;
 /// How long a provider counts as failing without new samples: twice the first open time of a breaker.
 const REMEMBERED: Duration = Duration::from_secs(60);
-/// A suspect that recovers within this time keeps its callers.
+/// A suspect that recovers within this time keeps its clients.
 const LEAVES_AFTER: Duration = Duration::from_secs(30);
 /// If more than this share of the edges are suspects, they share the cause, and leaving would only take capacity away.
 const SHARED_CAUSE: f64 = 0.3;

@@ -1,7 +1,7 @@
 //! Percentiles in constant memory.
 //!
 //! Counts in buckets whose bounds grow by a fixed factor: 2^(1/4), so a percentile is off by at most 9 %. That is enough for timeouts, for
-//! the caller's percentile bounds and for what the public lists show.
+//! the client's percentile bounds and for what the public lists show.
 
 use serde::{Deserialize, Serialize};
 

@@ -46,7 +46,7 @@ pub struct EndpointView {
 pub struct CredentialView {
     /// Until when it must not be used anywhere.
     pub blocked_until: Option<Timestamp>,
-    /// Why it was refused, until a request has got through with it.
+    /// Why it was rejected, until a request has got through with it.
     pub reason: Option<BlockReason>,
 }
 

@@ -21,7 +21,7 @@ pub(super) enum CandidateState {
     Tried,
     /// Its model cannot serve the request, or must leave the remaining attempts to the next model.
     ModelClosed,
-    /// Another endpoint was the first choice, and the caller wants no other.
+    /// Another endpoint was the first choice, and the client wants no other.
     NotAllowed,
 }
 
@@ -29,7 +29,7 @@ pub(super) enum CandidateState {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rank {
     model: u8,
-    /// Position in `order`; present only if the caller gave one.
+    /// Position in `order`; present only if the client gave one.
     listed: Option<u16>,
     tier: u8,
     /// Whether some of the request would be left out or replaced.
@@ -101,7 +101,7 @@ impl Rank {
     }
 
     /// The rank as one number; lower numbers go first. An endpoint that was pushed to the end comes after those of all other models, unless the
-    /// caller gave an explicit order.
+    /// client gave an explicit order.
     pub(super) fn value(self, pushed_to_the_end: bool) -> u32 {
         let model = u32::from(self.model) << 20;
         let tier = u32::from(self.tier) << 2;
@@ -158,7 +158,7 @@ pub(super) fn hashed_conversation(snapshot: &Snapshot, intent: &Intent, strategy
     is_hashed.then_some(conversation.key)
 }
 
-/// The conversation's endpoint, if it is worth going back to: not if the caller or the configuration gives an order, not if the provider
+/// The conversation's endpoint, if it is worth going back to: not if the client or the configuration gives an order, not if the provider
 /// charges the full price for a cached prompt, and not if other edges place the same conversation by its hash.
 pub(super) fn sticky_endpoint(snapshot: &Snapshot, intent: &Intent, strategy: Strategy) -> Option<EndpointIndex> {
     let conversation = intent.affinity?;

@@ -102,7 +102,7 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
 /// Providers are counted, so that one with most of a model's endpoints can still be ejected.
 /// If weights were counted, the price would decide: the cheapest endpoint would hold more than half of the
 /// weight and could never be ejected, however broken it is. If all endpoints of a model are ejected, it is included only if no other model of the
-/// caller's list can be used.
+/// client's list can be used.
 fn panicking(settings: &Settings, considered: &[Considered]) -> u64 {
     if !considered.iter().any(|one| one.gate.is_ejected()) {
         return 0;
@@ -138,7 +138,7 @@ fn bit(model: u8) -> u64 {
 }
 
 /// Adds the candidates that may be chosen: the open ones, and the ejected ones of a panicking model. The crowded ones are used only if there is no
-/// other, because a learned limit is an estimate, and refusing a caller because of an estimate is worse than waiting at the provider.
+/// other, because a learned limit is an estimate, and rejecting a client because of an estimate is worse than waiting at the provider.
 fn add_usable(considered: &[Considered], panicking: u64, shortlist: &mut Shortlist) {
     for (at, one) in considered.iter().enumerate() {
         if matches!(one.gate, Gate::Open | Gate::HalfOpen) || (panicking & bit(one.model) != 0 && one.gate.is_ejected()) {

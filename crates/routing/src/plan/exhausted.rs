@@ -15,7 +15,7 @@ pub struct Exhausted {
     pub blocked_by: Option<BlockReason>,
 }
 
-/// Why none of these can be used: the reason that helps the caller most.
+/// Why none of these can be used: the reason that helps the client most.
 pub(super) fn reason_of(considered: &[Considered]) -> (Reason, Option<BlockReason>) {
     let any = |gate: Gate| considered.iter().any(|one| one.gate == gate);
     let soonest = considered

@@ -1,4 +1,4 @@
-//! Collects each candidate's inputs once: health, credentials, deadline and the caller's bounds. It takes one short lock per candidate.
+//! Collects each candidate's inputs once: health, credentials, deadline and the client's bounds. It takes one short lock per candidate.
 
 use std::time::Duration;
 
@@ -88,7 +88,7 @@ impl Plan {
         };
         let reading = cell.with(|state| self.read(state, &mut entry, snapshot, health, now));
         if self.rejected_model == Some(candidate.model) && entry.gate.is_ejected() {
-            // A second refusal would add nothing, so an ejected endpoint is not tried for it, even if no other endpoint is left.
+            // A second rejection would add nothing, so an ejected endpoint is not tried for it, even if no other endpoint is left.
             entry.gate = Gate::ModelClosed;
         }
         if entry.gate == Gate::Open || entry.gate == Gate::HalfOpen {
@@ -120,7 +120,7 @@ impl Plan {
         }
     }
 
-    /// Whether the caller or the configuration gives an order, or sorts strictly.
+    /// Whether the client or the configuration gives an order, or sorts strictly.
     pub(super) fn is_ordered(&self) -> bool {
         self.strategy.is_strict() || !self.intent.preferences.order.is_empty()
     }
@@ -193,7 +193,7 @@ impl Plan {
         self.class > 0 && self.hashed.is_some()
     }
 
-    /// Replaces quick estimates by percentiles if the strategy wants them. Returns whether the endpoint misses the caller's bounds.
+    /// Replaces quick estimates by percentiles if the strategy wants them. Returns whether the endpoint misses the client's bounds.
     fn read_percentiles(&self, state: &State, entry: &mut Considered, now: Timestamp) -> bool {
         let preferences = &self.intent.preferences;
         let wanted = self.strategy.wants_percentiles();
@@ -269,7 +269,7 @@ impl Plan {
         Err(back.map_or(otherwise, |(until, reason)| Gate::Blocked { until, reason }))
     }
 
-    /// Whether the caller or the configuration gives an order that does not depend on speed.
+    /// Whether the client or the configuration gives an order that does not depend on speed.
     pub(super) fn has_fixed_order(&self) -> bool {
         let by_price = self.strategy.strict && self.strategy.mode == Mode::Price;
         by_price || self.strategy.mode == Mode::Order || !self.intent.preferences.order.is_empty()

@@ -9,7 +9,7 @@ use super::{AttemptPlan, CandidateState, Fallbacks, Next, Plan};
 use crate::{Health, Mode, Snapshot, Timestamp};
 
 impl Plan {
-    /// How long the attempt may keep the caller waiting before it is hedged, for callers who opted in; `None` if it must not be hedged. Call it
+    /// How long the attempt may keep the client waiting before it is hedged, for clients that opted in; `None` if it must not be hedged. Call it
     /// once per request, for the first attempt.
     pub fn hedge_after(&self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan) -> Option<Duration> {
         let settings = snapshot.settings();

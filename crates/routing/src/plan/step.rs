@@ -28,7 +28,7 @@ impl Plan {
             }
             NextStep::OtherCredential => {
                 if self.skips_retry_budget {
-                    // A refused account does not use up an attempt, because another account of the provider may still work. Each account is tried
+                    // A rejected account does not use up an attempt, because another account of the provider may still work. Each account is tried
                     // only once, so this ends.
                     self.max_attempts = self.max_attempts.saturating_add(1);
                 }
@@ -74,7 +74,7 @@ impl Plan {
         self.intent.preferences.fallbacks_allowed() && considered.all(is_alone)
     }
 
-    /// The provider's refusal holds for all its endpoints of the model.
+    /// The provider's rejection holds for all its endpoints of the model.
     fn leave_provider(&mut self, snapshot: &Snapshot, endpoint: EndpointIndex, model: u8) {
         let provider = snapshot.endpoint(endpoint).provider();
         let theirs = |one: EndpointIndex| snapshot.endpoint(one).provider() == provider;
@@ -103,7 +103,7 @@ impl Plan {
         }
     }
 
-    /// Every model of the caller's list gets its chance: the last attempts belong to the models not tried yet.
+    /// Every model of the client's list gets its chance: the last attempts belong to the models not tried yet.
     fn leave_attempts_for_later_models(&mut self, model: u8) {
         if self.intent.models.len() < 2 || is_unpartitioned(&self.intent) {
             return;

@@ -47,7 +47,7 @@ pub(super) fn from_value(value: &Value) -> Result<Preferences, PreferencesError>
         data_collection: fields.get("data_collection", data_collection)?,
         zdr: fields.get("zdr", boolean)?.unwrap_or_default(),
         enforce_distillable_text: fields.get("enforce_distillable_text", boolean)?.unwrap_or_default(),
-        // SDKs send an empty list when the caller has set nothing; only in a policy does an empty list admit nobody.
+        // SDKs send an empty list when the client has set nothing; only in a policy does an empty list admit nobody.
         only: fields.get("only", slugs)?.filter(|list| !list.is_empty()).into_iter().collect(),
         ignore: fields.get("ignore", slugs)?.unwrap_or_default(),
         quantizations: fields.get("quantizations", quantizations)?.flatten(),

@@ -1,6 +1,6 @@
 //! Tests recovery with simulated traffic, through the public interface only.
 //!
-//! A failing endpoint loses its traffic within a few requests, callers hardly notice, and it regains its share after it recovers. Time is
+//! A failing endpoint loses its traffic within a few requests, clients hardly notice, and it regains its share after it recovers. Time is
 //! virtual; nothing sleeps.
 
 use std::time::Duration;

@@ -28,7 +28,7 @@ pub struct MeshCa {
 /// What a leaf has beside its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeafOptions {
-    /// DNS names, for callers that compare host names (browsers, curl); members of the mesh do not.
+    /// DNS names, for clients that compare host names (browsers, curl); members of the mesh do not.
     pub dns: Vec<String>,
     /// Addresses, likewise.
     pub ips: Vec<IpAddr>,

@@ -22,7 +22,7 @@ use crate::tls::{ALPN_HTTP1, ClientTlsOptions, SystemRoots, TlsError, TrustedRoo
 /// How the client connects.
 #[derive(Clone)]
 pub enum Transport {
-    /// Plain TCP. An `https` URI is refused.
+    /// Plain TCP. An `https` URI is rejected.
     Plain,
     /// TLS; the server's certificate must match the host of the URI.
     Tls(Arc<rustls::ClientConfig>),

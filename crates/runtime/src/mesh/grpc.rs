@@ -61,8 +61,8 @@ pub fn channel(dial: Arc<dyn Dial>, address: impl Into<String>, expect: Expect, 
     endpoint.connect_with_connector_lazy(Connector { dial, address: address.into().into(), expect })
 }
 
-/// A tonic server with the settings that go with [`channel`]. Callers are asked to open a new connection (HTTP/2 GOAWAY) after 24 to 30 minutes, at
-/// random per process; calls that run then have another 25 minutes. So callers have new connections, with renewed identities, before the old ones are
+/// A tonic server with the settings that go with [`channel`]. Clients are asked to open a new connection (HTTP/2 GOAWAY) after 24 to 30 minutes, at
+/// random per process; calls that run then have another 25 minutes. So clients have new connections, with renewed identities, before the old ones are
 /// cut at the age of an hour.
 pub fn server() -> Server {
     let options = ChannelOptions::default();

@@ -202,7 +202,7 @@ pub(super) struct Trust {
     retired: HashMap<CertificateDer<'static>, u64>,
     /// All of them, for servers that we dial.
     pub(super) roots: RootCertStore,
-    /// All of them, for callers.
+    /// All of them, for clients.
     pub(super) clients: Arc<dyn ClientCertVerifier>,
 }
 

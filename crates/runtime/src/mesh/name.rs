@@ -11,7 +11,7 @@ use std::str::FromStr;
 pub enum Role {
     /// Agrees on state with its peers and publishes it.
     Control,
-    /// Serves callers.
+    /// Serves clients.
     Edge,
     /// An operator, or an operator's tool.
     Admin,

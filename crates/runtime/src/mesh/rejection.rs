@@ -12,7 +12,7 @@ use crate::clock::Clock;
 
 use super::MeshName;
 
-/// Class of a refusal, the label of its metric.
+/// Class of a rejection, the label of its metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
     /// The certificate is of an authority that is not trusted, or missing.
@@ -27,7 +27,7 @@ pub(super) enum Reason {
     Role,
     /// The region is not the right one.
     Region,
-    /// It was the other side that refused.
+    /// It was the other side that rejected.
     Peer,
     /// No common protocol, or no response in time.
     Protocol,
@@ -48,7 +48,7 @@ impl Reason {
     }
 }
 
-/// A refusal with its words.
+/// A rejection with its words.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Rejection {
     pub(super) reason: Reason,

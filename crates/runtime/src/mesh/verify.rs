@@ -1,6 +1,6 @@
 //! Verifies a peer: its certificate chain during the handshake, then its name and the permissions of that name.
 //!
-//! The handshake proves the chain only, because a TLS alert has no room for a reason. A refusal because of the name is explained afterwards in words
+//! The handshake proves the chain only, because a TLS alert has no room for a reason. A rejection because of the name is explained afterwards in words
 //! (see [`super::verdict`]), and only to peers whose chain is valid.
 
 use std::sync::{Arc, OnceLock};
@@ -21,7 +21,7 @@ use super::{Expect, MeshName, Role};
 pub struct Admit {
     /// The roles that may connect here.
     pub roles: Vec<Role>,
-    /// The region that callers must be in; `None` takes any.
+    /// The region that clients must be in; `None` takes any.
     pub region: Option<String>,
 }
 
@@ -36,7 +36,7 @@ impl Admit {
         Self { roles: roles.into(), region: Some(region.into()) }
     }
 
-    /// Judges a caller of our own trust domain `trust`.
+    /// Judges a client of our own trust domain `trust`.
     pub(super) fn judge(&self, trust: &str, client: &MeshName) -> Result<(), Rejection> {
         same_trust(trust, client)?;
         if !self.roles.contains(&client.role()) {
@@ -92,7 +92,7 @@ pub(super) fn only_name(uris: &[String]) -> Result<MeshName, String> {
     }
 }
 
-/// Verifies the chain of one handshake and remembers the leaf, so that a refusal can say whose it was.
+/// Verifies the chain of one handshake and remembers the leaf, so that a rejection can say whose it was.
 #[derive(Debug)]
 pub(super) struct PeerVerifier {
     state: Arc<State>,
@@ -161,7 +161,7 @@ impl ServerCertVerifier for PeerVerifier {
 
 impl ClientCertVerifier for PeerVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        // No hints: a caller has only one certificate to show, and strangers need not learn which authorities we trust.
+        // No hints: a client has only one certificate to show, and strangers need not learn which authorities we trust.
         &[]
     }
 

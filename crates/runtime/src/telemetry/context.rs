@@ -1,6 +1,6 @@
 //! The W3C trace context (`traceparent`, Recommendation of November 2021), parsed and written without the SDK.
 //!
-//! `tracestate` and `baggage` are deliberately absent: they belong to the caller and are not forwarded to providers.
+//! `tracestate` and `baggage` are deliberately absent: they belong to the client and are not forwarded to providers.
 
 use std::fmt;
 

@@ -17,7 +17,7 @@ use super::store::CertificateInfo;
 /// Certificates whose end and renewals are measured.
 #[derive(Debug, Clone)]
 pub enum Watched {
-    /// Those that callers see.
+    /// Those that clients see.
     Store(Reloader),
     /// The one that other members of the mesh see.
     Identity(Arc<Identity>),

@@ -18,9 +18,9 @@ pub struct ServerTlsOptions {
     pub alpn: Vec<Vec<u8>>,
     /// Oldest version that is spoken.
     pub min_version: TlsVersion,
-    /// PEM file of the authorities of which callers must present a certificate; `None` asks for none.
+    /// PEM file of the authorities of which clients must present a certificate; `None` asks for none.
     pub client_ca: Option<PathBuf>,
-    /// Sessions kept for callers that resume without a ticket. One entry takes about a kilobyte.
+    /// Sessions kept for clients that resume without a ticket. One entry takes about a kilobyte.
     pub session_cache: usize,
 }
 
@@ -38,7 +38,7 @@ impl Default for ServerTlsOptions {
 /// A version of TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TlsVersion {
-    /// RFC 5246, for callers that have nothing newer.
+    /// RFC 5246, for clients that have nothing newer.
     Tls12,
     /// RFC 8446.
     Tls13,
@@ -57,7 +57,7 @@ pub fn server_config(store: &Arc<CertificateStore>, options: &ServerTlsOptions) 
     };
     let mut config = builder.with_cert_resolver(Arc::clone(store) as _);
     config.alpn_protocols.clone_from(&options.alpn);
-    // Tickets cost no memory and are what TLS 1.3 callers use; the key rotates by itself every six hours. The cache serves callers
+    // Tickets cost no memory and are what TLS 1.3 clients use; the key rotates by itself every six hours. The cache serves clients
     // without ticket support.
     config.ticketer = Ticketer::new().map_err(config_error)?;
     config.session_storage = ServerSessionMemoryCache::new(options.session_cache);

@@ -15,7 +15,7 @@ use super::material::{self, LeafFacts};
 use super::reload::ReloadReport;
 use super::{CertificateFiles, TlsError, provider};
 
-/// Several certificates behind one listener. A handshake takes the one whose names fit, the first one when none does or the caller
+/// Several certificates behind one listener. A handshake takes the one whose names fit, the first one when none does or the client
 /// names no host. A connection keeps what it began with; a replaced certificate is seen by the next handshake.
 #[derive(Debug)]
 pub struct CertificateStore {
@@ -83,7 +83,7 @@ impl CertificateStore {
         self.files.iter().zip(&shown.entries).map(|(pair, entry)| entry.info(pair)).collect()
     }
 
-    /// The certificate for a host name. `schemes` are the signatures that the caller can verify; of two certificates with the same
+    /// The certificate for a host name. `schemes` are the signatures that the client can verify; of two certificates with the same
     /// name (ECDSA and RSA, say) the first that fits is taken.
     fn choose(&self, name: Option<&str>, schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         let shown = self.shown.load();

@@ -130,7 +130,7 @@ async fn the_certificate_follows_the_name() {
         assert_eq!(seen.version, Some(ProtocolVersion::TLSv1_3));
         assert_eq!(seen.group, Some(NamedGroup::X25519MLKEM768));
     }
-    // A wildcard stands for one label only: the default is shown, and the client refuses it.
+    // A wildcard stands for one label only: the default is shown, and the client rejects it.
     assert!(connect(&server, &client, "x.y.tenant.example.org").await.is_err());
 }
 

@@ -36,7 +36,7 @@ pub(crate) enum Cause {
     MissingField(&'static str),
 }
 
-/// A [`ReadError`] in the parts that the caller needs.
+/// A [`ReadError`] in the parts that the client needs.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) span: Span,

@@ -148,7 +148,7 @@ impl Following {
 }
 
 impl FollowingEdge {
-    /// A caller with the first key, to be changed.
+    /// A client with the first key, to be changed.
     #[must_use]
     pub fn client(&self) -> TestClient {
         self.client.clone()

@@ -31,21 +31,21 @@ pub struct Cell {
 pub enum CellOutcome {
     /// Served as asked.
     Served,
-    /// Served by the nearest possible request: these fields were changed, and the caller was told.
+    /// Served by the nearest possible request: these fields were changed, and the client was told.
     Nearest(String),
-    /// Refused by the edge, which named the field.
+    /// Rejected by the edge, which named the field.
     Rejected,
-    /// Served, but nobody has looked up what this vendor refuses.
+    /// Served, but nobody has looked up what this vendor rejects.
     Unknown,
     /// The model lacks an option of its vendor's own API, and the client got the vendor's 400.
     PassedOn,
-    /// The vendor refused what the edge sent.
+    /// The vendor rejected what the edge sent.
     VendorRejected(String),
-    /// Served without what was asked for, and the caller was not told.
+    /// Served without what was asked for, and the client was not told.
     Silent(String),
     /// Dropped or rejected by the edge, although the vendor offers it.
     Withheld(String),
-    /// Refused by the edge without the field's name.
+    /// Rejected by the edge without the field's name.
     Unnamed(String),
     /// Anything else.
     Broken(String),

@@ -1,4 +1,4 @@
-//! The rows of the matrix: the features that a caller can request, and how to verify that each was applied.
+//! The rows of the matrix: the features that a client can request, and how to verify that each was applied.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use super::api::Api;
 pub struct Feature {
     /// A few words for the table.
     pub name: &'static str,
-    /// The field of the request that a refusal has to name.
+    /// The field of the request that a rejection has to name.
     pub field: &'static str,
     /// The API of the request.
     pub api: Api,

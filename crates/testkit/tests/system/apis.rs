@@ -1,4 +1,4 @@
-//! Tests the client APIs other than chat completions against providers of every dialect. The caller's SDK must understand the response from
+//! Tests the client APIs other than chat completions against providers of every dialect. The client's SDK must understand the response from
 //! any provider.
 
 mod custom_tools;

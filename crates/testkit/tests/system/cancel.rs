@@ -207,7 +207,7 @@ async fn a_client_who_does_not_read_holds_the_provider_back() {
         // The buffers of four sockets, which the kernel sizes by itself, and little of our own.
         assert!(taken < 64 * 1024 * 1024, "nothing holds the provider back");
     }
-    // A reading caller gets things going again.
+    // A reading client gets things going again.
     let mut rest = vec![0; 1 << 20];
     let mut read = 0;
     let mut wrote = 0;
@@ -244,7 +244,7 @@ async fn over_raw(upstream: &RawUpstream, change: impl FnOnce(&mut Topology)) ->
     Topology::new().raw("raw", upstream).with(change).start().await
 }
 
-/// A caller with a small receive buffer who reads nothing by itself.
+/// A client with a small receive buffer who reads nothing by itself.
 async fn slow_reader(mesh: &Mesh, body: &str) -> TcpStream {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.set_recv_buffer_size(16 * 1024).expect("a socket option");

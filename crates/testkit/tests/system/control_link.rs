@@ -24,7 +24,7 @@ async fn ask(edge: &FollowingEdge) -> u16 {
     edge.post("/v1/chat/completions", &chat("m", "hello")).await.status
 }
 
-/// The status that a caller with another key gets.
+/// The status that a client with another key gets.
 async fn ask_with(edge: &FollowingEdge, key: &str) -> u16 {
     edge.client().with_key(key).post("/v1/chat/completions", &chat("m", "hello")).await.status
 }
@@ -350,7 +350,7 @@ async fn an_edge_goes_to_another_node_when_its_own_is_gone() {
     edge.edge.shutdown().await;
 }
 
-/// One restart, not a crash loop: a configuration that ends the process is known by the next one and refused, until it is changed.
+/// One restart, not a crash loop: a configuration that ends the process is known by the next one and rejected, until it is changed.
 #[tokio::test]
 async fn a_configuration_that_ends_the_process_does_so_once() {
     let following = two();

@@ -94,7 +94,7 @@ async fn considered(edge: &FollowingEdge, endpoint: &str, elsewhere: &str) -> Va
     found.cloned().unwrap_or_else(|| panic!("{endpoint} is not among {considered:?}"))
 }
 
-/// Callers that never stop, and how their requests ended.
+/// Clients that never stop, and how their requests ended.
 struct SteadyLoad {
     stop: Arc<AtomicBool>,
     served: Arc<AtomicU64>,

@@ -291,7 +291,7 @@ async fn guessing_keys_is_slowed_down_and_right_keys_are_not() {
     let response = guesser.post("/v1/chat/completions", &chat("m", "hello")).await;
     assert_eq!((response.status, response.header("retry-after")), (429, "60"), "{}", response.text());
     assert_eq!(response.error_type(), "rate_limit_exceeded");
-    // Many callers share an address: a company's, a load balancer's.
+    // Many clients share an address: a company's, a load balancer's.
     assert_eq!(mesh.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200);
     mesh.edge.shutdown().await;
 }
@@ -421,7 +421,7 @@ async fn providers_on_private_addresses_are_rejected_in_every_spelling() {
         let mut config = mesh.config.clone();
         config.providers[0].info.base_url = format!("http://{host}:{port}/v1");
         config.providers[0].allow_private_addresses = false;
-        // Every refusal counts against the endpoint; a new name has no history.
+        // Every rejection counts against the endpoint; a new name has no history.
         config.endpoints[0].name = format!("a/{number}");
         if mesh.edge.reload(config).is_err() {
             continue;

@@ -41,7 +41,7 @@ async fn recorded(mesh: &Mesh, records: usize) {
     mesh.until_metric("tidegate_ledger_records_total", &[], |made| made == records as f64).await;
 }
 
-/// Complete, failed, cut and cancelled, whole and streamed: the ids with what callers were told to pay.
+/// Complete, failed, cut and cancelled, whole and streamed: the ids with what clients were told to pay.
 async fn all_endings(mesh: &Mesh) -> Vec<(String, Option<Money>)> {
     let mut ids = Vec::new();
     for _ in 0..3 {

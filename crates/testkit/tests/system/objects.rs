@@ -250,7 +250,7 @@ async fn two_edges_may_share_a_bucket() {
     store.until_holds(&ids).await;
 }
 
-/// What a caller sends, and how it is known: neither has anything to do in a warehouse.
+/// What a client sends, and how it is known: neither has anything to do in a warehouse.
 const CANARY: &str = "canary-5d1f7c";
 
 #[tokio::test(flavor = "multi_thread")]

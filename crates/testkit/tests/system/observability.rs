@@ -1,4 +1,4 @@
-//! Tests metrics, the access log and traces. No value that a caller can choose may become a label.
+//! Tests metrics, the access log and traces. No value that a client can choose may become a label.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -74,7 +74,7 @@ async fn headers_come_with_success_when_they_are_asked_for() {
 #[tokio::test]
 async fn a_slot_is_free_again_the_moment_its_response_ends() {
     let mesh = limited(vec![limit(Dimension::Concurrent, 1)]).await;
-    // Time for nothing between a response and the next request: a settlement that came later would refuse some.
+    // Time for nothing between a response and the next request: a settlement that came later would reject some.
     for _ in 0..50 {
         assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.status, 200);
     }

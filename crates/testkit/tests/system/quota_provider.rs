@@ -1,4 +1,4 @@
-//! Tests limits on a provider or a model. Routing skips those where the caller has no quota left, and the caller gets an error when none
+//! Tests limits on a provider or a model. Routing skips those where the client has no quota left, and the client gets an error when none
 //! remains.
 
 use serde_json::{Value, json};
@@ -99,7 +99,7 @@ async fn a_budget_at_a_provider_counts_what_that_provider_was_paid() {
     mesh.edge.shutdown().await;
 }
 
-/// A caller names the models that a request may fall back to: naming another one first is no way around a limit.
+/// A client names the models that a request may fall back to: naming another one first is no way around a limit.
 #[tokio::test]
 async fn a_model_that_a_request_falls_back_to_counts_against_its_own_limits() {
     let of = |model: &str, dimension, amount| Limit { model: Some(model.into()), ..Limit::new(Scope::Key, dimension, amount) };
@@ -139,7 +139,7 @@ async fn a_model_that_a_request_falls_back_to_counts_against_its_own_limits() {
 
 #[tokio::test]
 async fn a_free_model_beside_one_with_a_price_counts_when_it_serves_and_gives_way_when_its_day_is_used_up() {
-    // Both at one provider, which a refusal of one model must not close to the other.
+    // Both at one provider, which a rejection of one model must not close to the other.
     let mesh = Topology::new()
         .model("paid")
         .provider("a", |p| {

@@ -1,4 +1,4 @@
-//! Tests billing after faults of a region's Redis. The costs reported to callers, the records, the region's usage totals and the counters
+//! Tests billing after faults of a region's Redis. The costs reported to clients, the records, the region's usage totals and the counters
 //! must agree to the micro-dollar.
 //!
 //! The tests of the binary cover an edge that is killed.
@@ -19,7 +19,7 @@ use tidegate_quota::{Dimension, Limit, RedisAuth, RedisOptions, RedisTopology, S
 use tidegate_testkit::{KEY, Mesh, Topology, chat, key};
 
 const CHAT: &str = "/v1/chat/completions";
-/// US dollars; far more than is spent, so that nobody is refused.
+/// US dollars; far more than is spent, so that nobody is rejected.
 const BUDGET: u64 = 1_000_000_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -73,7 +73,7 @@ impl Region {
         Self { edges, _folder: folder }
     }
 
-    /// Two callers of each edge until `fault` is over; returns what they were told to pay, and how many requests that were.
+    /// Two clients of each edge until `fault` is over; returns what they were told to pay, and how many requests that were.
     #[expect(clippy::print_stdout, reason = "what callers saw is worth reading; shown with --nocapture")]
     async fn load_during(&self, fault: impl Future<Output = ()>) -> (Money, u64) {
         let over = AtomicBool::new(false);

@@ -1,4 +1,4 @@
-//! Tests OpenAI's Responses API as an upstream. It is used, transparently to the caller, for models that support tools together with
+//! Tests OpenAI's Responses API as an upstream. It is used, transparently to the client, for models that support tools together with
 //! reasoning only there.
 
 use serde_json::{Value, json};

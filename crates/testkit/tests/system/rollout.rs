@@ -39,7 +39,7 @@ async fn a_revision_that_one_edge_rejects_is_taken_back_before_others_see_it() {
     let [canary] = reverted.cohort.as_slice() else { panic!("one edge goes first: {reverted:?}") };
     assert!(reverted.note.contains(&format!("edge `{canary}` rejected it: blank")), "{reverted:?}");
     for (name, edge) in &edges {
-        // With what is agreed now, everything is as it was; the refusal is forgotten.
+        // With what is agreed now, everything is as it was; the rejection is forgotten.
         let status = following.node.until_applied(name, following.node.index()).await;
         until(|| following.node.edge(name).filter(|status| status.rejected.is_none())).await;
         assert!(status.applied >= revision, "{status:?}");
@@ -52,7 +52,7 @@ async fn a_revision_that_one_edge_rejects_is_taken_back_before_others_see_it() {
     }
 }
 
-/// No attempt at a provider fails for it, and no status is 5xx: only callers notice.
+/// No attempt at a provider fails for it, and no status is 5xx: only clients notice.
 #[tokio::test]
 async fn a_revision_that_clients_suffer_from_is_taken_back() {
     let mut following = Topology::new().model("other").provider("a", |_| {}).under_control();

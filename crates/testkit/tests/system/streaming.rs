@@ -247,7 +247,7 @@ async fn the_id_comes_with_the_head_whatever_happens() {
     let events = stream.collect().await;
     assert!(shown.starts_with("gen-"));
     assert!(events.iter().filter_map(Event::data).all(|chunk| chunk["id"] == shown.as_str()));
-    // Refused by the provider, by us for the body, and for the key.
+    // Rejected by the provider, by us for the body, and for the key.
     mesh.sim("a").push_script(Script::status(400));
     let rejected = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
     assert_eq!((rejected.status, id(&rejected.headers).starts_with("gen-")), (400, true));
@@ -474,7 +474,7 @@ async fn one_stream_of_a_connection_ending_does_not_end_the_others() {
             exchange.send(stream_end()).await;
         });
         short.collect().await.expect("the short one ends well");
-        // Window updates of the caller keep coming while the long one runs for several times the limit for heads.
+        // Window updates of the client keep coming while the long one runs for several times the limit for heads.
         let begun = Instant::now();
         while begun.elapsed() < Duration::from_millis(300) {
             exchange.text(&"x".repeat(20_000)).await;

@@ -1,4 +1,4 @@
-//! Tests one OpenAI request against 3 upstream dialects. The caller gets the same kind of response from each.
+//! Tests one OpenAI request against 3 upstream dialects. The client gets the same kind of response from each.
 
 use serde_json::{Value, json};
 use tidegate_ledger::Rate;

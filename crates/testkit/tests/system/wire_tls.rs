@@ -149,7 +149,7 @@ async fn clients_without_a_certificate_are_rejected_where_one_is_asked_for() {
     let stranger = ca.issue("stranger", &["stranger.example.org"]);
     for identity in [None, Some(&stranger)] {
         let config = ca.client(&[], &["http/1.1"], identity);
-        // With TLS 1.3 the client learns of the refusal with its first read.
+        // With TLS 1.3 the client learns of the rejection with its first read.
         let rejected = match handshake(&mesh, &config, "localhost").await {
             Err(_) => true,
             Ok(mut stream) => stream.read(&mut [0; 16]).await.is_err(),

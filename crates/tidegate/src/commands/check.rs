@@ -92,7 +92,7 @@ struct CheckResult<'a> {
     warnings: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     counts: Option<Counts>,
-    /// Endpoints for which nobody has looked up what the provider refuses.
+    /// Endpoints for which nobody has looked up what the provider rejects.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     not_looked_up: Vec<&'a str>,
     /// Old prices, and models that retire soon.

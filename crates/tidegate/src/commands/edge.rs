@@ -181,7 +181,7 @@ impl Reloader {
     /// Reads the files again. What is wrong is logged, and the old configuration goes on.
     fn reload(&mut self, edge: &Edge) {
         let (config, report) = crate::config_file::load(self.watch.config(), &self.environment, Secrets::Required);
-        // Also the files of a refused configuration: a secret that is missing now may appear.
+        // Also the files of a rejected configuration: a secret that is missing now may appear.
         self.watch.follow(&report.files);
         log_problems(&report);
         let Some(mut config) = config else {

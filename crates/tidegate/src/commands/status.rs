@@ -50,7 +50,7 @@ struct Failing {
     unavailable_models: Vec<String>,
 }
 
-/// A field that an endpoint was seen to refuse.
+/// A field that an endpoint was seen to reject.
 #[derive(Debug, Deserialize)]
 struct Rejection {
     endpoint: String,
@@ -100,7 +100,7 @@ struct ControlPlane {
     confirmed_seconds_ago: Option<u64>,
     /// Unix time, in seconds, since when the edge follows no control node.
     lost_since: Option<u64>,
-    /// Unix time, in seconds, since when the edge refuses what control nodes send.
+    /// Unix time, in seconds, since when the edge rejects what control nodes send.
     #[serde(rename = "refused_since")]
     rejected_since: Option<u64>,
     /// Older edges do not send this.
@@ -307,7 +307,7 @@ fn since(unix_seconds: Option<u64>) -> String {
     unix_seconds.map(|since| format!(" since {}", moment(since))).unwrap_or_default()
 }
 
-/// Why a provider refuses a credential, in words.
+/// Why a provider rejects a credential, in words.
 pub(super) fn rejection(reason: &str) -> &str {
     match reason {
         "credit_exhausted" => "no credit is left, or its spending limit is reached",
@@ -319,7 +319,7 @@ pub(super) fn rejection(reason: &str) -> &str {
     }
 }
 
-/// What is done about a field that an endpoint refuses.
+/// What is done about a field that an endpoint rejects.
 pub(super) fn avoided(left_out: bool) -> &'static str {
     if left_out { "it is left out" } else { "such requests go elsewhere" }
 }

@@ -142,7 +142,7 @@ impl SteadyLoad {
             for edge in edges {
                 scope.spawn(|| steady.clients(mesh, edge));
             }
-            // A failing test must not leave the callers running.
+            // A failing test must not leave the clients running.
             let stop = StopOnDrop(&steady.stop);
             let result = work();
             drop(stop);

@@ -1,4 +1,4 @@
-//! Tests that callers are protected while parts of the control plane fail. It runs 3 control nodes and edges as processes, in 2 regions
+//! Tests that clients are protected while parts of the control plane fail. It runs 3 control nodes and edges as processes, in 2 regions
 //! with an 80 ms round trip.
 //!
 //! Needs root, for network namespaces. The measured times are printed:
@@ -310,7 +310,7 @@ fn edges_that_follow_show_what_operators_force_and_since_when_they_are_alone() {
     until("the edge to follow again", || mesh.metric("edge-eu-1", lost, "").is_none());
 }
 
-/// Every certificate of the mesh and then its authority are replaced while callers call: first everybody believes both authorities, then the
+/// Every certificate of the mesh and then its authority are replaced while clients call: first everybody believes both authorities, then the
 /// leaves change, then the old authority goes. Nobody restarts.
 #[test]
 fn certificates_and_their_ca_are_replaced_while_everything_runs() {

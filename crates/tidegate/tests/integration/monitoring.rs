@@ -147,7 +147,7 @@ fn filled_in(query: &Query) -> String {
 
 /// What is to be seen on the dashboards besides a provider that is down.
 fn everything_happens(folder: &Path, port: u16, near: &(u16, String), far: &(u16, String)) {
-    // A request that allows only the provider that is down, one of the other region, and a credential that is refused.
+    // A request that allows only the provider that is down, one of the other region, and a credential that is rejected.
     let failed = complete_with(near, r#""provider":{"only":["kelpforge"]}"#);
     assert!(failed.starts_with("HTTP/1.1 5"), "{failed}");
     assert!(complete_with(far, "").starts_with("HTTP/1.1 200"));

@@ -41,7 +41,7 @@ struct Balancer {
 }
 
 impl Balancer {
-    /// Two callers and two readers of streams in each region while `work` runs; none of them may have met a failure.
+    /// Two clients and two readers of streams in each region while `work` runs; none of them may have met a failure.
     #[track_caller]
     fn during<T>(mesh: &Mesh, work: impl FnOnce(&Balancer) -> T) -> (T, usize, usize) {
         let balancer = Balancer::default();
@@ -53,7 +53,7 @@ impl Balancer {
                     scope.spawn(move || mesh.wan().inside(region, || balancer.stream(mesh, region, turn)).unwrap());
                 }
             }
-            // A failing test must not leave the callers running.
+            // A failing test must not leave the clients running.
             let stop = StopOnDrop(&balancer.stop);
             let result = work(&balancer);
             drop(stop);
@@ -256,7 +256,7 @@ fn a_full_disk_stops_one_node_only_and_space_brings_it_back() {
         println!("full disk: a write through others took {}", seconds(gap));
         let written = says(&mesh, 1, "applied").unwrap().as_u64();
         until("the node follows", || says(&mesh, 2, "applied").is_some_and(|applied| applied.as_u64() >= written));
-        // As the leader it would refuse what the others have room for.
+        // As the leader it would reject what the others have room for.
         let id = says(&mesh, 2, "node_id").unwrap();
         let _ = mesh.run("eu", &mesh.admin(1), &["control", "transfer-leader", "--to", &id.to_string(), "--reason", "test"]);
         let moved = until("somebody else leads", || says(&mesh, 1, "leader").is_some_and(|leader| leader.is_u64() && leader != id));
@@ -307,7 +307,7 @@ fn a_full_disk_stops_one_node_only_and_space_brings_it_back() {
     println!("full disk: {served} requests on both sides meanwhile, none failed");
 }
 
-/// The kernel refuses every write beyond the first pages of a file from some moment on. The process is told so instead of being killed.
+/// The kernel rejects every write beyond the first pages of a file from some moment on. The process is told so instead of being killed.
 #[test]
 fn a_leader_whose_disk_fails_ends_and_loses_nothing_that_it_has_confirmed() {
     let edges = ["edge-eu-1", "edge-us-1"];

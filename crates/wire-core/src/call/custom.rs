@@ -30,7 +30,7 @@ pub(super) fn names(tools: Value<'_>) -> Result<Vec<Box<str>>, RequestError> {
 }
 
 impl ChatCall {
-    /// The names of the caller's custom tools, as written in JSON.
+    /// The names of the client's custom tools, as written in JSON.
     pub fn custom_tools(&self) -> &[Box<str>] {
         &self.settings.custom_tools
     }
@@ -107,7 +107,7 @@ fn tool_as_function(custom: &str, json: &mut Json<'_>) -> bool {
     let mut spoken = false;
     json.string_at("type", "function");
     json.object_at("function");
-    // If a tool has no name, the provider will refuse it.
+    // If a tool has no name, the provider will reject it.
     if let Ok(tool) = tidegate_json::from_str::<Named<'_>>(custom) {
         json.literal_at("name", tool.name);
         spoken = custom::describe(tool.description, tool.format.as_ref(), json);

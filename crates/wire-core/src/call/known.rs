@@ -1,7 +1,7 @@
 //! The known field names of a request. A misspelled name is rejected, and an unknown name is recorded.
 //!
 //! An SDK that is newer than this gateway sends fields that are new, so an unknown name alone is no mistake. But a name that differs in one
-//! letter from a known one is a mistake, and so is one that asks for a region in a field that is not read: the caller's setting would be
+//! letter from a known one is a mistake, and so is one that asks for a region in a field that is not read: the client's setting would be
 //! silently ignored.
 
 use tidegate_json::scan::{Kind, Span};
@@ -175,12 +175,12 @@ fn letters(name: &str) -> impl Iterator<Item = u8> {
     name.bytes().filter(|byte| !matches!(byte, b'_' | b'-' | b' ')).map(|byte| byte.to_ascii_lowercase())
 }
 
-/// Whether a name says where the data must be processed. Where the caller is (`user_location`) is another matter.
+/// Whether a name says where the data must be processed. Where the client is (`user_location`) is another matter.
 fn asks_for_a_place(name: &str) -> bool {
     !name.starts_with("user") && name.split(['_', '-']).any(|word| PLACES.iter().any(|place| word.eq_ignore_ascii_case(place)))
 }
 
-/// Fields of `provider` that callers sometimes put at the top level. No vendor has a parameter with such a name.
+/// Fields of `provider` that clients sometimes put at the top level. No vendor has a parameter with such a name.
 const MISPLACED: [&str; 7] =
     ["data_region", "zdr", "data_collection", "allow_fallbacks", "require_parameters", "max_price", "quantizations"];
 const PLACES: [&str; 11] =

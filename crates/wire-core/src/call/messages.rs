@@ -31,7 +31,7 @@ pub struct Messages {
     ends_with_assistant: bool,
     /// Whether the result of a tool contains an image or a file.
     media_in_results: bool,
-    /// Whether a message has an empty `tool_calls`. Clients send it back, and several vendors refuse it.
+    /// Whether a message has an empty `tool_calls`. Clients send it back, and several vendors reject it.
     pub empty_calls: bool,
     /// The spans of all role values (with quotes) that are `developer`.
     pub developer_roles: SmallVec<[Span; 2]>,

@@ -17,7 +17,7 @@ use crate::{
 /// The parts of a request that only an upstream of the request's own API receives.
 #[derive(Debug, Clone, Default)]
 pub struct Untranslatable {
-    /// Fields that are left out for other upstreams. The response is still useful without them, and the caller is told.
+    /// Fields that are left out for other upstreams. The response is still useful without them, and the client is told.
     pub fields: SmallVec<[&'static str; 2]>,
     /// What other upstreams are asked for in another way.
     pub changed: SmallVec<[Change; 1]>,

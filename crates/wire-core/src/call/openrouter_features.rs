@@ -1,7 +1,7 @@
 //! Features that OpenRouter itself runs besides the model: plugins, and tools whose type begins with its name. [`super::tools`] finds these
 //! tools.
 //!
-//! A vendor would silently ignore such a plugin, even `moderation`, on which the caller relies.
+//! A vendor would silently ignore such a plugin, even `moderation`, on which the client relies.
 
 use tidegate_json::scan::{Cursor, Kind, Span};
 

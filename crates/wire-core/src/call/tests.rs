@@ -191,7 +191,7 @@ fn a_preset_lies_under_the_request() {
     assert_eq!(read(own).unwrap().with_preset(r#"{"temperature":9}"#).unwrap_err().param.as_deref(), Some("temperature"));
 }
 
-/// Tools as callers send them: mostly functions, some of a router, in any spelling, and values that are no tools.
+/// Tools as clients send them: mostly functions, some of a router, in any spelling, and values that are no tools.
 fn tool() -> impl Strategy<Value = String> {
     let kind = prop_oneof![Just("function"), Just("openrouter:web"), Just("\\u006fpenrouter:web"), Just("open\\nrouter:"), Just("")];
     let object = (kind, "[a-zé\u{20ac}]{0,80}", any::<bool>()).prop_map(|(kind, text, first)| {

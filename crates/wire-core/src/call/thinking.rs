@@ -1,4 +1,4 @@
-//! Reads the requested reasoning effort from any of the fields in which a caller may give it.
+//! Reads the requested reasoning effort from any of the fields in which a client may give it.
 
 use serde::Deserialize;
 

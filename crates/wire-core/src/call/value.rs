@@ -45,7 +45,7 @@ impl<'a> Value<'a> {
         self.body.cursor(self.span.start)
     }
 
-    /// The body was accepted before, so this does not happen; it is an error nevertheless, because a panic would not respond to the caller.
+    /// The body was accepted before, so this does not happen; it is an error nevertheless, because a panic would not respond to the client.
     pub(super) fn broken(self, error: ScanError) -> RequestError {
         RequestError::invalid(self.field.name(), error.to_string())
     }

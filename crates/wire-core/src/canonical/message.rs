@@ -1,4 +1,4 @@
-//! Messages and their parts, as the caller wrote them.
+//! Messages and their parts, as the client wrote them.
 
 use std::borrow::Cow;
 
@@ -32,7 +32,7 @@ pub struct Message<'a> {
 }
 
 impl<'a> Message<'a> {
-    /// The non-empty texts of a system message; `index` is the message's index in the caller's list.
+    /// The non-empty texts of a system message; `index` is the message's index in the client's list.
     pub fn system_texts(&self, index: usize) -> Result<Vec<CachedText<'_, 'a>>, RequestError> {
         let parts = match &self.content {
             None => return Ok(Vec::new()),
@@ -66,7 +66,7 @@ impl<'a> Message<'a> {
         self.tool_calls.as_deref().unwrap_or_default()
     }
 
-    /// The reasoning blocks the caller echoes, or an empty list.
+    /// The reasoning blocks the client echoes, or an empty list.
     pub fn reasoning_details(&self) -> &[ReasoningDetail<'a>] {
         self.reasoning_details.as_deref().unwrap_or_default()
     }
@@ -89,7 +89,7 @@ impl<'a> Message<'a> {
         self.cache_control.as_ref().or_else(|| parts.iter().find_map(|part| part.cache_control.as_ref()))
     }
 
-    /// The thinking blocks that Claude has signed. A caller who streams may return a block in the deltas in which it came; deltas with
+    /// The thinking blocks that Claude has signed. A client that streams may return a block in the deltas in which it came; deltas with
     /// the same index are joined, up to the signature that ends the block.
     pub fn signed_reasoning(&self) -> SmallVec<[SignedReasoning<'a>; 1]> {
         let mut blocks = SmallVec::new();
@@ -288,7 +288,7 @@ impl Function<'_> {
     }
 
     /// The arguments as a JSON object, which upstreams other than OpenAI's demand. A model may have written broken JSON two turns ago, and
-    /// refusing it would make that conversation unusable. So text that is no object is wrapped as `{"arguments": "…"}`.
+    /// rejecting it would make that conversation unusable. So text that is no object is wrapped as `{"arguments": "…"}`.
     pub fn arguments_object(&self) -> Cow<'_, str> {
         const EMPTY: Cow<'static, str> = Cow::Borrowed("{}");
         let Some(raw) = self.arguments else {
@@ -317,7 +317,7 @@ fn wrap(json: &str) -> Cow<'static, str> {
     Cow::Owned(format!("{{\"arguments\":{json}}}"))
 }
 
-/// One block of earlier reasoning that the caller sends back, so that the upstream can continue its reasoning.
+/// One block of earlier reasoning that the client sends back, so that the upstream can continue its reasoning.
 #[derive(Debug, serde::Deserialize)]
 pub struct ReasoningDetail<'a> {
     #[serde(borrow, default, rename = "type")]

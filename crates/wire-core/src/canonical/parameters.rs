@@ -1,4 +1,4 @@
-//! Decides which of the caller's parameters an endpoint receives, and records the dropped ones.
+//! Decides which of the client's parameters an endpoint receives, and records the dropped ones.
 
 use smallvec::SmallVec;
 
@@ -14,7 +14,7 @@ pub struct Parameters<'t> {
 }
 
 impl<'t> Parameters<'t> {
-    /// At first nothing is dropped. Which parameters are accepted can depend on the `thinking` that the caller asks for.
+    /// At first nothing is dropped. Which parameters are accepted can depend on the `thinking` that the client asks for.
     pub fn new(target: &Target<'t>, thinking: Thinking) -> Parameters<'t> {
         Parameters { supports: target.supports, quirks: target.quirks, thinking, dropped: SmallVec::new(), changed: SmallVec::new() }
     }
@@ -45,7 +45,7 @@ impl<'t> Parameters<'t> {
         }
     }
 
-    /// Notes a parameter that this dialect cannot express, if the caller gave it.
+    /// Notes a parameter that this dialect cannot express, if the client gave it.
     pub fn drop_given<T>(&mut self, name: &'static str, value: &Option<T>) {
         if value.is_some() {
             self.drop(name);
@@ -57,7 +57,7 @@ impl<'t> Parameters<'t> {
         (self.supports)(name) && !self.quirks.rejects(name, || self.thinking)
     }
 
-    /// Notes that the endpoint is asked for `field` in another way than the caller used.
+    /// Notes that the endpoint is asked for `field` in another way than the client used.
     pub fn change(&mut self, field: &'static str, instead: &'static str) {
         if !self.changed.iter().any(|change| change.field == field) {
             self.changed.push(Change { field, instead });

@@ -20,21 +20,21 @@ pub struct Tool<'a> {
     pub cache_control: Option<CacheControl<'a>>,
 }
 
-/// A function that the caller runs.
+/// A function that the client runs.
 #[derive(Debug, Deserialize)]
 pub struct FunctionTool<'a> {
     #[serde(borrow)]
     pub name: JsonStr<'a>,
     #[serde(borrow, default)]
     pub description: Option<JsonStr<'a>>,
-    /// JSON Schema of the arguments, in the caller's own property order.
+    /// JSON Schema of the arguments, in the client's own property order.
     #[serde(borrow, default)]
     pub parameters: Option<&'a RawValue>,
     #[serde(default)]
     pub strict: Option<bool>,
 }
 
-/// A custom tool: it takes a text, and the caller runs it.
+/// A custom tool: it takes a text, and the client runs it.
 #[derive(Debug, Deserialize)]
 pub struct CustomTool<'a> {
     #[serde(borrow)]
@@ -51,7 +51,7 @@ impl<'a> Tool<'a> {
         self.custom.as_ref().filter(|_| self.kind.as_deref() == Some("custom"))
     }
 
-    /// The function; `index` is the tool's index in the caller's list.
+    /// The function; `index` is the tool's index in the client's list.
     pub fn function(&self, index: usize) -> Result<&FunctionTool<'a>, RequestError> {
         match (&self.function, self.kind.as_deref()) {
             (Some(function), None | Some("function")) => Ok(function),

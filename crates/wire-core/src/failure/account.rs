@@ -1,6 +1,6 @@
 //! Recognizes vendor errors that are caused by the account and not by the request.
 //!
-//! They use any status for this, even 400, and mostly say it only in the message. An error that repeats the caller's text can contain the same
+//! They use any status for this, even 400, and mostly say it only in the message. An error that repeats the client's text can contain the same
 //! phrases, and must not make the account unusable for everybody. So if vendors also use the status for wrong requests, the message must begin
 //! with the phrase.
 

@@ -11,7 +11,7 @@ pub(super) struct Meaning {
     pub(super) reason: Option<&'static str>,
 }
 
-/// Errors in a request that llama.cpp, Ollama and other servers report with status 500: a phrase, its meaning, and the reason for the caller.
+/// Errors in a request that llama.cpp, Ollama and other servers report with status 500: a phrase, its meaning, and the reason for the client.
 const INPUT_ERRORS: [(&str, FailureKind, &str); 16] = [
     ("is too large to process", FailureKind::ContextLength, TOO_LONG),
     ("exceeds the available context size", FailureKind::ContextLength, TOO_LONG),

@@ -176,7 +176,7 @@ fn an_accounts_fault_is_told_from_a_requests() {
             r#"{"error":{"message":"Request too large for gpt-4o in organization org-7 on tokens per min (TPM): Limit 30000, Requested 31538.","type":"tokens","code":"rate_limit_exceeded"}}"#.to_owned(),
             TooLargeForAccount,
         ),
-        // An error that repeats the caller's text.
+        // An error that repeats the client's text.
         (400, said("Invalid value: 'your credit balance is too low'. Supported values are: 'low' and 'high'."), InvalidRequest),
         (400, said("tools.0.name: `This organization has been disabled` is not a name"), InvalidRequest),
         (422, r#"{"detail":[{"msg":"Input should be 'low', not 'invalid api key'","type":"literal_error"}]}"#.to_owned(), Unprocessable),

@@ -1,6 +1,6 @@
 //! Checks whether a value fits a JSON Schema (draft 7, and what later drafts added for arrays), in a limited number of steps.
 //!
-//! Schemas come from callers. A compiled validator is faster if one schema is used for many values, but a schema of a few hundred bytes can keep
+//! Schemas come from clients. A compiled validator is faster if one schema is used for many values, but a schema of a few hundred bytes can keep
 //! it busy for years, or exhaust its stack. Here a schema is walked once, and every step is counted. What cannot be decided (patterns, external
 //! references, too many steps) is [`Fit::Unknown`], and stays so through `not` and `oneOf`.
 

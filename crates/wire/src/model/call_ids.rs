@@ -25,7 +25,7 @@ impl CallNames {
         self.open = KeyedQueue::default();
     }
 
-    /// The id that is written for a call with the caller's `id`.
+    /// The id that is written for a call with the client's `id`.
     pub(crate) fn of_call<'i>(&mut self, id: &'i str) -> Cow<'i, str> {
         let mut name = in_accepted_characters(id);
         let mut renamed = None;
@@ -46,7 +46,7 @@ impl CallNames {
         name
     }
 
-    /// The id of the call that a result belongs to: the first call with the caller's `id` that has no result yet.
+    /// The id of the call that a result belongs to: the first call with the client's `id` that has no result yet.
     pub(crate) fn of_result<'i>(&mut self, id: &'i str) -> Cow<'i, str> {
         self.open.pop(&fold(id.as_bytes())).flatten().map_or_else(|| in_accepted_characters(id), Cow::Owned)
     }

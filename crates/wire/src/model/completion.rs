@@ -4,14 +4,14 @@ use tidegate_ledger::Usage;
 
 use crate::model::{api::Api, facts::Facts, usage::RawUsage};
 
-/// A response that was read: the caller's JSON without its last fields, which are known only at the end of the request.
+/// A response that was read: the client's JSON without its last fields, which are known only at the end of the request.
 #[derive(Debug)]
 pub struct Completion {
     pub(crate) api: Api,
     pub(crate) facts: Facts,
     /// An object without its closing brace and without `usage`; at least one field.
     pub(crate) head: Vec<u8>,
-    /// The upstream's own `usage` object, if it has the caller's shape; its unknown fields are kept.
+    /// The upstream's own `usage` object, if it has the client's shape; its unknown fields are kept.
     pub(crate) usage: Option<RawUsage>,
     /// The content type, if `head` is plain text and complete.
     pub(crate) text_type: Option<&'static str>,
@@ -20,7 +20,7 @@ pub struct Completion {
 }
 
 impl Completion {
-    /// `head` is the response in the caller's API up to, and without, its closing brace and its `usage` field.
+    /// `head` is the response in the client's API up to, and without, its closing brace and its `usage` field.
     pub(crate) fn new(api: Api, facts: Facts, head: Vec<u8>, usage: Option<RawUsage>) -> Self {
         Self { api, facts, head, usage, text_type: None, is_relayed: false }
     }

@@ -1,4 +1,4 @@
-//! The deltas of a streamed response, on their way from a provider's dialect to the caller's API.
+//! The deltas of a streamed response, on their way from a provider's dialect to the client's API.
 
 use bytes::BytesMut;
 use tidegate_json::{JsonStr, sse::Event};
@@ -18,7 +18,7 @@ pub(crate) enum Delta<'d> {
     Text(Fragment<'d>),
     /// A part of the text in which the model refuses.
     Refusal(JsonStr<'d>),
-    /// A part of a reasoning block, readable or not, or a signature; `None` if the caller does not want to read it.
+    /// A part of a reasoning block, readable or not, or a signature; `None` if the client does not want to read it.
     Reasoning(Option<&'d Detail<'d>>),
     /// The beginning of a call whose arguments follow.
     CallBegins {
@@ -89,7 +89,7 @@ pub(crate) struct End<'e> {
     /// When the response was begun, in Unix seconds.
     pub(crate) created: u64,
     pub(crate) facts: &'e Facts,
-    /// The upstream's own usage object, if it has the caller's shape.
+    /// The upstream's own usage object, if it has the client's shape.
     pub(crate) upstream_usage: Option<&'e RawUsage>,
     pub(crate) closing: &'e Closing<'e>,
 }

@@ -1,4 +1,4 @@
-//! Named events, which an upstream that speaks the caller's own API sends and which are forwarded to the caller.
+//! Named events, which an upstream that speaks the client's own API sends and which are forwarded to the client.
 
 use bytes::{Bytes, BytesMut};
 use tidegate_json::{scan::Cursor, sse::Event};

@@ -1,8 +1,8 @@
 //! Learns quirks from rejections: a vendor may start to reject a field that the quirks table lists as supported.
 //!
-//! One refusal proves nothing, because the caller may have made a mistake that is not detected here. So several keys must get a refusal of the
+//! One refusal proves nothing, because the client may have made a mistake that is not detected here. So several keys must get a refusal of the
 //! same field within an hour. Then the endpoint does not get the field for a day; after that, it is tried again. This is pure: an edge keeps one
-//! [`RejectedFields`] for each endpoint that has refused anything, and passes the time in.
+//! [`RejectedFields`] for each endpoint that has rejected anything, and passes the time in.
 
 use crate::model::{
     call::RequestFacts,
@@ -41,7 +41,7 @@ const HARMLESS: [Field; 18] = [
     Field::Verbosity,
 ];
 
-/// What one endpoint was seen to refuse.
+/// What one endpoint was seen to reject.
 #[derive(Debug, Default)]
 pub struct RejectedFields {
     suspicions: Vec<Suspicion>,
@@ -55,7 +55,7 @@ struct Suspicion {
     keys: Vec<(u64, u64)>,
 }
 
-/// A field that an endpoint refuses.
+/// A field that an endpoint rejects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RejectedField {
     /// The name of the field.
@@ -110,7 +110,7 @@ pub fn rejected_field(call: &RequestFacts, failure: &Failure) -> Option<&'static
     if !is_refusal || !matches!(failure.status, Some(400 | 422)) {
         return None;
     }
-    // A request that was refused here, and not by the vendor, has no raw response.
+    // A request that was rejected here, and not by the vendor, has no raw response.
     let said = failure.raw.as_deref()?;
     let mut named = call.json_fields().iter().filter_map(|field| field.field).map(Field::name).filter(|name| names(said, name));
     let lower = said.to_ascii_lowercase();
@@ -118,7 +118,7 @@ pub fn rejected_field(call: &RequestFacts, failure: &Failure) -> Option<&'static
     if call.has_tools() && says(&NO_TOOLS) && !says(&ONLY_IN_SOME_CASES) {
         return Some(Field::Tools.name());
     }
-    // A mistake in a tool or a schema names the field too, and must not take the endpoint from other callers.
+    // A mistake in a tool or a schema names the field too, and must not take the endpoint from other clients.
     let first = named.next().filter(|name| is_harmless(name) || (says(&UNSUPPORTED) && !says(&ONLY_IN_SOME_CASES)))?;
     // A vendor never stops accepting the conversation or the model.
     (named.next().is_none() && !matches!(first, "messages" | "model" | "stream")).then_some(first)
@@ -163,7 +163,7 @@ fn in_camel_case(name: &str) -> String {
     })
 }
 
-/// Phrases before the name with which OpenAI and xAI refuse a field: they are about the field itself, not about its value.
+/// Phrases before the name with which OpenAI and xAI reject a field: they are about the field itself, not about its value.
 const BEFORE_A_NAME: [&str; 2] = ["argument supplied: ", "support parameter "];
 /// Phrases after the name with which Cohere and Anthropic do the same.
 const BEHIND_A_NAME: [&str; 2] = [" is not supported", ": Extra inputs are not permitted"];

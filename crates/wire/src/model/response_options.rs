@@ -18,10 +18,10 @@ pub(crate) struct ResponseOptions {
     pub(crate) usage_apart: bool,
     /// Anything else from the request that the response needs.
     pub(crate) context: Option<Arc<Context>>,
-    /// Whether a response that is already in the caller's own API is forwarded as it is.
+    /// Whether a response that is already in the client's own API is forwarded as it is.
     pub(crate) forwards: bool,
     pub(crate) framing: Framing,
-    /// Custom tools, whose calls the caller gets as texts although the upstream calls functions.
+    /// Custom tools, whose calls the client gets as texts although the upstream calls functions.
     pub(crate) custom: Vec<Box<str>>,
     /// The prompt, if the response must begin with it.
     pub(crate) echo: Option<Echo>,

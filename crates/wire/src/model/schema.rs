@@ -3,7 +3,7 @@
 //! For responses and strict tools, Anthropic compiles the schema to a grammar: every object must list its keys, and bounds, `not`, conditions and
 //! open maps are not allowed (see its page "Structured outputs schema rules"). Neither Anthropic nor OpenAI accepts a choice such as `anyOf` at
 //! the top of a tool's schema. Rules that only narrow the response are moved into the description, where the model reads them. If a schema cannot be
-//! rewritten, the caller's request is served in another way.
+//! rewritten, the client's request is served in another way.
 
 use std::{
     collections::{HashMap, HashSet},

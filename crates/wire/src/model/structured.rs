@@ -30,7 +30,7 @@ pub(crate) enum Output<'r, 'a> {
 }
 
 impl<'r, 'a> Output<'r, 'a> {
-    /// `can_force` is true if a tool may be forced: the caller has no tools of its own that would be hidden, and the model does not think, which
+    /// `can_force` is true if a tool may be forced: the client has no tools of its own that would be hidden, and the model does not think, which
     /// excludes forced tools.
     pub(crate) fn choose(
         request: &'r Request<'a>,

@@ -1,4 +1,4 @@
-//! Translates the caller's settings for reasoning into Claude's `thinking`, `output_config.effort` and a suitable output limit.
+//! Translates the client's settings for reasoning into Claude's `thinking`, `output_config.effort` and a suitable output limit.
 
 use crate::model::{
     canonical::{CLAUDE_FORMAT, Message, Request, Role},
@@ -11,10 +11,10 @@ use crate::model::{
 /// The budgets that the API accepts; the output limit must be larger than the budget.
 const BUDGET: Bounds = Bounds { least: 1024, most: 128_000 };
 
-/// Output limit if neither the caller nor the catalog gives one; the API demands a number. Every model since 3.5 can write this much.
+/// Output limit if neither the client nor the catalog gives one; the API demands a number. Every model since 3.5 can write this much.
 const DEFAULT_MAX_TOKENS: u32 = 8192;
 
-/// Output limit at Bedrock if the caller gives none, not counting thinking. Bedrock reserves the whole limit from the account's quota, so a
+/// Output limit at Bedrock if the client gives none, not counting thinking. Bedrock reserves the whole limit from the account's quota, so a
 /// model's own 128,000 would throttle after a few requests.
 const RESERVED_OUTPUT: u32 = 16_384;
 
@@ -24,9 +24,9 @@ pub(crate) struct Plan {
     pub(crate) mode: Mode,
     pub(crate) max_tokens: u32,
     pub(crate) effort: Option<Effort>,
-    /// Whether the caller asked for reasoning and gets none.
+    /// Whether the client asked for reasoning and gets none.
     pub(crate) dropped: bool,
-    /// Whether the model thinks more or less than the caller asked for.
+    /// Whether the model thinks more or less than the client asked for.
     pub(crate) changed: bool,
 }
 
@@ -85,7 +85,7 @@ impl Plan {
     }
 
     /// Decides how the model thinks. `able` is false if the endpoint does not reason; `forced` is true if a tool must be called. The API does not
-    /// allow both, and the forced tool wins, because callers need it for a correct result.
+    /// allow both, and the forced tool wins, because clients need it for a correct result.
     pub(crate) fn new(request: &Request<'_>, thinking: Thinking, quirks: &Quirks, room: Room, able: bool, forced: bool) -> Plan {
         let cap = room.cap(request.max_output, thinking);
         let stated = request.max_output.map(|stated| stated.min(cap.unwrap_or(u32::MAX)));
@@ -123,7 +123,7 @@ impl Plan {
     }
 }
 
-/// Adjusts budget and output limit to each other. If the caller gave a limit, it stays, and the budget is reduced to fit below it. If the limit is
+/// Adjusts budget and output limit to each other. If the client gave a limit, it stays, and the budget is reduced to fit below it. If the limit is
 /// too low even for the smallest budget, the model does not think.
 fn with_budget(budget: u32, stated: Option<u32>, cap: Option<u32>) -> Plan {
     let max_tokens = match (stated, cap) {
@@ -140,7 +140,7 @@ fn with_budget(budget: u32, stated: Option<u32>, cap: Option<u32>) -> Plan {
 }
 
 /// Whether the model may think in the rest of the current turn. With a budget, the API demands that a turn with tool calls begins with the
-/// thinking block that led to them. If the caller did not send it back, the model must not think until the next turn.
+/// thinking block that led to them. If the client did not send it back, the model must not think until the next turn.
 fn continues_reasoning(request: &Request<'_>) -> bool {
     let mut calls = false;
     for message in request.messages.iter().rev() {
@@ -154,7 +154,7 @@ fn continues_reasoning(request: &Request<'_>) -> bool {
     !calls
 }
 
-/// Whether the caller sends back a signed thinking block.
+/// Whether the client sends back a signed thinking block.
 pub(crate) fn has_signed_reasoning(request: &Request<'_>) -> bool {
     request.messages.iter().any(has_reasoning)
 }
@@ -163,7 +163,7 @@ fn has_reasoning(message: &Message<'_>) -> bool {
     message.reasoning_details().iter().any(|detail| detail.is_of(CLAUDE_FORMAT) && (detail.signature.is_some() || detail.data.is_some()))
 }
 
-/// Whether the caller has already begun the assistant's response.
+/// Whether the client has already begun the assistant's response.
 fn is_prefilled(request: &Request<'_>) -> bool {
     request.turns().last().is_some_and(|(_, last)| last.role == Role::Assistant)
 }

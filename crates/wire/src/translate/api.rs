@@ -50,7 +50,7 @@ pub trait ClientApi {
     fn write_note(self, framing: Framing, name: &str, value: &str, out: &mut BytesMut);
 
     /// Writes the last events of a stream in which nothing but comments was sent. The status was already 200, so these events are all that the
-    /// caller learns.
+    /// client learns.
     fn write_stream_error(self, framing: Framing, stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut);
 
     /// The body of an error response in this API.
@@ -174,7 +174,7 @@ impl ClientApi for Api {
     }
 }
 
-/// The name of a field of chat completions in this API, for messages that tell a caller what became of it.
+/// The name of a field of chat completions in this API, for messages that tell a client what became of it.
 pub(crate) fn field_name(api: Api, chat: &'static str) -> &'static str {
     let names: &[(&str, &'static str)] = match api {
         Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::PassThrough | Api::Realtime | Api::Media(_) => &[],
@@ -187,7 +187,7 @@ pub(crate) fn field_name(api: Api, chat: &'static str) -> &'static str {
 }
 
 /// Appends usage, cost and router metadata to an object that has at least one field. `upstream` is the upstream's own usage object, if
-/// it has the caller's shape.
+/// it has the client's shape.
 pub(crate) fn write_closing(api: Api, out: &mut Vec<u8>, facts: &Facts, upstream: Option<&RawUsage>, closing: &Closing<'_>) {
     let usage = facts.usage.as_ref();
     match api {

@@ -102,7 +102,7 @@ fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'
     Ok(request)
 }
 
-/// Names the field in an error as the caller knows it. Messages have other indices in the caller's API, so only their list is named.
+/// Names the field in an error as the client knows it. Messages have other indices in the client's API, so only their list is named.
 fn in_words_of(api: Api, mut error: RequestError) -> RequestError {
     if api != Api::Chat
         && let Some(param) = &mut error.param

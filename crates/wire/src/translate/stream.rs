@@ -26,7 +26,7 @@ use crate::{
     },
 };
 
-/// Reads the stream of an upstream with any dialect, and rewrites it as the caller's.
+/// Reads the stream of an upstream with any dialect, and rewrites it as the client's.
 #[derive(Debug)]
 pub struct StreamReader {
     decoder: Decoder,
@@ -61,7 +61,7 @@ enum Decoder {
 }
 
 impl StreamReader {
-    /// For a caller of chat completions who asked for nothing special. `expect_usage` says whether the upstream was asked to report usage.
+    /// For a client of chat completions who asked for nothing special. `expect_usage` says whether the upstream was asked to report usage.
     pub fn new(dialect: Dialect, stamp: Stamp, expect_usage: bool) -> Self {
         Self::wanted(&ResponseOptions::default(), dialect.into(), stamp, expect_usage)
     }
@@ -129,7 +129,7 @@ impl StreamReader {
         }
     }
 
-    /// Reads a chunk and appends to `out` the events for the caller that it completes. A part of an event is kept for the next chunk, up to 1 MiB.
+    /// Reads a chunk and appends to `out` the events for the client that it completes. A part of an event is kept for the next chunk, up to 1 MiB.
     ///
     /// After an error the stream is over: `out` has everything before the error, and no more chunks may be pushed.
     pub fn push(&mut self, chunk: Bytes, out: &mut BytesMut) -> Result<Progress, Failure> {
@@ -194,7 +194,7 @@ impl StreamReader {
         self.facts.usage.get_or_insert(usage);
     }
 
-    /// Ends the caller's stream, with usage, cost and router metadata.
+    /// Ends the client's stream, with usage, cost and router metadata.
     pub fn close(&mut self, closing: &Closing<'_>, out: &mut BytesMut) {
         if let Decoder::Media(stream) = &mut self.decoder {
             return stream.close(&self.facts, closing, out);
@@ -209,7 +209,7 @@ impl StreamReader {
         self.writer.stream.close(&end, out);
     }
 
-    /// Ends the caller's stream with an error. The status stays 200, so this is all the caller learns.
+    /// Ends the client's stream with an error. The status stays 200, so this is all the client learns.
     pub fn fail(&mut self, error: &ErrorBody<'_>, out: &mut BytesMut) {
         match &self.decoder {
             Decoder::Media(stream) if stream.audio_type.is_some() => {}
@@ -265,7 +265,7 @@ impl Decoder {
         }
     }
 
-    /// The upstream's own usage object, if it has the caller's shape.
+    /// The upstream's own usage object, if it has the client's shape.
     fn raw_usage(&self) -> Option<&RawUsage> {
         match self {
             Self::OpenaiChat(decoder) => decoder.raw_usage(),

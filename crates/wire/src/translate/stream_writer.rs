@@ -27,7 +27,7 @@ use crate::{
 pub(crate) enum StreamWriter {
     Chat(chat::StreamWriter),
     Responses(Box<responses::StreamWriter>),
-    /// The upstream's events are in the caller's API already.
+    /// The upstream's events are in the client's API already.
     ForwardedResponses(Box<responses::Forwarder>),
     Messages(Box<messages::StreamWriter>),
     Completions(Box<completions::StreamWriter>),

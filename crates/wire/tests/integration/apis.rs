@@ -2,7 +2,7 @@
 //!
 //! `testdata/apis/<api>/<case>.request.json` is read and compared with `<case>.chat.json`, the same request as a chat completion, and with
 //! `<case>.forwarded.json`, what an upstream of the same API gets. Missing expectations are written, and the test fails so that somebody reads
-//! them. Responses are those of `testdata/<dialect>`: whatever an upstream does to its stream, and wherever it is cut, the caller's events must
+//! them. Responses are those of `testdata/<dialect>`: whatever an upstream does to its stream, and wherever it is cut, the client's events must
 //! keep the rules that SDKs build on.
 
 #![expect(clippy::disallowed_methods, reason = "golden files are read, and once written")]
@@ -48,7 +48,7 @@ fn ask(api: Api) -> Call {
     }
 }
 
-/// A request to Google's API, whose path says the rest, by a caller who wants to read reasoning.
+/// A request to Google's API, whose path says the rest, by a client that wants to read reasoning.
 fn ask_google(framing: Framing) -> Call {
     let request =
         json!({ "contents": [{ "parts": [{ "text": "x" }] }], "generationConfig": { "thinkingConfig": { "includeThoughts": true } } });
@@ -74,7 +74,7 @@ fn own(api: Api) -> (Dialect, &'static str, &'static str) {
     }
 }
 
-/// The body that `model` gets at the provider whose API the caller speaks.
+/// The body that `model` gets at the provider whose API the client speaks.
 fn forwarded(api: Api, model: &str, request: &Value) -> Value {
     let (dialect, provider, _) = own(api);
     let provider = ProviderCatalog::shipped().get(provider).unwrap();
@@ -170,7 +170,7 @@ fn google_gets_a_history_without_what_its_model_rejects() {
     }
 }
 
-/// Callers may name several models instead of one, and the provider has to hear which of them it is.
+/// Clients may name several models instead of one, and the provider has to hear which of them it is.
 #[test]
 fn providers_are_always_told_the_model() {
     for (api, said) in [(Api::Responses, "input"), (Api::Messages, "messages")] {
@@ -202,7 +202,7 @@ fn streams() -> Vec<(Dialect, PathBuf, Vec<u8>)> {
     found
 }
 
-/// What the caller gets of a stream that comes in `chunks`; one that fails ends with an error, as the edge ends it.
+/// What the client gets of a stream that comes in `chunks`; one that fails ends with an error, as the edge ends it.
 fn relay<'a>(api: Api, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> Vec<Value> {
     relay_to(&ask(api), dialect, chunks)
 }
@@ -519,7 +519,7 @@ fn calling(dialect: Dialect, arguments: &str, length: usize) -> String {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
-    /// Arguments as long as whole files, cut anywhere: each API's caller gets them as the model wrote them, and a custom tool gets its text.
+    /// Arguments as long as whole files, cut anywhere: each API's client gets them as the model wrote them, and a custom tool gets its text.
     #[test]
     fn long_arguments_arrive_whole(
         line in "[ -~\t\u{e9}\u{6f22}\u{1f980}]{0,60}", lines in 0_usize..2000, length in 1_usize..3000, cut in 1_usize..5000,
@@ -589,7 +589,7 @@ proptest! {
         }
     }
 
-    /// A damaged request is refused or served by every dialect, and whatever is sent is JSON.
+    /// A damaged request is rejected or served by every dialect, and whatever is sent is JSON.
     #[test]
     fn damaged_requests_never_panic(at in any::<prop::sample::Index>(), byte: u8) {
         for api in APIS {

@@ -88,7 +88,7 @@ fn what_has_no_counterpart_is_rejected_by_name() {
     }
 }
 
-/// The chunks that a caller gets of a stream.
+/// The chunks that a client gets of a stream.
 fn relay(call: &Call, dialect: Dialect, stream: &[u8]) -> Vec<Value> {
     let mut reader = StreamReader::for_call(call, dialect, stamp());
     let mut out = BytesMut::new();

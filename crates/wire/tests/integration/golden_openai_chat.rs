@@ -1,4 +1,4 @@
-//! Golden tests in `testdata/openai_chat`: what vendors of the OpenAI chat dialect send, and what callers must receive.
+//! Golden tests in `testdata/openai_chat`: what vendors of the OpenAI chat dialect send, and what clients must receive.
 //!
 //! `<case>.request.json` (a target and a body) is encoded and compared with `<case>.sent.json`; `<case>.response.json` is read and
 //! compared with `<case>.answer.json`; `<case>.sse` is fed in three ways and compared with `<case>.expected.sse`, whose last line

@@ -1,16 +1,16 @@
-//! Golden tests of translation to and from dialects other than the caller's.
+//! Golden tests of translation to and from dialects other than the client's.
 //!
 //! A case is a set of files `testdata/<dialect>/<case>.*`:
 //!
 //! | file | what |
 //! |---|---|
-//! | `request.json` | what the caller sent |
+//! | `request.json` | what the client sent |
 //! | `target.json` | the endpoint, where it differs from the dialect's default one: `model`, `provider`, `lacks` (parameters), `max_output`, `user`, `stream` |
 //! | `upstream.json` | expected: path, headers, dropped parameters and body of the upstream request, or the refusal |
 //! | `response.json` | an upstream's whole response |
-//! | `expected.json` | expected: the caller's response and the facts, or the failure |
+//! | `expected.json` | expected: the client's response and the facts, or the failure |
 //! | `sse` | an upstream's stream |
-//! | `expected.sse` | expected: the caller's stream, then the facts or the failure as a comment |
+//! | `expected.sse` | expected: the client's stream, then the facts or the failure as a comment |
 //!
 //! Property order matters and is compared. After a deliberate change run `bless`, an ignored test, and read the difference.
 
@@ -216,7 +216,7 @@ base_url = "https://picky.example"
 quirks = { rejects = ["top_p"], reasoning = "none" }
 "#;
 
-/// The caller's stream for `chunks`, with what became of it as a last comment.
+/// The client's stream for `chunks`, with what became of it as a last comment.
 fn streamed<'a>(dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> String {
     let mut reader = StreamReader::new(dialect, stamp(), true);
     let mut out = BytesMut::new();

@@ -1,4 +1,4 @@
-//! Tests `reasoning.exclude`: the caller gets none of the reasoning that an upstream sends. Signatures pass through, because a vendor needs
+//! Tests `reasoning.exclude`: the client gets none of the reasoning that an upstream sends. Signatures pass through, because a vendor needs
 //! them back with the results of its tool calls.
 
 #![expect(clippy::unwrap_used, reason = "what cannot be parsed has failed the test")]

@@ -41,7 +41,7 @@ fn chunk() -> impl Strategy<Value = Value> {
         })
 }
 
-/// What the caller should read for `chunk`.
+/// What the client should read for `chunk`.
 fn expected(mut chunk: Value) -> Value {
     chunk["id"] = "gen-1".into();
     chunk["model"] = "a/b".into();

@@ -1,4 +1,4 @@
-//! Tests embeddings and reranking: the request that each provider receives, and the response that callers get.
+//! Tests embeddings and reranking: the request that each provider receives, and the response that clients get.
 //!
 //! `testdata/apis/<api>/<case>.request.json` is compared with `<case>.sent.json`, which has one entry for each provider. Missing expectations are
 //! written, and the test fails so that somebody reads them.
@@ -107,7 +107,7 @@ fn every_provider_is_asked_in_its_own_shape() {
     assert_eq!(missing, 0, "so many expectations were missing and are written now: read them");
 }
 
-/// What a caller gets of an upstream's response.
+/// What a client gets of an upstream's response.
 fn translate_response(api: Api, request: &Value, response: &Value) -> Result<Value, Failure> {
     let call = read(api, request).unwrap();
     let stamp = Stamp { generation_id: "gen-1".into(), model: "author/model".into(), provider: "Vendor".into(), created: 1_700_000_000 };
@@ -215,7 +215,7 @@ fn estimates_know_each_text_and_all_of_them() {
 }
 
 proptest! {
-    /// A damaged request is refused or served by every dialect, and whatever is sent is JSON.
+    /// A damaged request is rejected or served by every dialect, and whatever is sent is JSON.
     #[test]
     fn damaged_requests_never_panic(which in any::<prop::sample::Index>(), at in any::<prop::sample::Index>(), byte: u8) {
         for (api, models) in [(Api::Embeddings, &EMBEDDING_MODELS[..]), (Api::Rerank, &RERANK_MODELS[..])] {

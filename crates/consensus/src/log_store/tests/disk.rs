@@ -61,7 +61,7 @@ impl Disk {
     }
 
     /// The disk as it is found after a loss of power: of what was not synced, some writes have arrived, some not, and one perhaps in part.
-    /// This one refuses everything from now on.
+    /// This one rejects everything from now on.
     pub(crate) fn pull_the_plug(&self, random: &mut fastrand::Rng) -> Self {
         let mut inner = self.inner.lock();
         inner.dead = true;

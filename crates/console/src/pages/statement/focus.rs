@@ -115,7 +115,7 @@ fn of_item(name: &ItemName<'_>, totals: &UsageTotals) -> Charge {
         None if totals.cost < Money::ZERO => "Credit",
         None => "Adjustment",
     };
-    // A provider bills the requests with a caller's own credential itself.
+    // A provider bills the requests with a client's own credential itself.
     Charge { category, description: name.unit.replace('_', " "), cost: totals.cost, billed: totals.cost - totals.own_key_cost, metered }
 }
 

@@ -8,7 +8,7 @@ pub(super) fn policy_of(key: &Key) -> Map<String, Value> {
     serde_json::from_slice(&key.policy).unwrap_or_default()
 }
 
-/// The limit that OpenRouter's fields mean: the first of the key's own limits that counts all its spending and refuses. Returns its position, its
+/// The limit that OpenRouter's fields mean: the first of the key's own limits that counts all its spending and rejects. Returns its position, its
 /// name in the policy, and its amount in US dollars.
 pub(super) fn spend(policy: &Map<String, Value>) -> Option<(usize, &'static str, Value)> {
     let limits = policy.get("limits")?.as_array()?;

@@ -38,7 +38,7 @@ fn the_level_is_the_same_after_the_log_and_after_a_snapshot() {
         cluster.done(&change(&[(Kind::Provider, "acme", "{}")], &[], true));
         cluster.done(&command);
         let sections = cluster.state.to_sections();
-        // Older binaries refuse a snapshot with a section that they do not know.
+        // Older binaries reject a snapshot with a section that they do not know.
         assert_eq!(sections.iter().any(|(name, _)| name == "feature_level"), level >= FeatureLevel::V3, "{what}");
         assert_eq!((cluster.state.feature_level(), State::from_sections(sections).unwrap().feature_level()), (level, level), "{what}");
     }

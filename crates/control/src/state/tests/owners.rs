@@ -32,7 +32,7 @@ impl Cluster {
         self.done(&change(&upserts, &removes, false));
     }
 
-    /// What the leader does about a rollout that an edge refuses.
+    /// What the leader does about a rollout that an edge rejects.
     fn take_back(&mut self) {
         let rollout = self.state.rollouts().running().unwrap().clone();
         if let Some(owners) = self.state.owners_before(&rollout) {
@@ -69,7 +69,7 @@ fn any_mesh() -> impl Strategy<Value = Declared> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
-    /// Whatever is applied, and however many changes take over from one another before an edge refuses: taken back, everything is as it was.
+    /// Whatever is applied, and however many changes take over from one another before an edge rejects: taken back, everything is as it was.
     #[test]
     fn what_is_taken_back_is_as_it_was(before in any_mesh(), changes in prop::collection::vec(any_mesh(), 1..4)) {
         let mut cluster = Cluster::default();

@@ -93,7 +93,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     /// The same entries give the same state to the byte, also across a snapshot in the middle; edges that follow by change records, whenever
-    /// they look, hold what they should; and what was refused left no trace.
+    /// they look, hold what they should; and what was rejected left no trace.
     #[test]
     fn states_agree(
         commands in prop::collection::vec((any_command(), any::<bool>(), any::<bool>()), 1..60),

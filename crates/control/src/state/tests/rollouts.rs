@@ -50,7 +50,7 @@ fn a_second_risky_change_carries_what_the_first_had_not_finished() {
     assert_eq!((running.revision, running.changes.len()), (3, 2));
     assert_eq!(cluster.body_for("x", Kind::Endpoint, "e"), None, "its edges are named anew");
     assert_eq!(cluster.state.rollouts().iter().next().unwrap().stage(), RolloutStage::Superseded);
-    // A task that still thinks of the first one is refused.
+    // A task that still thinks of the first one is rejected.
     let late =
         AdvanceRollout { revision: 1, from: RolloutStage::Canary.into(), to: RolloutStage::Done.into(), ..AdvanceRollout::default() };
     assert_eq!(cluster.rejected(&command(command::Body::AdvanceRollout(late))).code(), RejectionCode::NotFound);

@@ -103,7 +103,7 @@ pub(crate) struct PersonalAccount {
 pub(super) struct Rejection {
     pub(super) failure: AuthFailure,
     pub(super) reason: String,
-    /// Logged at the first request that is refused, and no earlier: a key may arrive a moment before its owner.
+    /// Logged at the first request that is rejected, and no earlier: a key may arrive a moment before its owner.
     pub(super) logged: Once,
 }
 

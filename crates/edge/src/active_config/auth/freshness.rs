@@ -49,7 +49,7 @@ impl Freshness {
         }
     }
 
-    /// Whether a known key may still be served. If not, it is not refused for good, because it was valid.
+    /// Whether a known key may still be served. If not, it is not rejected for good, because it was valid.
     pub(crate) fn covers(&self, principal: &Principal, now_micros: u64) -> Result<(), AuthFailure> {
         // A pause that a reconnection explains does not count.
         let grace = principal.grace().unwrap_or(self.grace).max(DECIDABLE);

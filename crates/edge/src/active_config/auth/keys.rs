@@ -61,7 +61,7 @@ impl Keys {
         table
     }
 
-    /// Sets whether callers without a key are served, as the defaults say.
+    /// Sets whether clients without a key are served, as the defaults say.
     pub(crate) fn set_anonymous(&mut self, defaults: &Defaults) {
         self.anonymous = defaults.anonymous.then(|| Arc::new(Principal::anonymous()));
     }
@@ -121,7 +121,7 @@ impl Keys {
         self.by_id[shard_of(hash)].find(hash, |principal| *principal.public_id == *id)
     }
 
-    /// The key of this id if it may be used now, for work that it has begun earlier. The empty id is that of anonymous callers.
+    /// The key of this id if it may be used now, for work that it has begun earlier. The empty id is that of anonymous clients.
     pub(crate) fn usable(&self, id: &str, unix_now: u64) -> Result<Arc<Principal>, AuthFailure> {
         match if id.is_empty() { self.anonymous.as_ref() } else { self.by_id(id) } {
             None => Err(AuthFailure::Unknown),
@@ -148,7 +148,7 @@ impl Keys {
         digests.find(|digest| self.by_digest(digest).is_some()).as_ref().map(super::fingerprint_of)
     }
 
-    /// Finds the caller of a request. The key may stand in `Authorization: Bearer`, `x-api-key`, `x-goog-api-key` or `api-key`, as SDKs differ.
+    /// Finds the principal of a request. The key may stand in `Authorization: Bearer`, `x-api-key`, `x-goog-api-key` or `api-key`, as SDKs differ.
     pub(crate) fn authenticate(&self, fields: &Fields, unix_now: u64) -> Result<Arc<Principal>, AuthFailure> {
         let Some(key) = key_of(fields) else {
             return self.anonymous.clone().ok_or(AuthFailure::Missing);

@@ -1,4 +1,4 @@
-//! The models and providers that a caller may use. Each level narrows what the levels above it allow: defaults, organization, workspace, key.
+//! The models and providers that a client may use. Each level narrows what the levels above it allow: defaults, organization, workspace, key.
 
 use std::sync::Arc;
 

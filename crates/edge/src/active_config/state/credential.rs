@@ -16,13 +16,13 @@ pub(crate) struct Credential {
     pub(crate) header: Option<(HeaderName, HeaderValue)>,
     /// `name=value`, for the few providers that want the key in the address.
     pub(crate) query: Option<SecretString>,
-    /// The account is the callers' own: its provider bills them.
+    /// The account is the clients' own: its provider bills them.
     pub(super) own_key: bool,
     /// The bare secret, to be recognised when a provider repeats it.
     pub(super) secret: Option<SecretString>,
 }
 
-/// A credential that its provider refuses.
+/// A credential that its provider rejects.
 pub(crate) struct CredentialOut<'a> {
     pub(crate) provider: &'a str,
     pub(crate) credential: &'a str,

@@ -73,7 +73,7 @@ impl VendorName {
 }
 
 impl RoutingState {
-    /// The model that a caller names: by slug or alias, or as its author's own SDKs do, without the author.
+    /// The model that a client names: by slug or alias, or as its author's own SDKs do, without the author.
     pub(crate) fn named(&self, name: &str) -> Option<ModelIndex> {
         self.exactly_named(name).or_else(|| self.bare_names.get(split_date(name).filter(|(_, date)| !date.contains('-'))?.0))
     }

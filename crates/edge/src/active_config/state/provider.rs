@@ -21,7 +21,7 @@ pub(crate) struct Provider {
     pub(crate) origin: Arc<Origin>,
     pub(crate) identity: Option<Arc<Identity>>,
     pub(crate) server: Option<Box<Server>>,
-    /// Set for an MCP server that gets each caller's identity.
+    /// Set for an MCP server that gets each client's identity.
     pub(crate) exchanger: Option<Box<Exchanger>>,
     pub(crate) propagate_trace: bool,
     /// The price of its own batches in percent, if they are used.

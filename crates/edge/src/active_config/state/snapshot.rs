@@ -24,7 +24,7 @@ pub(super) fn quirks_of(config: &MeshConfig) -> Vec<Arc<Quirks>> {
     let mut known: Vec<Arc<Quirks>> = Vec::new();
     let quirks = config.endpoints.iter().map(|endpoint| {
         let model = ModelName { slug: &endpoint.model, upstream: &endpoint.upstream_model };
-        // An endpoint without a provider is refused when the snapshot is built.
+        // An endpoint without a provider is rejected when the snapshot is built.
         let quirks = providers.get(endpoint.provider.as_str()).map(|provider| provider.quirks_of(model)).unwrap_or_default();
         if let Some(same) = known.iter().find(|known| ***known == quirks) {
             return Arc::clone(same);

@@ -54,9 +54,9 @@ async fn credits(reading: &Reading<'_>, principal: &Arc<Principal>) -> Result<Re
     Ok(json_response(&json!({ "data": { "total_credits": purchased, "total_usage": charged, "tidegate": { "usage_scope": used.scope } } })))
 }
 
-/// What a caller has used, in the widest scope that can be read now.
+/// What a client has used, in the widest scope that can be read now.
 async fn totals(shared: &Shared, principal: &Principal, questions: &[UsageQuestion]) -> Result<Totals, EdgeError> {
-    // Without a control node, asking would only cost the caller time.
+    // Without a control node, asking would only cost the client time.
     let mesh = shared.stored_totals().filter(|mesh| mesh.unsent().has_begun() && shared.problems.control_lost.get().is_none());
     Ok(Box::pin(shared.totals.read(mesh, principal, questions)).await?)
 }

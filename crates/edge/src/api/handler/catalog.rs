@@ -60,7 +60,7 @@ fn one(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     }
 }
 
-/// Every model that the query admits, and that the caller may use.
+/// Every model that the query admits, and that the client may use.
 pub(super) fn admitted<'a>(reading: &Reading<'a>) -> Result<Vec<(ModelIndex, &'a ModelFacts)>, EdgeError> {
     Ok(admitted_by(reading, &Filter::of(&reading.query)?))
 }
@@ -168,7 +168,7 @@ pub(super) fn describe(state: &RoutingState, index: ModelIndex, model: &ModelFac
     })
 }
 
-/// Parameter names as the published vocabulary has them: clients with a schema refuse lists that hold others. Routing knows more,
+/// Parameter names as the published vocabulary has them: clients with a schema reject lists that hold others. Routing knows more,
 /// because it also weighs what only some providers accept.
 pub(super) fn published(parameters: ParameterSet) -> Vec<&'static str> {
     parameters.names().filter(|name| PUBLISHED_PARAMETERS.contains(name)).collect()

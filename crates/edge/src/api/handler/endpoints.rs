@@ -10,7 +10,7 @@ use crate::error::EdgeError;
 use crate::health::region_health::{Figures, RegionSummary, Spread};
 use crate::net::reply::Reply;
 
-/// Describes the endpoints of one model. Latency and throughput are shown to authenticated callers only.
+/// Describes the endpoints of one model. Latency and throughput are shown to authenticated clients only.
 pub(super) fn of_model(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let slug = reading.model_name();
     let Some(index) = reading.state.snapshot.model(&slug) else {

@@ -150,7 +150,7 @@ fn size(reading: &Reading<'_>, name: &'static str, usual: usize) -> Result<usize
     }
 }
 
-/// The vendors' page sizes when the caller names none.
+/// The vendors' page sizes when the client names none.
 const GOOGLES_PAGE: usize = 50;
 const ANTHROPICS_PAGE: usize = 20;
 /// The largest page of either vendor.

@@ -76,7 +76,7 @@ fn named(changes: &[TriedResource]) -> String {
     names.join(", ")
 }
 
-/// A note lists this many suspects; with more, only the set as a whole is refused.
+/// A note lists this many suspects; with more, only the set as a whole is rejected.
 const MOST_SUSPECTS: usize = 1_000;
 /// Suspects that a message names.
 const MOST_NAMED: usize = 5;

@@ -29,7 +29,7 @@ pub(super) struct Stream {
 pub(super) enum OpenError {
     #[error("control node {address}: {reason}")]
     Unreachable { address: String, reason: String },
-    /// The node can be reached and refuses this edge.
+    /// The node can be reached and rejects this edge.
     #[error("control node {address} rejects this edge: {reason}")]
     Rejected { address: String, reason: String },
 }
@@ -102,7 +102,7 @@ fn of_status(address: String, status: &Status) -> OpenError {
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than the longest round trip between regions.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Messages that wait to be sent: reports, confirmations and refusals, a few per second.
+/// Messages that wait to be sent: reports, confirmations and rejections, a few per second.
 const OUTGOING: usize = 64;
 /// A part has about 32 KiB, one resource at most a megabyte.
 const LARGEST_MESSAGE: usize = 4 << 20;

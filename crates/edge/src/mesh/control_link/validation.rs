@@ -25,7 +25,7 @@ use crate::pipeline::model_name::ModelName;
 /// Why a set is not used.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Rejection {
-    /// Which stage refused.
+    /// Which stage rejected.
     pub(super) stage: Stage,
     /// The resource at fault, where it is a single one.
     pub(super) resource: Option<ResourceId>,
@@ -34,7 +34,7 @@ pub(super) struct Rejection {
     pub(super) more: usize,
 }
 
-/// The stages at which a set can be refused.
+/// The stages at which a set can be rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     BootGuard,
@@ -163,7 +163,7 @@ fn admit<'a>(
     Ok(config)
 }
 
-/// What a panic said. It speaks of the configuration, not of callers or secrets, and is cut short.
+/// What a panic said. It speaks of the configuration, not of clients or secrets, and is cut short.
 fn said(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     text.unwrap_or("no message").chars().take(PANIC_SHOWN).collect()
@@ -195,7 +195,7 @@ fn within_limits<'a>(resources: impl Iterator<Item = &'a Resource>) -> Result<()
     Ok(())
 }
 
-/// Refuses what compiles, but would fail every request that uses it.
+/// Rejects what compiles, but would fail every request that uses it.
 fn usable(config: &MeshConfig) -> Result<(), Rejection> {
     let reject = |kind: Kind, name: &str, reason: String| {
         let resource = Some(ResourceId { kind: kind.as_str().to_owned(), name: name.to_owned() });
@@ -219,7 +219,7 @@ fn usable(config: &MeshConfig) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Refuses what looks like a mistake: blank fields and emptied lists compile well, but no operator removes all endpoints, or makes most of them
+/// Rejects what looks like a mistake: blank fields and emptied lists compile well, but no operator removes all endpoints, or makes most of them
 /// free, in one step while edges serve. Organisations and workspaces are not checked: the control plane keeps those that keys belong to, and only
 /// it knows which of them somebody wants to remove.
 fn still_a_mesh(serving: impl FnOnce() -> Vec<(String, bool)>, after: &MeshConfig) -> Result<(), Rejection> {

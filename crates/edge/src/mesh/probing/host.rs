@@ -37,7 +37,7 @@ pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Connec
     }
 }
 
-/// Whether the host responds. What it says does not matter: also a host that refuses us, or has no such list, is there. `None` if this
+/// Whether the host responds. What it says does not matter: also a host that rejects us, or has no such list, is there. `None` if this
 /// machine could not ask.
 async fn probe_host(pool: &Arc<ConnectionPool>, origin: &Arc<Origin>) -> Option<bool> {
     let Ok(uri) = Uri::try_from(format!("{}/models", origin.base_path)) else { return Some(false) };

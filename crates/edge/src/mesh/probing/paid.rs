@@ -116,7 +116,7 @@ impl Paid {
             let found = match request(&worker, state, endpoint, payer).await {
                 Ok(end) => end.map_or(Found::Nothing, Found::of),
                 Err(error) => {
-                    // The day's money is spent, or the edge has no room for more than its callers.
+                    // The day's money is spent, or the edge has no room for more than its clients.
                     tracing::debug!(?error, endpoint = %target.name, "an endpoint that is down is not asked whether it works");
                     worker.shared.metrics.paid_probe(&target.provider.info.slug, HELD_BACK);
                     return (id, Found::Nothing);
@@ -250,7 +250,7 @@ async fn request(
 const HELD_BACK: &str = "held_back";
 /// Most probes at once; others wait for their turn. When a provider with a thousand endpoints is down, a few of them show it.
 const MOST_AT_ONCE: usize = 8;
-/// Tokens. One is enough; but models that think first take a few hundred, and some refuse a request that leaves them no room for it.
+/// Tokens. One is enough; but models that think first take a few hundred, and some reject a request that leaves them no room for it.
 const MAX_OUTPUT_TOKENS: u32 = 256;
 /// Longest wait for the response; an endpoint that takes longer for one word does not work.
 const LONGEST: Duration = Duration::from_secs(20);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidegate_routing::{EndpointId, Timestamp};
 
-/// When to probe each endpoint that could be tried and that no caller's request has tried.
+/// When to probe each endpoint that could be tried and that no client's request has tried.
 #[derive(Debug, Default)]
 pub(super) struct Turns(HashMap<EndpointId, Timestamp>);
 
@@ -24,7 +24,7 @@ impl Turns {
         is_due
     }
 
-    /// The endpoint has responded. It is taken back after several responses in a row, so the next probe need not wait for callers.
+    /// The endpoint has responded. It is taken back after several responses in a row, so the next probe need not wait for clients.
     pub(super) fn at_once(&mut self, endpoint: EndpointId, now: Timestamp) {
         self.0.insert(endpoint, now);
     }
@@ -35,7 +35,7 @@ impl Turns {
     }
 }
 
-/// How long to wait for a caller's request before probing: half of what a region's token lasts.
+/// How long to wait for a client's request before probing: half of what a region's token lasts.
 const PROBE_DELAY: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
@@ -52,7 +52,7 @@ mod tests {
         Timestamp(number * 1_000_000)
     }
 
-    /// One request to the endpoint, as a caller's or as the edge's own. False where no request may try it.
+    /// One request to the endpoint, as a client's or as the edge's own. False where no request may try it.
     fn ask(snapshot: &Snapshot, health: &Health, probed: Option<EndpointIndex>, works: bool, now: Timestamp) -> bool {
         let intent = Intent { probed, max_attempts: 1, ..Intent::new(ModelIndex::new(0), now + PROBE_DELAY, now.0) };
         let mut plan = Plan::new(snapshot, intent).expect("an endpoint");
@@ -77,7 +77,7 @@ mod tests {
             let mut turns = Turns::default();
             let index = EndpointIndex::new(0);
             let id = snapshot.endpoint(index).id();
-            // Callers come once a second, until it is down, and never again.
+            // Clients come once a second, until it is down, and never again.
             (0..5).for_each(|at| assert!(ask(&snapshot, &health, None, false, second(100 + at))));
             let mut last = second(104);
             let mut longest = Duration::ZERO;
@@ -109,7 +109,7 @@ mod tests {
         let endpoint = EndpointId(1);
         assert!(!turns.is_due(endpoint, true, second(10)));
         assert!(!turns.is_due(endpoint, true, second(14)));
-        // A caller tries it, in vain: the wait begins anew.
+        // A client tries it, in vain: the wait begins anew.
         assert!(!turns.is_due(endpoint, false, second(15)));
         assert!(!turns.is_due(endpoint, true, second(35)));
         assert!(turns.is_due(endpoint, true, second(40)) && !turns.is_due(endpoint, true, second(41)));

@@ -23,7 +23,7 @@ pub(super) struct Reports {
     hurried: Option<Timestamp>,
     /// Endpoints whose breaker was last reported to be open, and when. At most one per endpoint.
     reported_open: HashMap<EndpointId, Timestamp>,
-    /// What this edge learnt of refused fields, for the next reports.
+    /// What this edge learnt of rejected fields, for the next reports.
     pub(super) rejections: Vec<FieldRejection>,
     /// Whether every control node pools evidence. Otherwise the nodes of a region would disagree.
     pub(super) sends_evidence: bool,
@@ -159,7 +159,7 @@ const REPEAT_OPEN: Duration = Duration::from_secs(1);
 const LEAST_INTERVAL: Duration = Duration::from_millis(50);
 /// Least time between two early reports about the beginning of failures.
 const HURRY_AGAIN: Duration = Duration::from_secs(1);
-/// Most refused credentials that are reported; a longer list helps nobody.
+/// Most rejected credentials that are reported; a longer list helps nobody.
 const MOST_CREDENTIALS: usize = 100;
 /// The region counts an edge as active for ten seconds after its last report.
 const HEARTBEAT: Duration = Duration::from_secs(1);

@@ -35,7 +35,7 @@ fn exhausted(generation: &Generation, mut failures: FailedAttempts, why: Option<
     failures.exhausted(why, requested(generation), generation.now())
 }
 
-/// Every model that the caller accepts, in order.
+/// Every model that the client accepts, in order.
 fn requested(generation: &Generation) -> Vec<String> {
     let models = generation.decision().map_or(&[][..], |decision| &decision.models);
     models.iter().map(|model| generation.context.state.model(*model).slug.to_string()).collect()

@@ -70,7 +70,7 @@ impl Part {
         !matches!(self, Self::Split(_) | Self::Eligible(_))
     }
 
-    /// A limit of the caller has changed where the request goes. That is no fault of a variant.
+    /// A limit of the client has changed where the request goes. That is no fault of a variant.
     pub(crate) fn skip(&self, worker: &Worker, state: &RoutingState) {
         if let Some(enrollment) = self.enrollment() {
             enrollment.tally(&worker.shared, state, |tally| tally.skipped += 1);

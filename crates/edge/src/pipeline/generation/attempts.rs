@@ -21,9 +21,9 @@ pub(super) struct Current {
     pub(super) sent: Timestamp,
     pub(super) first_token: Option<Timestamp>,
     pub(super) trace: TraceContext,
-    /// What is reserved in the caller's limits for this attempt alone.
+    /// What is reserved in the client's limits for this attempt alone.
     pub(super) held: Option<Box<ReservationGuard>>,
-    /// What the provider was asked for differently from what the caller asked; `None` for nearly every request.
+    /// What the provider was asked for differently from what the client asked; `None` for nearly every request.
     pub(super) changes: Option<Box<[Change]>>,
 }
 
@@ -58,7 +58,7 @@ impl Generation {
         self.current.as_ref().map(|current| current.plan)
     }
 
-    /// How long the attempt in progress may take before it is hedged, if the caller wants that.
+    /// How long the attempt in progress may take before it is hedged, if the client wants that.
     pub(crate) fn hedge_after(&self, attempt: &AttemptPlan) -> Option<Duration> {
         // A provider bills an image or a recording in full, also when the request is cancelled.
         if !self.context.principal.policy.own.hedge || matches!(self.context.arrived.api, Api::Media(_)) {
@@ -77,15 +77,15 @@ impl Generation {
         Some(plan)
     }
 
-    /// Some limits of the caller may apply to single attempts: see [`Generation::reserve_attempt`].
+    /// Some limits of the client may apply to single attempts: see [`Generation::reserve_attempt`].
     pub(crate) fn has_attempt_limits(&self) -> bool {
         self.admission.held.by_attempt().is_some()
     }
 
-    /// Reserves from those limits of the caller that apply to a single attempt, for the one just taken up: limits of its provider, or of its model.
+    /// Reserves from those limits of the client that apply to a single attempt, for the one just taken up: limits of its provider, or of its model.
     ///
     /// # Errors
-    /// The refusal; nothing may be sent then.
+    /// The rejection; nothing may be sent then.
     pub(crate) async fn reserve_attempt(&mut self) -> Result<(), Box<Rejected>> {
         let (Some(current), Some(limits)) = (&mut self.current, self.admission.held.by_attempt()) else { return Ok(()) };
         let target = self.context.state.target(current.plan.endpoint);
@@ -131,7 +131,7 @@ impl Generation {
         self.times.sent.get_or_insert(now);
     }
 
-    /// Names the caller's fields that the attempt in progress does not serve as they were asked.
+    /// Names the client's fields that the attempt in progress does not serve as they were asked.
     pub(crate) fn changed(&self) -> Option<HeaderValue> {
         let changes = self.current.as_ref()?.changes.as_ref()?;
         let names: Vec<&str> = changes.iter().map(|change| change.field).collect();
@@ -238,7 +238,7 @@ fn log_opening(state: &RoutingState, attempt: &AttemptPlan, end: AttemptEnd, now
     }
 }
 
-/// Logs that a credential works again which its provider refused before.
+/// Logs that a credential works again which its provider rejected before.
 fn tell_recovery(state: &RoutingState, attempt: &AttemptPlan, known: Option<BlockReason>) {
     if let Some(reason) = known.filter(|_| state.health.block_reason(attempt.credential).is_none()) {
         let provider = &state.target(attempt.endpoint).provider.info.slug;

@@ -28,7 +28,7 @@ pub(super) struct Unrecorded {
 }
 
 impl Generation {
-    /// What the response costs, and what the caller is charged.
+    /// What the response costs, and what the client is charged.
     pub(crate) fn bill(&self, ending: Ending, facts: &Facts) -> Bill {
         let current = self.current.as_ref().map(|current| (&current.plan, &current.changes));
         let serving = current.or_else(|| self.attempts.last().map(|note| (&note.plan, &note.changes)));
@@ -176,7 +176,7 @@ impl Generation {
         held?.settle(used, None)
     }
 
-    /// Counts what the caller saw.
+    /// Counts what the client saw.
     fn count(&self, end: End, elapsed: Duration) {
         let metrics = &self.worker.shared.metrics;
         let asked = self.context.state.model(self.context.model);
@@ -269,7 +269,7 @@ impl Generation {
 impl Drop for Generation {
     fn drop(&mut self) {
         if !self.settled {
-            // The caller left before a byte was relayed; the relay settles itself once it has begun. Up to two attempts were under way.
+            // The client left before a byte was relayed; the relay settles itself once it has begun. Up to two attempts were under way.
             while self.current.is_some() {
                 self.end_attempt(AttemptEnd::Cancelled, AttemptDetails::default());
             }

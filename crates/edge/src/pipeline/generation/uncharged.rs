@@ -66,7 +66,7 @@ impl Setback {
 pub(crate) struct Uncharged(Box<Generation>);
 
 impl Uncharged {
-    /// What the caller will be charged, and for which tokens.
+    /// What the client will be charged, and for which tokens.
     pub(crate) fn amount(&self) -> (Money, Usage) {
         self.0.unrecorded.as_deref().map(|unrecorded| (unrecorded.bill.toll.charged, unrecorded.bill.usage)).unwrap_or_default()
     }

@@ -19,7 +19,7 @@ use crate::error::EdgeError;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::model_name::{ModelName, unknown_model};
 
-/// Rejects a request that names an unknown or forbidden model, tier or tool, would have its data kept or moved, or has unknown fields where those are refused.
+/// Rejects a request that names an unknown or forbidden model, tier or tool, would have its data kept or moved, or has unknown fields where those are rejected.
 pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
     request.unknown = unknown(&request.call, &request.state)?;
     data_policy::check(request)?;
@@ -59,7 +59,7 @@ pub(super) fn deny_premium_tiers(policy: &mut EffectivePolicy, models: &[ModelIn
     }
 }
 
-/// The call's unknown fields as a header value, or an error if the configuration refuses them.
+/// The call's unknown fields as a header value, or an error if the configuration rejects them.
 fn unknown(call: &Call, state: &RoutingState) -> Result<Option<HeaderValue>, EdgeError> {
     let Some(first) = call.unknown().first() else { return Ok(None) };
     if state.config.defaults.refuse_unknown {

@@ -171,7 +171,7 @@ fn compacts_by_itself(call: &Call, state: &RoutingState) -> bool {
     model.is_some_and(|model| state.snapshot.endpoints_of(model).iter().all(is_openais))
 }
 
-/// The model as the caller names it, before aliases, variants and presets are looked up; `None` when it is left to the configuration.
+/// The model as the client names it, before aliases, variants and presets are looked up; `None` when it is left to the configuration.
 fn requested(call: &Call) -> Option<Box<str>> {
     let preset = || call.preset().map(|preset| format!("@preset/{}", preset.trim_start_matches("@preset/")).into());
     first_model(call).map(Into::into).or_else(preset)

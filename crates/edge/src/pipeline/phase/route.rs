@@ -254,7 +254,7 @@ fn only_nearly(state: &RoutingState, models: &[ModelIndex], asked: RequiredFeatu
     nearly.collect()
 }
 
-/// The endpoints that are known to refuse a field of the call which cannot be dropped.
+/// The endpoints that are known to reject a field of the call which cannot be dropped.
 fn rejecting(request: &ModelRequest<'_>) -> SmallVec<[(EndpointIndex, &'static str); 1]> {
     let ModelRequest { worker, state, call, models, .. } = request;
     let shared = &worker.shared;

@@ -83,7 +83,7 @@ pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) ->
             }
         }
         Ok(Committed { mut generation, response: UpstreamResponse::Stream(_) }) => {
-            // The caller asked for a complete response; the provider's stream is dropped unused.
+            // The client asked for a complete response; the provider's stream is dropped unused.
             generation.end_attempt(AttemptEnd::Malformed, AttemptDetails::default());
             reject(&mut generation, &EdgeError::Attempts(Box::new(FailedAttempts::new())))
         }
@@ -121,7 +121,7 @@ pub(crate) fn reject(generation: &mut Generation, error: &EdgeError) -> Reply {
     fault.into_reply(generation.context.arrived.api)
 }
 
-/// Prices a provider's complete response, writes it in the caller's API and settles it.
+/// Prices a provider's complete response, writes it in the client's API and settles it.
 fn finish(generation: &mut Generation, mut completion: Completion, details: AttemptDetails) -> Bytes {
     let first_response_at = generation.times().first_response_at.unwrap_or_else(|| generation.now());
     generation.end_attempt_at(AttemptEnd::Success, details, first_response_at);

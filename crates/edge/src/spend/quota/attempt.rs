@@ -1,7 +1,7 @@
 //! Limits that name a provider, or count only some of the models that a request may be served by.
 //!
-//! The provider is known only once an attempt is planned, so each attempt has a reservation of its own before anything is sent. A refusal closes
-//! the provider to this request and to no other; routing goes on elsewhere, and the caller hears of the limit only when no provider is left.
+//! The provider is known only once an attempt is planned, so each attempt has a reservation of its own before anything is sent. A rejection closes
+//! the provider to this request and to no other; routing goes on elsewhere, and the client hears of the limit only when no provider is left.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use ulid::Ulid;
 use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Rejected, ReservationGuard};
 use crate::active_config::auth::Principal;
 
-/// What each attempt needs for its reservation, when the caller of the request has such limits.
+/// What each attempt needs for its reservation, when the client of the request has such limits.
 pub(crate) struct ByAttempt {
     limits: Arc<LimitSet>,
     /// The model for which the request itself has a reservation, and whether it counts as a request to a free model.

@@ -1,4 +1,4 @@
-//! How callers are told about limits: errors with their source, and headers that SDKs understand.
+//! How clients are told about limits: errors with their source, and headers that SDKs understand.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::active_config::auth::Principal;
 /// Headers about limits.
 pub(crate) type LimitHeaders = SmallVec<[(HeaderName, HeaderValue); 9]>;
 
-/// What a refusal says.
+/// What a rejection says.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Explanation {
     pub(crate) message: String,
@@ -25,7 +25,7 @@ pub(crate) struct Explanation {
     pub(crate) remedy: &'static str,
 }
 
-/// What a refusal says.
+/// What a rejection says.
 pub(crate) fn explain(rejection: &Rejection) -> Explanation {
     let Some(bucket) = &rejection.bucket else {
         return Explanation {
@@ -195,7 +195,7 @@ pub(crate) fn headers(reservation: &Reservation, now_ms: u64) -> LimitHeaders {
     headers
 }
 
-/// Headers of a refusal: the limit that refused.
+/// Headers of a rejection: the limit that rejected.
 pub(crate) fn rejection_headers(rejection: &Rejection, now_ms: u64) -> LimitHeaders {
     let mut headers = LimitHeaders::new();
     if let Some(bucket) = &rejection.bucket

@@ -349,7 +349,7 @@ struct Counted<'a> {
 impl<'a> Counted<'a> {
     fn of(limit: &'a Limit, spent: &Spent<'a>) -> Self {
         let state = spent.state;
-        // Records call providers by the names that callers see, limits by their slugs.
+        // Records call providers by the names that clients see, limits by their slugs.
         let counted = state.config.providers.iter().filter(|one| limit.counts_provider(&one.info.slug));
         let free = || state.models().iter().filter(|model| model.ceiling.free).map(|model| &*model.slug).collect();
         Self {

@@ -127,7 +127,7 @@ async fn what_breaks_is_told_with_whether_anything_was_heard() {
 #[tokio::test]
 async fn a_response_that_comes_before_the_request_is_sent_is_read() {
     static LARGE: [u8; 8 << 20] = [b'x'; 8 << 20];
-    // Refused in the middle; the provider reads no further.
+    // Rejected in the middle; the provider reads no further.
     let (connection, mut far) = pair().await;
     let provider = tokio::spawn(async move {
         let mut some = [0; 1000];

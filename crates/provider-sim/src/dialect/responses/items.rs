@@ -20,7 +20,7 @@ pub(super) enum Kind<'a> {
         summary: &'a [String],
         /// Tokens that nobody gets to read.
         hidden: u32,
-        /// What the caller gives back in the next turn, if that was asked for.
+        /// What the client gives back in the next turn, if that was asked for.
         sealed: Option<String>,
     },
     Message(&'a [String]),

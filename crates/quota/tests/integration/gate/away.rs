@@ -93,7 +93,7 @@ async fn each_outage_outruns_a_budget_by_a_twentieth_and_all_together_by_no_more
         assert_eq!(outage(&far).await, 250, "the store knows of what went before");
         back().await;
         bench.gate.reset_local_spend();
-        // The budget is lowered to what is spent, so that the store refuses.
+        // The budget is lowered to what is spent, so that the store rejects.
         let near = budget(40_000);
         let Decision::Rejected(rejection) = bench.gate.reserve(&bench.request(&near, usage(100))).await else { panic!("50,000 are spent") };
         assert_eq!((rejection.mode, rejection.remaining), (Mode::Exact, -10_000));
@@ -198,7 +198,7 @@ async fn a_request_that_was_rejected_alone_is_not_asked_again_when_its_share_gro
             allowed
         };
 
-        // Nothing is allocated to the region yet. The store does not respond and the edge refuses what is more than its part of a
+        // Nothing is allocated to the region yet. The store does not respond and the edge rejects what is more than its part of a
         // twentieth; the store, which may have heard of the request, is told that it holds nothing. Only then home lends something.
         bench.remote.away.store(true, Ordering::SeqCst);
         let request = bench.request(&limits, usage(30_000));
@@ -210,10 +210,10 @@ async fn a_request_that_was_rejected_alone_is_not_asked_again_when_its_share_gro
         });
         assert_eq!(bench.calls(), 1, "the store was asked, once");
         assert_eq!(shares.views()[0].amount, 600_000, "the share has grown");
-        // The caller's next try is another request.
+        // The client's next try is another request.
         assert!(ask(&bench.request(&limits, usage(1_000))).await, "that is within the part");
 
-        // The store is back, and hears of the refusal before the requests end.
+        // The store is back, and hears of the rejection before the requests end.
         bench.remote.away.store(false, Ordering::SeqCst);
         bench.gate.all_settled(Duration::from_secs(60)).await;
         let settled = served.len() as u64 * 700;

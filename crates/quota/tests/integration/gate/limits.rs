@@ -127,7 +127,7 @@ fn a_limit_of_free_models_counts_each_request_to_one_once() {
     let model = |slug, is_free| ForModel { slug, is_free };
     assert_eq!(counted(limits.select(model("a/free", true), None)), [50, 5]);
     assert_eq!(counted(limits.select(model("c/paid", false), None)), nothing, "it costs nothing of a limit that does not count it");
-    // All of the caller's models are free: the request was counted, whoever serves it; a limit of the other one is not asked before.
+    // All of the client's models are free: the request was counted, whoever serves it; a limit of the other one is not asked before.
     assert_eq!(counted(limits.select_attempt(model("a/free", true), model("a/free", true), "p")), nothing);
     assert_eq!(counted(limits.select_attempt(model("a/free", true), model("b/free", true), "p")), [5]);
     // One of them has a price.

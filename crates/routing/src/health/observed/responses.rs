@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::Timestamp;
 
-/// Successful responses, and failures by the endpoint's fault. Results that say nothing about the endpoint (a 429, a caller's mistake) are
+/// Successful responses, and failures by the endpoint's fault. Results that say nothing about the endpoint (a 429, a client's mistake) are
 /// in neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseCounts {

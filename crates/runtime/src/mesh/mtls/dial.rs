@@ -41,7 +41,7 @@ impl MtlsDialer {
                 reason: "it does not speak the mesh's protocol on this address".to_owned(),
             });
         }
-        // The server speaks first: what it refused in the handshake itself arrives here too, as an alert.
+        // The server speaks first: what it rejected in the handshake itself arrives here too, as an alert.
         let admitted = verdict::read(&mut stream).await;
         let (judged, found) = self.judge(&stream, &expect);
         if let Err(rejection) = judged {

@@ -20,7 +20,7 @@ use crate::mesh::verify::{Admit, PeerVerifier, name_of};
 use crate::mesh::{Accept, BoxFuture, Carried, Io, MeshName, Peer};
 use crate::tasks::Tasks;
 
-/// Accepts members of our mesh that may connect here. Handshakes run beside each other, so a slow or silent caller delays nobody.
+/// Accepts members of our mesh that may connect here. Handshakes run beside each other, so a slow or silent client delays nobody.
 #[derive(Debug)]
 pub struct MtlsListener {
     ready: Mutex<mpsc::Receiver<(Io, Peer)>>,
@@ -81,7 +81,7 @@ async fn accept_all(listener: &TcpListener, handshaker: &Arc<Handshaker>, tasks:
         match listener.accept().await {
             Ok((stream, address)) => {
                 let handshaker = Arc::clone(handshaker);
-                // Ends with the handshake, its timeout, or the listener. A stop does not end it: the caller finishes its side first, and may
+                // Ends with the handshake, its timeout, or the listener. A stop does not end it: the client finishes its side first, and may
                 // have sent a request that it cannot safely repeat.
                 tasks.spawn("mesh-handshake", async move {
                     let _permit = permit;
@@ -187,16 +187,16 @@ impl Handshaker {
     }
 }
 
-/// A refusal, and who was refused.
+/// A rejection, and who was rejected.
 #[derive(Debug)]
 struct Rejected {
     who: String,
     rejection: Rejection,
 }
 
-/// Handshakes at a time: enough for a thousand edges that reconnect within seconds, and a bound on what silent callers hold.
+/// Handshakes at a time: enough for a thousand edges that reconnect within seconds, and a bound on what silent clients hold.
 const HANDSHAKES: usize = 256;
 /// Connections that are done and not yet taken; the server takes them at once, so a few smooth the hand-over.
 const READY: usize = 16;
-/// After an error of the listening socket, which is the machine's (no descriptors left) rather than a caller's.
+/// After an error of the listening socket, which is the machine's (no descriptors left) rather than a client's.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -93,7 +93,7 @@ impl Metrics {
         TextEncoder::new().encode_to_string(&self.registry.gather()).unwrap()
     }
 
-    /// Waits for one refusal of this class, and proves that there was no other.
+    /// Waits for one rejection of this class, and proves that there was no other.
     async fn wait_rejected(&self, side: &str, reason: &str) {
         let line = format!("tidegate_mesh_refused_total{{reason=\"{reason}\",side=\"{side}\"}} 1");
         let waited = tokio::time::timeout(LONG, async {
@@ -136,7 +136,7 @@ impl Pair {
         self.dialer.dial(&self.listener.local_addr().to_string(), expect).await
     }
 
-    /// Dials and is refused; returns the dialling side's error after both sides have counted the refusal.
+    /// Dials and is rejected; returns the dialling side's error after both sides have counted the rejection.
     async fn rejected(&self, expect: Expect, accept_reason: &str, dial_reason: &str) -> DialError {
         let error = self.dial(expect).await.err().expect("must be refused");
         self.accepting.wait_rejected("accept", accept_reason).await;
@@ -574,7 +574,7 @@ async fn leaf_and_ca_rotate_under_traffic() {
     let client_identity = client.load();
     let pair = Arc::new(Pair::new(Arc::clone(&server_identity), edges(), Arc::clone(&client_identity)).await);
     let tasks = Tasks::new();
-    // Every accepted connection echoes until its caller leaves.
+    // Every accepted connection echoes until its client leaves.
     let listener = Arc::clone(&pair.listener);
     let echoes = tasks.clone();
     tasks.spawn("accept", async move {
@@ -652,7 +652,7 @@ async fn leaf_and_ca_rotate_under_traffic() {
     some_dials().await;
     echo(&mut open).await.unwrap();
 
-    // A member that missed the rotation is refused once the overlap is over.
+    // A member that missed the rotation is rejected once the overlap is over.
     let late = server_identity.reload_now(now() + 2 * Identity::DEFAULT_OVERLAP.as_secs());
     assert!(late.errors.is_empty());
     stop.store(true, Ordering::Relaxed);

@@ -108,7 +108,7 @@ fn destination(raw: &ProviderConfig) -> Destination {
         service,
         identity_spec: identity,
         headers,
-        // Who uses the account directly, and where callers' tokens go.
+        // Who uses the account directly, and where clients' tokens go.
         pass_through,
         token_exchange,
         // These have no say.

@@ -48,7 +48,7 @@ pub struct ProviderConfig {
     pub service: Option<ServiceKind>,
     /// For `service: pass-through`: who may call which paths below `base_url`. A change needs `secret-admin`, except that of a price.
     pub pass_through: Option<PassThrough>,
-    /// For `service: mcp`: exchange each caller's token for one that the server accepts (RFC 8693). The provider's credential is then the
+    /// For `service: mcp`: exchange each client's token for one that the server accepts (RFC 8693). The provider's credential is then the
     /// client secret, and the server never gets it. A change needs `secret-admin`.
     pub token_exchange: Option<TokenExchange>,
     /// Day on which the prices of its endpoints were last checked, for an alert about old ones. Default: the catalog's date, if it has endpoints there.

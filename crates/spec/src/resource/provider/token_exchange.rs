@@ -1,4 +1,4 @@
-//! How an MCP server gets the caller's own identity.
+//! How an MCP server gets the client's own identity.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

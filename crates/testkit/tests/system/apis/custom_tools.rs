@@ -1,4 +1,4 @@
-//! Tests tools of type `custom`, which take text instead of JSON. Callers get custom tool calls from any provider.
+//! Tests tools of type `custom`, which take text instead of JSON. Clients get custom tool calls from any provider.
 
 use serde_json::{Value, json};
 use tidegate_testkit::{Event, Mesh};
@@ -24,7 +24,7 @@ fn upstreams() -> impl Iterator<Item = (Dialect, &'static str, bool)> {
 #[tokio::test]
 async fn clients_of_responses_get_their_custom_calls_from_everybody() {
     for (dialect, model, knows) in upstreams() {
-        // Callers of this API are asked for by functions wherever it is not spoken itself.
+        // Clients of this API are asked for by functions wherever it is not spoken itself.
         let knows = knows && dialect == Dialect::OpenaiResponses;
         for streamed in [false, true] {
             let mesh = mesh_of(dialect, model).await;

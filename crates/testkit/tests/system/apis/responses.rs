@@ -86,7 +86,7 @@ async fn a_tool_of_a_namespace_is_called_and_gets_its_result_everywhere() {
                 ok(&mesh.post(RESPONSES, &request).await)
             };
             if dialect == Dialect::OpenaiResponses {
-                // The provider knows namespaces itself: what it got is the caller's own.
+                // The provider knows namespaces itself: what it got is the client's own.
                 let sent = mesh.sim("a").last_request().expect("the provider was asked").json();
                 assert_eq!(sent["tools"], request["tools"]);
                 continue;

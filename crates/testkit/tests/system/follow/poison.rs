@@ -16,7 +16,7 @@ use super::world::World;
 const EDGES: usize = 4;
 /// How long a stage bakes; the leader looks once a second.
 const BAKE: Duration = Duration::from_secs(3);
-/// A refusal is there at once, and the way back takes two of the leader's looks.
+/// A rejection is there at once, and the way back takes two of the leader's looks.
 const MAX_ROUNDS: u64 = 20;
 
 /// The edges as the leader sees them, over all nodes.
@@ -44,7 +44,7 @@ async fn begun() -> World {
     world
 }
 
-/// Declares something in stages and lets the leader work until the rollout has ended. The edges that refused on the way, and why.
+/// Declares something in stages and lets the leader work until the rollout has ended. The edges that rejected on the way, and why.
 async fn roll_out(world: &mut World, upserts: Vec<Resource>) -> (RolloutStage, Vec<(String, String, String)>) {
     let revision = world.agree(command::Body::Change(Change { upserts, ..Change::default() }));
     world.apply_all();

@@ -133,7 +133,7 @@ impl World {
         let command =
             Command { leader_time_ms: self.clock.unix_millis(), actor: "test".to_owned(), body: Some(body), ..Command::default() };
         let index = self.log.len() as u64 + 1;
-        // What is refused is part of the log too.
+        // What is rejected is part of the log too.
         let _ = self.newest.apply(index, 1, &command);
         self.log.push(command);
         let mut truth = self.truth.lock();
@@ -209,7 +209,7 @@ impl World {
         }
     }
 
-    /// What a caller would be told by an edge.
+    /// What a client would be told by an edge.
     pub(crate) async fn decide(&mut self, edge: usize, key: &str) -> Decision {
         let key = key.to_owned();
         self.look(edge, move |edge| edge.decide(&key, "m")).await

@@ -36,7 +36,7 @@ fn one_is_dead(canned: &Canned) -> impl FnOnce(&mut ProviderDraft) {
     }
 }
 
-/// The credentials that the edge says are refused, with the reason.
+/// The credentials that the edge says are rejected, with the reason.
 async fn rejected(mesh: &Mesh) -> Vec<(String, String)> {
     let status = mesh.operations().get("/status").await.json();
     let text = |out: &Value, name: &str| out[name].as_str().expect("a text").to_owned();

@@ -1,4 +1,4 @@
-//! Tests how a routing decision is reported to callers and operators.
+//! Tests how a routing decision is reported to clients and operators.
 
 use serde_json::json;
 use tidegate_edge::config::PresetConfig;

@@ -8,7 +8,7 @@ use super::{CHAT, costs, plain, topology};
 
 const CLIENTS: [&str; 4] = ["first-key", "second-key", "third-key", "fourth-key"];
 
-/// A provider that refuses requests with this field, in the words of OpenAI, and serves the others.
+/// A provider that rejects requests with this field, in the words of OpenAI, and serves the others.
 async fn rejecting(field: &str) -> Canned {
     let error = json!({ "message": format!("Unknown parameter: '{field}'."), "type": "invalid_request_error", "param": field });
     let canned = Canned::start("400 Bad Request", &json!({ "error": error }).to_string()).await;

@@ -7,7 +7,7 @@ use tidegate_console::demo::TENANTS;
 use tidegate_runtime::Tasks;
 use tidegate_runtime::http_client::{ClientLimits, HttpClient, Transport};
 
-/// Demo requests to the address that callers use, at a steady pace.
+/// Demo requests to the address that clients use, at a steady pace.
 pub(super) struct Traffic(Tasks);
 
 impl Traffic {
@@ -58,7 +58,7 @@ impl Traffic {
                 let shutdown = shutdown.clone();
                 // Ends with its response, or when the traffic is stopped.
                 requests.spawn("demo-request", async move {
-                    // Losing either branch is safe: to the edge, a request that is cut off is a caller that left.
+                    // Losing either branch is safe: to the edge, a request that is cut off is a client that left.
                     tokio::select! {
                         () = shutdown.requested() => {}
                         done = one(&client, edge, &call, number) => if let Err(error) = done {

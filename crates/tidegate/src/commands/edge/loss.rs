@@ -32,7 +32,7 @@ fn lifted_restriction<'a>(old: &MeshOutline, new: &'a MeshOutline) -> Option<(&'
     Some((key, old.restrictions.get(key)?.lifted_in(*new.restrictions.get(key)?)?))
 }
 
-/// Number of keys that work now and would be refused afterwards.
+/// Number of keys that work now and would be rejected afterwards.
 fn lost_keys(old: &MeshOutline, new: &MeshOutline) -> usize {
     let same_pepper = old.has_pepper_of(new);
     // Another pepper gives each key another digest. A digest that stayed the same was forgotten when the others were made anew.

@@ -31,7 +31,7 @@ pub(super) struct ApiServer {
 /// A Secret as it was read.
 pub(super) struct Secret {
     pub(super) content: Content,
-    /// The whole object. A change keeps what others have put there, and is refused when the Secret has another version by then.
+    /// The whole object. A change keeps what others have put there, and is rejected when the Secret has another version by then.
     object: Value,
 }
 

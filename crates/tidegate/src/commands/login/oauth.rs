@@ -45,7 +45,7 @@ pub(super) struct Device {
     expires_in: Value,
     #[serde(default)]
     interval: Value,
-    /// Absent if the provider refused the challenge.
+    /// Absent if the provider rejected the challenge.
     #[serde(skip)]
     pkce: Option<Pkce>,
 }

@@ -64,7 +64,7 @@ impl Cluster {
         response
     }
 
-    /// Asserts that the caller lacks this role, and that nothing changes.
+    /// Asserts that the client lacks this role, and that nothing changes.
     async fn lacks(&self, token: &str, role: &str, path: &str, body: Value) {
         let before = self.get("/resources").await;
         let (status, response) = self.post(token, path, body.clone()).await;

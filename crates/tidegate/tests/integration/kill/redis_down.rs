@@ -1,4 +1,4 @@
-//! Kills the Redis of 4 edges that have no control plane. Checks what callers and operators are told, and how much traffic is admitted.
+//! Kills the Redis of 4 edges that have no control plane. Checks what clients and operators are told, and how much traffic is admitted.
 
 use std::io::Read;
 use std::net::SocketAddr;
@@ -42,7 +42,7 @@ pub(super) fn ask(edge: &Edge, key: &str) -> (u16, Value) {
     (response[9..12].parse().unwrap(), json(&response))
 }
 
-/// What all edges together let a key spend until each of them refuses.
+/// What all edges together let a key spend until each of them rejects.
 fn spend(edges: &[Edge]) -> f64 {
     let mut spent = 0.0;
     for edge in edges {

@@ -1,6 +1,6 @@
 //! Anthropic's Messages API, as Claude Code and Anthropic's SDKs speak it.
 //!
-//! An upstream that speaks the same API gets the caller's bytes, and the caller gets its events ([`forward`]): much of this API exists nowhere
+//! An upstream that speaks the same API gets the client's bytes, and the client gets its events ([`forward`]): much of this API exists nowhere
 //! else. For every other upstream, the request is rewritten as a chat completion ([`request`]), and the response is written as blocks ([`stream`],
 //! [`response`]).
 

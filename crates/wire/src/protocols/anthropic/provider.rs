@@ -1,6 +1,6 @@
-//! Anthropic's Messages API, for callers of other APIs. [`crate::protocols::anthropic::client`] serves callers who speak this API.
+//! Anthropic's Messages API, for clients of other APIs. [`crate::protocols::anthropic::client`] serves clients that speak this API.
 //!
-//! Interleaved thinking is not asked for, because the caller's dialect cannot say where a thinking block was between texts and calls. Models
+//! Interleaved thinking is not asked for, because the client's dialect cannot say where a thinking block was between texts and calls. Models
 //! that interleave without being asked get their thinking blocks back at the start of the message.
 
 mod breakpoints;
@@ -24,7 +24,7 @@ use crate::model::{canonical::CLAUDE_FORMAT, facts::FinishReason, structured::OU
 /// Marks the reasoning blocks of this API, so that they are never sent to another one.
 pub(crate) const REASONING_FORMAT: &str = CLAUDE_FORMAT;
 
-/// Why the model stopped, in the caller's words.
+/// Why the model stopped, in the client's words.
 fn finish_reason(stop_reason: &str) -> FinishReason {
     match stop_reason {
         "max_tokens" | "model_context_window_exceeded" | "pause_turn" | "compaction" => FinishReason::Length,

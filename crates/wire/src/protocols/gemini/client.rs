@@ -1,7 +1,7 @@
 //! Google's Gemini API, as Gemini CLI and Google's SDKs speak it: `models/{model}:generateContent`.
 //!
 //! The path says which model is asked and whether the response is streamed ([`InPath`](super::InPath)). An upstream that speaks the same API gets
-//! the caller's bytes, and the caller gets the upstream's response ([`forward`]). For every other upstream, the request is rewritten as a chat
+//! the client's bytes, and the client gets the upstream's response ([`forward`]). For every other upstream, the request is rewritten as a chat
 //! completion ([`request`]), and the response is written as candidates with parts ([`stream`], [`response`]).
 
 mod calls;

@@ -1,7 +1,7 @@
-//! Google's `generateContent`, for callers of other APIs.
+//! Google's `generateContent`, for clients of other APIs.
 //!
 //! Schemas are sent as JSON Schema (`parametersJsonSchema`, `responseJsonSchema`), which the API has accepted since its 2.0 models, so nothing is
-//! rewritten into Google's own subset. The caller gets thought signatures as `reasoning.encrypted` blocks with the id of the call that they belong
+//! rewritten into Google's own subset. The client gets thought signatures as `reasoning.encrypted` blocks with the id of the call that they belong
 //! to, or without an id if they belong to text, and sends them back in the same form.
 
 mod content;
@@ -26,7 +26,7 @@ use crate::model::facts::FinishReason;
 /// Marks the reasoning blocks of this API, so that they are never sent to another one.
 pub(crate) const REASONING_FORMAT: &str = "google-gemini-v1";
 
-/// Why the model stopped, in the caller's words. `called` says whether it called a function, which the API reports as an ordinary stop.
+/// Why the model stopped, in the client's words. `called` says whether it called a function, which the API reports as an ordinary stop.
 fn finish_reason(native: &str, called: bool) -> FinishReason {
     match native {
         "STOP" if called => FinishReason::ToolCalls,
@@ -50,7 +50,7 @@ fn finish_reason(native: &str, called: bool) -> FinishReason {
         | "MALFORMED_RESPONSE"
         | "NO_IMAGE"
         | "IMAGE_OTHER" => FinishReason::Error,
-        // `STOP`, `OTHER`, and any reason that is added in the future; the caller also gets the native word.
+        // `STOP`, `OTHER`, and any reason that is added in the future; the client also gets the native word.
         _ => FinishReason::Stop,
     }
 }

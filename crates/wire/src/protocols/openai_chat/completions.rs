@@ -1,7 +1,7 @@
 //! OpenAI's legacy Completions API, which old clients still use. It takes a prompt and returns text.
 //!
 //! It is served as a conversation whose only message is the prompt ([`request`]), by every model that can have a conversation. What such a
-//! conversation cannot do is refused, such as filling the gap between a prompt and a `suffix`. Responses are written in the old shape ([`response`],
+//! conversation cannot do is rejected, such as filling the gap between a prompt and a `suffix`. Responses are written in the old shape ([`response`],
 //! [`stream`]).
 
 mod logprobs;

@@ -1,4 +1,4 @@
-//! The OpenAI chat dialect. Most callers speak it too; then the bytes of requests and responses are edited and never written again.
+//! The OpenAI chat dialect. Most clients speak it too; then the bytes of requests and responses are edited and never written again.
 
 mod calls;
 mod choices;

@@ -1,6 +1,6 @@
-//! OpenAI's Responses API, as coding agents and OpenAI's newer SDKs speak it. Stateless: the caller sends the whole conversation each time.
+//! OpenAI's Responses API, as coding agents and OpenAI's newer SDKs speak it. Stateless: the client sends the whole conversation each time.
 //!
-//! An upstream that speaks the same API gets the caller's bytes, and the caller gets its events ([`forward`]). For every other upstream, the
+//! An upstream that speaks the same API gets the client's bytes, and the client gets its events ([`forward`]). For every other upstream, the
 //! request is rewritten as a chat completion ([`request`]), and the response is written as items and events ([`stream`]).
 
 pub(crate) mod compaction;

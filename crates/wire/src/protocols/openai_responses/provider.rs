@@ -1,7 +1,7 @@
-//! OpenAI's Responses API, for callers of other APIs. [`crate::protocols::openai_responses::client`] serves callers who speak this API.
+//! OpenAI's Responses API, for clients of other APIs. [`crate::protocols::openai_responses::client`] serves clients that speak this API.
 //!
-//! OpenAI's current models accept tools together with reasoning only in this API. The vendor stores nothing (`store: false`): the caller's
-//! messages are the whole conversation, and the model gets its reasoning back in encrypted form, from the caller's `reasoning_details`.
+//! OpenAI's current models accept tools together with reasoning only in this API. The vendor stores nothing (`store: false`): the client's
+//! messages are the whole conversation, and the model gets its reasoning back in encrypted form, from the client's `reasoning_details`.
 //! Only the account that produced encrypted reasoning can use it, so the edge can ask for a request without it.
 //!
 //! The API lists reasoning, texts and calls in the order in which they were made, but a chat message cannot express that order. They are

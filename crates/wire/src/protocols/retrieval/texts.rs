@@ -23,12 +23,12 @@ pub(crate) enum FieldAction {
     Key(&'static str),
     /// Another value under the same name.
     Value(Vec<u8>),
-    /// The field is not sent, and the caller is told.
+    /// The field is not sent, and the client is told.
     Drop(&'static str),
     Remove,
 }
 
-/// Rewrites the caller's bytes for an upstream of nearly the same shape. `fate` gets each field that chat completions do not have, and says what
+/// Rewrites the client's bytes for an upstream of nearly the same shape. `fate` gets each field that chat completions do not have, and says what
 /// happens to it.
 pub(crate) fn rewrite(
     call: &RequestFacts,

@@ -25,7 +25,7 @@ pub(super) struct Routed {
     pub(super) ever: bool,
 }
 
-/// A configuration that was refused, remembered so that it is not tried again and again.
+/// A configuration that was rejected, remembered so that it is not tried again and again.
 pub(super) struct Rejected {
     pub(super) digest: Digest,
     pub(super) nack: Nack,
@@ -56,7 +56,7 @@ pub(super) struct Baking {
 }
 
 impl Link {
-    /// Tries the received configuration, unless it is in use already or was refused, or another one is being tried.
+    /// Tries the received configuration, unless it is in use already or was rejected, or another one is being tried.
     pub(super) fn consider(&mut self) {
         let digest = self.replica.mesh().digest();
         let known = digest == self.routed.mesh.digest() && self.routed.ever;
@@ -70,7 +70,7 @@ impl Link {
             return self.consider_owners();
         }
         let index = self.replica.index();
-        // With nothing to go back to, refusing would leave an edge that serves nobody because it was once killed at a bad moment.
+        // With nothing to go back to, rejecting would leave an edge that serves nobody because it was once killed at a bad moment.
         if self.routed.ever
             && let Err(reason) = self.guard.admits(self.replica.mesh())
         {
@@ -211,7 +211,7 @@ impl Link {
         self.shared().problems.revision.ends();
     }
 
-    /// Tells the control node what is refused of the configuration, if anything is.
+    /// Tells the control node what is rejected of the configuration, if anything is.
     pub(super) fn tell_rejected(&self) {
         if let Some(rejected) = &self.rejected {
             self.say(edge_message::Body::Nack(rejected.nack.clone()));

@@ -127,7 +127,7 @@ impl Link {
         if taken.current {
             let now = i64::try_from(self.shared().clock.micros()).unwrap_or(i64::MAX).saturating_sub(millis_to_micros(stale_ms));
             self.confirmed_micros = self.confirmed_micros.max(Some(now));
-            // An edge that has keys and no configuration yet would tell callers that their model does not exist.
+            // An edge that has keys and no configuration yet would tell clients that their model does not exist.
             if self.routed.ever {
                 self.shared().contact.confirmed_at(now);
             }

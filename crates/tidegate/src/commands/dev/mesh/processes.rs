@@ -48,7 +48,7 @@ impl Processes {
     /// Runs a command of this binary, which has to succeed, and returns its standard output.
     pub(super) fn run(&self, arguments: &[&str], variables: &[(&str, &str)]) -> anyhow::Result<String> {
         let mut command = Command::new(&self.binary);
-        // A token of another control plane would be refused here.
+        // A token of another control plane would be rejected here.
         command.args(arguments).envs(variables.iter().copied()).env_remove("TIDEGATE_TOKEN").stdin(Stdio::null());
         let output = command.output().with_context(|| format!("run `tidegate {}`", arguments.join(" ")))?;
         if !output.status.success() {

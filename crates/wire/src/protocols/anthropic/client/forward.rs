@@ -1,6 +1,6 @@
-//! For callers and upstreams that both speak this API: the bytes of each are forwarded with few edits.
+//! For clients and upstreams that both speak this API: the bytes of each are forwarded with few edits.
 //!
-//! Fields for the gateway, and fields that the vendor is known to refuse, are removed from a request. A response gets our identity, and the cost
+//! Fields for the gateway, and fields that the vendor is known to reject, are removed from a request. A response gets our identity, and the cost
 //! at its end.
 
 use bytes::{Bytes, BytesMut};
@@ -53,7 +53,7 @@ pub(crate) fn is_taken(source: &Source, quirks: &Quirks) -> bool {
     }
 }
 
-/// Writes the caller's own request for an upstream that speaks the same API. `None` if edits are not enough, and it must be translated.
+/// Writes the client's own request for an upstream that speaks the same API. `None` if edits are not enough, and it must be translated.
 pub(crate) fn encode(
     call: &RequestFacts,
     source: &Source,
@@ -125,7 +125,7 @@ pub(crate) fn encode(
     remove(&source.fields, &removed, &mut edits);
     let mut appended = Vec::new();
     let mut fields = Json::continuing(&mut appended);
-    // A caller may name several models instead.
+    // A client may name several models instead.
     if !source.has("model") && !quirks.cloud_api.omits("model") {
         fields.string_at("model", target.model);
     }

@@ -75,7 +75,7 @@ impl StreamWriter {
                 self.end_block(out);
             }
             Delta::Media { media, .. } if !media.is_audio() => self.begin_block(Open::Image, out, |json| write_image(media, json)),
-            // This API has no place for audio or probabilities, and the caller does not want to read a hidden reasoning block.
+            // This API has no place for audio or probabilities, and the client does not want to read a hidden reasoning block.
             Delta::Reasoning(None) | Delta::Media { .. } | Delta::Logprobs(_) => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Writes the conversation: the caller's messages as system blocks and strictly alternating turns.
+//! Writes the conversation: the client's messages as system blocks and strictly alternating turns.
 
 use tidegate_json::{Json, JsonStr};
 
@@ -225,7 +225,7 @@ impl<'j, 'b> Conversation<'j, 'b> {
         Ok(())
     }
 
-    /// Writes the beginning of a response. The API refuses it if it ends with white space.
+    /// Writes the beginning of a response. The API rejects it if it ends with white space.
     fn write_prefill(&mut self, name: Option<JsonStr<'_>>, text: JsonStr<'_>) {
         let decoded = text.decode();
         let trimmed = decoded.trim_end();

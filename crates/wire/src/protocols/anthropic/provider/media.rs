@@ -35,7 +35,7 @@ pub(super) fn write_image(json: &mut Json<'_>, url: &str) -> Result<(), &'static
     let data = data?;
     match data.media_type {
         "application/pdf" => write_base64_source(json, "document", data.media_type, data.data),
-        // A common misspelling that the API refuses.
+        // A common misspelling that the API rejects.
         "image/jpg" => write_base64_source(json, "image", "image/jpeg", data.data),
         media_type => write_base64_source(json, "image", media_type, data.data),
     }

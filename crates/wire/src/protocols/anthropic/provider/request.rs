@@ -34,7 +34,7 @@ const FILES_BETA: HeaderValue = HeaderValue::from_static("files-api-2025-04-14")
 const VERSION_HEADER: HeaderName = HeaderName::from_static("anthropic-version");
 const BETA_HEADER: HeaderName = HeaderName::from_static("anthropic-beta");
 
-/// Translates the caller's request.
+/// Translates the client's request.
 pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let mut request = Request::parse(call)?;
     if target.quirks.cache_breakpoints && call.needs_cache_breakpoints() {
@@ -79,11 +79,11 @@ pub(super) struct Encoder<'r, 'a> {
     pub(super) target: &'r Target<'r>,
     pub(super) parameters: Parameters<'r>,
     pub(super) plan: Plan,
-    /// Whether the caller sends signed thinking blocks back to a model that refuses those that do not fit the conversation. The model must
+    /// Whether the client sends signed thinking blocks back to a model that refuses those that do not fit the conversation. The model must
     /// then be told to drop them.
     pub(super) binds_thoughts: bool,
     pub(super) tools: &'r [Tool<'a>],
-    /// Whether the caller offers no tools, and the tools that were written are only those of earlier calls. They must not be called again.
+    /// Whether the client offers no tools, and the tools that were written are only those of earlier calls. They must not be called again.
     pub(super) only_called_before: bool,
     pub(super) tool_choice: Option<ToolChoice<'a>>,
     /// An instruction to call a tool, for a model that cannot be forced to.
@@ -123,7 +123,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
             let Change { field, instead } = Change::output_limit("max_tokens");
             parameters.change(field, instead);
         }
-        // A caller of the same API gets the response as it comes, and would see the tool that is used for structured output.
+        // A client of the same API gets the response as it comes, and would see the tool that is used for structured output.
         let is_seen = call.api() == Api::Messages && call.is_as_sent();
         let can_force = tools.is_empty() && !plan.thinks() && can_be_forced && !is_seen;
         let output = Output::choose(request, &mut parameters, quirks, can_force)?;
@@ -227,7 +227,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
         }
     }
 
-    /// Asks the API to drop thinking blocks that no longer fit. A block is signed together with the text before it, and callers edit their
+    /// Asks the API to drop thinking blocks that no longer fit. A block is signed together with the text before it, and clients edit their
     /// conversations.
     fn write_binding(&self, json: &mut Json<'_>) {
         if self.binds_thoughts {
@@ -264,7 +264,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
         json.close_object();
     }
 
-    /// If the caller says nothing about reasoning, verbosity is sent as the API's effort.
+    /// If the client says nothing about reasoning, verbosity is sent as the API's effort.
     fn effort_of_verbosity(&mut self) -> Option<Effort> {
         let verbosity = self.parameters.take("verbosity", self.request.verbosity.as_deref())?;
         let takes_effort = matches!(self.target.quirks.thinking, ThinkingStyle::EffortOrBudget | ThinkingStyle::Effort);

@@ -154,7 +154,7 @@ pub(super) struct Citation<'a> {
 }
 
 impl<'a> Citation<'a> {
-    /// The source in the caller's form. `range` is the part of the response that it supports, in characters.
+    /// The source in the client's form. `range` is the part of the response that it supports, in characters.
     pub(super) fn annotation(&self, range: (u64, u64)) -> Option<Annotation<'a>> {
         let source = match (self.url.or(self.source), self.document_index) {
             (Some(url), _) => Source::Url(url),

@@ -1,4 +1,4 @@
-//! Writes the sampling and stop parameters, as far as the model lets callers set them.
+//! Writes the sampling and stop parameters, as far as the model lets clients set them.
 
 use tidegate_json::Json;
 
@@ -8,7 +8,7 @@ use crate::model::error::RequestError;
 /// From this version on, the API rejects sampling parameters with 400. Versions are dates, so they can be compared as text.
 const VERSION_WITHOUT_SAMPLING: &str = "2026-10-21";
 
-/// While the model thinks, the API refuses a lower `top_p`.
+/// While the model thinks, the API rejects a lower `top_p`.
 const LEAST_TOP_P_WHEN_THINKING: f64 = 0.95;
 
 impl Encoder<'_, '_> {
@@ -38,7 +38,7 @@ impl Encoder<'_, '_> {
 
         let mut stop = request.stop()?;
         if stop.iter().any(|sequence| sequence.is_blank()) {
-            // The API refuses stop sequences that are only white space.
+            // The API rejects stop sequences that are only white space.
             self.parameters.drop("stop");
             stop.retain(|sequence| !sequence.is_blank());
         }

@@ -15,7 +15,7 @@ use crate::model::{
 };
 
 impl<'a> Encoder<'_, 'a> {
-    /// Writes `tools`: the caller's tools, the web search that the API runs itself, and the tool for structured output.
+    /// Writes `tools`: the client's tools, the web search that the API runs itself, and the tool for structured output.
     pub(super) fn write_tools(&mut self, json: &mut Json<'_>) -> Result<(), RequestError> {
         let search = self.parameters.take("web_search_options", self.request.web_search_options).is_some();
         let response = match &self.output {
@@ -74,7 +74,7 @@ impl<'a> Encoder<'_, 'a> {
         Ok(())
     }
 
-    /// Names of the tools that were called earlier. The API refuses calls and results of tools that are not defined, but callers often offer no
+    /// Names of the tools that were called earlier. The API rejects calls and results of tools that are not defined, but clients often offer no
     /// tools when they want the final response.
     fn called_before(&self) -> Vec<JsonStr<'a>> {
         let mut seen = HashSet::new();
@@ -137,7 +137,7 @@ impl<'a> Encoder<'_, 'a> {
         Ok(true)
     }
 
-    /// Writes a tool's schema. At its top, the API demands `"type": "object"`, which callers often leave out, and allows no choice such as
+    /// Writes a tool's schema. At its top, the API demands `"type": "object"`, which clients often leave out, and allows no choice such as
     /// `anyOf`.
     fn write_object_schema(&mut self, json: &mut Json<'_>, schema: Option<&str>, field: &'static str) -> Result<(), TooComplex> {
         let has_choice = |schema: &&str| !self.target.quirks.schema_choices && schema.starts_with('{') && schema.contains("Of\"");

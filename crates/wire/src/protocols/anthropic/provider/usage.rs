@@ -112,7 +112,7 @@ impl Counts {
     pub(super) fn absorb(&mut self, reported: &Reported<'_>, facts: &mut Facts) {
         self.add(reported);
         if let Some(tier) = &reported.service_tier {
-            // The caller's dialect has another name for the ordinary tier.
+            // The client's dialect has another name for the ordinary tier.
             let tier = if &**tier == "standard" { "default" } else { tier };
             facts.service_tier = Some(tier.to_owned());
         }

@@ -1,6 +1,6 @@
-//! For callers and upstreams that both speak this API: the bytes of each are forwarded with few edits.
+//! For clients and upstreams that both speak this API: the bytes of each are forwarded with few edits.
 //!
-//! Fields for the gateway, and fields that the model is known to refuse, are removed from a request. A response gets our identity, and the cost
+//! Fields for the gateway, and fields that the model is known to reject, are removed from a request. A response gets our identity, and the cost
 //! at its end.
 
 use bytes::{Bytes, BytesMut};
@@ -37,7 +37,7 @@ use crate::{
     protocols::gemini::provider,
 };
 
-/// Writes the caller's own request for an upstream that speaks the same API.
+/// Writes the client's own request for an upstream that speaks the same API.
 pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let mut writer =
         Writer { call, target, body: &source.body, edits: Edits::default(), dropped: SmallVec::new(), changed: SmallVec::new() };
@@ -118,7 +118,7 @@ impl Writer<'_> {
         if !is_parameter || (!self.rejects(chat) && (self.target.supports)(chat)) {
             return true;
         }
-        // A value of zero changes nothing, so the caller need not be told that it was removed.
+        // A value of zero changes nothing, so the client need not be told that it was removed.
         if value.parse::<f64>() != Ok(0.0) {
             self.dropped.push(own_name(&super::FIELD_NAMES, chat));
         }

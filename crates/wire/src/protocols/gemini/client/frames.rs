@@ -23,7 +23,7 @@ impl Frames {
         Self { framing, has_begun: false }
     }
 
-    /// Begins a chunk. The caller then appends its JSON.
+    /// Begins a chunk. The client then appends its JSON.
     pub(super) fn begin(&mut self, out: &mut BytesMut) {
         let has_begun = std::mem::replace(&mut self.has_begun, true);
         let begin: &[u8] = match self.framing {

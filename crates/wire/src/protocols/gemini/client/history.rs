@@ -1,6 +1,6 @@
 //! Edits the earlier turns of a conversation so that Google accepts them, by removing what other vendors left in them.
 //!
-//! Other vendors may have served a part of the conversation. Google refuses their seals. Newer Google models also refuse calls that no Google
+//! Other vendors may have served a part of the conversation. Google rejects their seals. Newer Google models also reject calls that no Google
 //! model has made, unless these carry the value that Google defines for such calls.
 
 use std::borrow::Cow;

@@ -305,7 +305,7 @@ impl<'a> Writer<'_, 'a> {
     }
 }
 
-/// Names the fields in an error as the caller wrote them, and not as chat completions name them.
+/// Names the fields in an error as the client wrote them, and not as chat completions name them.
 pub(super) fn in_own_words(mut error: RequestError) -> RequestError {
     let param = error.param.clone().unwrap_or_default();
     if let Some((chat, own)) = FIELD_NAMES.iter().find(|(chat, _)| *chat == param) {

@@ -90,7 +90,7 @@ impl StreamWriter {
                 candidate.ended.get_or_insert_with(|| (*reason, native.decode().into_owned()));
                 candidate.message = candidate.message.take().or_else(|| refusal.map(|refusal| refusal.literal().to_owned()));
             }
-            // The caller does not want to read this reasoning block.
+            // The client does not want to read this reasoning block.
             Delta::Reasoning(None) => {}
         }
     }

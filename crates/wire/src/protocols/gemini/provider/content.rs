@@ -1,4 +1,4 @@
-//! Writes the conversation: the caller's messages as contents of the roles `user` and `model`.
+//! Writes the conversation: the client's messages as contents of the roles `user` and `model`.
 
 use smallvec::SmallVec;
 use tidegate_json::{Json, JsonStr};
@@ -13,7 +13,7 @@ use crate::model::{
     quirks::{CallIds, Quirks, ResultMedia},
 };
 
-/// Google's own value for a call that no Google model has made: newer models refuse calls without a signature.
+/// Google's own value for a call that no Google model has made: newer models reject calls without a signature.
 pub(crate) const FOREIGN_CALL: &str = "skip_thought_signature_validator";
 
 /// Writes the system parts into an open array.
@@ -110,7 +110,7 @@ impl<'j, 'b, 'r, 'a> Conversation<'j, 'b, 'r, 'a> {
         let mut name = message.name;
         match &message.content {
             None => {}
-            // The API refuses empty text.
+            // The API rejects empty text.
             Some(Content::Text(text)) if text.is_empty() => {}
             Some(Content::Text(text)) => {
                 self.turn_to(Speaker::User);

@@ -30,7 +30,7 @@ struct TokenProbability<'a> {
 }
 
 impl Logprobs<'_> {
-    /// The `logprobs` object in the caller's form; `None` when there are no tokens.
+    /// The `logprobs` object in the client's form; `None` when there are no tokens.
     pub(super) fn to_json(&self) -> Option<BytesMut> {
         if self.chosen_candidates.is_empty() {
             return None;

@@ -7,7 +7,7 @@ use crate::model::{
     error::{ErrorType, RequestError},
 };
 
-/// Writes a part that is not text; `path` is its path in the caller's request.
+/// Writes a part that is not text; `path` is its path in the client's request.
 pub(super) fn write_part(json: &mut Json<'_>, part: &Part<'_>, path: &str) -> Result<(), RequestError> {
     let invalid = |field: &str, problem: &str| RequestError::invalid(format!("{path}.{field}"), problem);
     json.open_object();

@@ -17,7 +17,7 @@ use crate::model::{
     target::{Target, UpstreamRequest, google_path},
 };
 
-/// Translates the caller's request.
+/// Translates the client's request.
 pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let request = Request::parse(call)?;
     let mut body = call.outlined().room_for_translation();
@@ -169,7 +169,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
         for (name, key, value) in [
             ("temperature", "temperature", request.temperature),
             ("top_p", "topP", request.top_p),
-            // Zero is the default, and models that refuse penalties must not get it.
+            // Zero is the default, and models that reject penalties must not get it.
             ("frequency_penalty", "frequencyPenalty", request.frequency_penalty.filter(|penalty| *penalty != 0.0)),
             ("presence_penalty", "presencePenalty", request.presence_penalty.filter(|penalty| *penalty != 0.0)),
         ] {

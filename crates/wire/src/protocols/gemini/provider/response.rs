@@ -79,7 +79,7 @@ struct PromptFeedback<'a> {
     block_reason_message: Option<JsonStr<'a>>,
 }
 
-/// Why the prompt itself was refused.
+/// Why the prompt itself was rejected.
 pub(super) struct Blocked<'a> {
     pub(super) reason: JsonStr<'a>,
     pub(super) message: Option<JsonStr<'a>>,
@@ -177,7 +177,7 @@ impl<'a> GenerateContentResponse<'a> {
         }
     }
 
-    /// Why the prompt was refused, if it was.
+    /// Why the prompt was rejected, if it was.
     pub(super) fn block(&self) -> Option<Blocked<'a>> {
         let feedback = self.prompt_feedback.as_ref()?;
         Some(Blocked { reason: feedback.block_reason?, message: feedback.block_reason_message })
@@ -230,7 +230,7 @@ impl<'a> Candidate<'a> {
 }
 
 impl<'a> FunctionCall<'a> {
-    /// The call in the caller's form. It is the call with this `number` in its choice.
+    /// The call in the client's form. It is the call with this `number` in its choice.
     pub(super) fn call(&self, stamp: &Stamp, choice: u32, number: u32) -> Option<Call<'a>> {
         let id = match &self.id {
             Some(id) if !id.is_empty() => Cow::clone(&id.0),

@@ -133,7 +133,7 @@ impl EventDecoder {
         if let Some(call) = &call {
             signed = Some(call.id.clone());
         }
-        // The signature comes before the call, so that a caller who stops reading at the call has it.
+        // The signature comes before the call, so that a client that stops reading at the call has it.
         if let Some(data) = part.thought_signature {
             state.in_reasoning = false;
             let body = DetailBody::Encrypted { data, id: signed };

@@ -1,4 +1,4 @@
-//! Translates the caller's reasoning settings into Gemini's thinking configuration.
+//! Translates the client's reasoning settings into Gemini's thinking configuration.
 
 use bytes::BytesMut;
 use serde::Deserialize;
@@ -13,7 +13,7 @@ use crate::model::{
     target::Target,
 };
 
-/// Output limit from which a budget is calculated if neither the caller nor the catalog gives one; it is that of the 2.5 models.
+/// Output limit from which a budget is calculated if neither the client nor the catalog gives one; it is that of the 2.5 models.
 const DEFAULT_MAX_TOKENS: u32 = 65_536;
 
 /// The budgets that a model accepts if nothing else is known about it.
@@ -25,7 +25,7 @@ pub(super) struct ThinkingConfig {
     pub(super) budget: Option<u32>,
     pub(super) level: Option<Effort>,
     pub(super) include_thoughts: bool,
-    /// Whether this differs from what the caller asked for.
+    /// Whether this differs from what the client asked for.
     pub(super) changed: bool,
 }
 
@@ -48,7 +48,7 @@ impl ThinkingConfig {
     }
 }
 
-/// What happens to a caller's own `thinkingConfig`.
+/// What happens to a client's own `thinkingConfig`.
 pub(crate) enum Fitted {
     AsSent,
     /// The nearest setting that the model accepts.
@@ -94,7 +94,7 @@ pub(crate) fn fitted(own: &str, call: &RequestFacts, target: &Target<'_>) -> Res
     Ok(Fitted::Changed(out))
 }
 
-/// The configuration for what the caller wants; `Err` if the caller asked for reasoning that the model cannot have. `able` is false if the
+/// The configuration for what the client wants; `Err` if the client asked for reasoning that the model cannot have. `able` is false if the
 /// endpoint does not reason.
 pub(super) fn config(
     request: &Request<'_>,

@@ -204,7 +204,7 @@ pub(super) fn close_call(json: &mut Json<'_>) {
     json.close_array();
 }
 
-/// Writes a chunk without text that shows a caller the body that was sent upstream (`debug.echo_upstream_body`).
+/// Writes a chunk without text that shows a client the body that was sent upstream (`debug.echo_upstream_body`).
 pub fn write_echo(stamp: &Stamp, body: &[u8], out: &mut BytesMut) {
     let mut chunk = Vec::with_capacity(body.len() + 256);
     chunk.push(b'{');

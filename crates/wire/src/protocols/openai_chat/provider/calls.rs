@@ -41,7 +41,7 @@ struct Call {
     theirs: Option<u64>,
     /// The id that the host gave the call, as written in JSON.
     id: Vec<u8>,
-    /// Whether the caller already has these fields. Client libraries would join a value that comes twice.
+    /// Whether the client already has these fields. Client libraries would join a value that comes twice.
     has_id: bool,
     has_type: bool,
     has_name: bool,
@@ -78,7 +78,7 @@ impl StartedCalls {
         self.index.contains_key(&Key::LastOfChoice(choice))
     }
 
-    /// Consumes the array at the cursor, and corrects what callers could not use. Returns the text of the arguments, if the array only
+    /// Consumes the array at the cursor, and corrects what clients could not use. Returns the text of the arguments, if the array only
     /// continues those of one call.
     pub(super) fn read(
         &mut self,

@@ -43,7 +43,7 @@ pub(super) struct Edit {
 pub(super) enum Replacement {
     /// Our own bytes.
     Own(Vec<u8>),
-    /// Writes the reasoning text under the names that callers know: `reasoning`, and `reasoning_details` if there are none. The text is copied as
+    /// Writes the reasoning text under the names that clients know: `reasoning`, and `reasoning_details` if there are none. The text is copied as
     /// it came, with its escape sequences.
     Reasoning { text: StringToken, name: bool, details: Option<Delivery> },
 }

@@ -1,6 +1,6 @@
-//! Splits a response or a chunk into deltas, for callers of other APIs.
+//! Splits a response or a chunk into deltas, for clients of other APIs.
 //!
-//! It is read after it was corrected for callers of chat completions: hosts differ in the field names for reasoning, in how they number
+//! It is read after it was corrected for clients of chat completions: hosts differ in the field names for reasoning, in how they number
 //! calls and in what they leave out, and it is enough if one place knows that.
 
 use std::borrow::Cow;
@@ -175,7 +175,7 @@ impl Handover {
     }
 }
 
-/// Writes a whole response for a caller of another API. `response` was already read as for a caller of chat completions, and lacks its closing brace.
+/// Writes a whole response for a client of another API. `response` was already read as for a client of chat completions, and lacks its closing brace.
 pub(super) fn rewrite(
     response: &[u8],
     mut facts: Facts,

@@ -1,7 +1,7 @@
-//! The parts of earlier responses that callers send back, in the form that this vendor accepts.
+//! The parts of earlier responses that clients send back, in the form that this vendor accepts.
 //!
 //! Clients append the message of a response to the conversation as it came, with fields that only its vendor or a gateway knows. The next
-//! turn may go to another vendor, and several of them reject an unknown field with 400. So fields that a vendor is known to refuse are
+//! turn may go to another vendor, and several of them reject an unknown field with 400. So fields that a vendor is known to reject are
 //! removed, and reasoning is put into the field where the vendor reads it. Everything else in a message is forwarded as it came.
 
 use serde::{Deserialize, de::IgnoredAny};
@@ -28,7 +28,7 @@ const REASONING: &str = "reasoning";
 const REASONING_CONTENT: &str = "reasoning_content";
 const REASONING_DETAILS: &str = "reasoning_details";
 
-/// The reasoning for a message that has none, for vendors that demand some: they refuse an empty text as well.
+/// The reasoning for a message that has none, for vendors that demand some: they reject an empty text as well.
 const NO_REASONING: &str = " ";
 
 /// Edits the messages and tools of `call` for a vendor with these `quirks`. It can only fail for a body that was never checked.
@@ -237,7 +237,7 @@ fn list(items: &[Vec<u8>]) -> Vec<u8> {
 /// Parts of a message, in the form that is sent.
 type Written = Vec<Vec<u8>>;
 
-/// The texts among the parts at `at`, and the other parts. Fields that the vendor refuses are removed.
+/// The texts among the parts at `at`, and the other parts. Fields that the vendor rejects are removed.
 fn parts(body: &Body, at: usize, quirks: &Quirks) -> Result<(Written, Written), ScanError> {
     let mut texts = Written::new();
     let mut media = Written::new();
@@ -284,7 +284,7 @@ impl History<'_> {
         Ok(())
     }
 
-    /// Puts the reasoning under the one name that the vendor reads, wherever the caller had it.
+    /// Puts the reasoning under the one name that the vendor reads, wherever the client had it.
     fn move_reasoning(&mut self, fields: &[JsonField], removed: &mut Removed) {
         let (wanted, other) = match self.quirks.thoughts {
             ReasoningField::AsSent => return,
@@ -315,7 +315,7 @@ impl History<'_> {
         }
     }
 
-    /// Removes refused fields from a part of the content or from a call.
+    /// Removes rejected fields from a part of the content or from a call.
     fn part(&mut self, at: usize) -> Result<(), ScanError> {
         let fields = self.body.fields(at)?;
         if let Some(id) = fields.iter().find(|field| field.key.is(self.body, "id")) {

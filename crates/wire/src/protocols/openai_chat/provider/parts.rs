@@ -1,4 +1,4 @@
-//! `content` as a list of parts, as Mistral's reasoning models send it; callers expect a string.
+//! `content` as a list of parts, as Mistral's reasoning models send it; clients expect a string.
 
 use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 

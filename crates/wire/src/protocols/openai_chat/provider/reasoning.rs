@@ -9,7 +9,7 @@ use crate::model::{
     reasoning::{Effort, Thinking},
 };
 
-/// Output limit that is assumed when a token budget must be translated into an effort and the caller set no limit.
+/// Output limit that is assumed when a token budget must be translated into an effort and the client set no limit.
 const ASSUMED_OUTPUT: u32 = 32_768;
 
 /// What happens to one of the spellings.
@@ -46,9 +46,9 @@ pub(super) fn keep(call: &ChatCall, field: Field, quirks: &Quirks) -> Keep {
 /// The settings for the vendor.
 #[derive(Default)]
 pub(super) struct Translated {
-    /// Empty if the caller asked for nothing that the vendor can be told.
+    /// Empty if the client asked for nothing that the vendor can be told.
     pub(super) fields: SmallVec<[(&'static str, String); 2]>,
-    /// Whether this differs from what the caller asked for.
+    /// Whether this differs from what the client asked for.
     pub(super) changed: bool,
 }
 
@@ -87,7 +87,7 @@ pub(super) fn translate(call: &ChatCall, thinking: Thinking, quirks: &Quirks) ->
         ReasoningStyle::TemplateKwargs => fields.push(("chat_template_kwargs", format!("{{\"enable_thinking\":{on}}}"))),
         ReasoningStyle::Object | ReasoningStyle::ReasoningConfig | ReasoningStyle::None => {}
     }
-    // If the caller already uses the vendor's own spelling, that one stays: the caller knows better, and no field may come twice.
+    // If the client already uses the vendor's own spelling, that one stays: the client knows better, and no field may come twice.
     fields.retain(|field| field.0 == "reasoning_effort" || call.field(field.0).is_none());
     translated
 }

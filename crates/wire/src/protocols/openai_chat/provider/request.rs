@@ -1,4 +1,4 @@
-//! The request: the caller's bytes with a few fields replaced, renamed, removed or added.
+//! The request: the client's bytes with a few fields replaced, renamed, removed or added.
 
 use smallvec::SmallVec;
 use tidegate_json::{
@@ -83,7 +83,7 @@ struct Writer<'a> {
     target: &'a Target<'a>,
     quirks: &'a Quirks,
     edits: Edits,
-    /// Why the model must not reason although the caller did not ask for that; `None` if it may.
+    /// Why the model must not reason although the client did not ask for that; `None` if it may.
     unthinking: Option<&'static str>,
     /// Our own system message, for what the vendor has no field for.
     instruction: Option<String>,
@@ -126,7 +126,7 @@ impl Writer<'_> {
 
     fn action_for(&mut self, json_field: &JsonField) -> FieldAction {
         let Some(field) = json_field.field else {
-            // Unknown fields pass, unless this vendor is known to refuse them.
+            // Unknown fields pass, unless this vendor is known to reject them.
             let rejected = !self.quirks.rejects.is_empty() && self.rejects(&json_field.key.decode(self.call.body()));
             return if rejected { FieldAction::Remove } else { FieldAction::Keep };
         };
@@ -164,7 +164,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Vendors refuse the two names together, so only one limit is sent: the lower one, under the name that the vendor knows.
+    /// Vendors reject the two names together, so only one limit is sent: the lower one, under the name that the vendor knows.
     fn output_limit(&mut self, field: Field) -> FieldAction {
         let both = self.call.raw(Field::MaxTokens).is_some() && self.call.raw(Field::MaxCompletionTokens).is_some();
         if both && field == Field::MaxTokens {
@@ -244,7 +244,7 @@ impl Writer<'_> {
 
     fn parameter(&mut self, field: Field, json_field: &JsonField) -> FieldAction {
         let name = field.name();
-        // Without tools, an empty list of tools and settings for their use have no meaning, and several vendors refuse them.
+        // Without tools, an empty list of tools and settings for their use have no meaning, and several vendors reject them.
         let of_tools = matches!(field, Field::Tools | Field::ToolChoice | Field::ParallelToolCalls);
         if of_tools && !self.call.has_tools() {
             return FieldAction::Remove;
@@ -327,7 +327,7 @@ impl Writer<'_> {
             self.append(Field::CacheControl.name(), b"{\"type\":\"ephemeral\"}");
         }
         if let Some(instead) = self.unthinking {
-            // If the vendor refuses an effort together with tools, leaving it out has the same effect as `none`.
+            // If the vendor rejects an effort together with tools, leaving it out has the same effect as `none`.
             if self.quirks.chat_tools != ChatTools::WithoutEffort {
                 self.tell(Thinking::Off);
             }

@@ -79,7 +79,7 @@ impl DecodeEvents for EventDecoder {
 }
 
 impl EventDecoder {
-    /// Reads one chunk, and writes one for a caller of chat completions.
+    /// Reads one chunk, and writes one for a client of chat completions.
     fn push_chunk(&mut self, event: Event<'_>, at: &mut Position<'_>) -> Result<(), Failure> {
         if self.done {
             return Ok(());

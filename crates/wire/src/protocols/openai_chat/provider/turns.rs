@@ -50,7 +50,7 @@ struct Turn<'b> {
     span: Span,
     /// The `content` of each message, as JSON.
     said: Vec<&'b str>,
-    /// Whether it must be written again, because it is not a single message as the caller sent it.
+    /// Whether it must be written again, because it is not a single message as the client sent it.
     is_new: bool,
 }
 

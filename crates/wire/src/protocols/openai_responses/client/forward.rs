@@ -1,6 +1,6 @@
-//! For callers and upstreams that both speak this API: the bytes of each are forwarded with few edits.
+//! For clients and upstreams that both speak this API: the bytes of each are forwarded with few edits.
 //!
-//! Fields for the gateway, and fields that the vendor is known to refuse, are removed from a request. A response gets our identity, and usage and
+//! Fields for the gateway, and fields that the vendor is known to reject, are removed from a request. A response gets our identity, and usage and
 //! cost at its end.
 
 use bytes::{Bytes, BytesMut};
@@ -36,7 +36,7 @@ use crate::{
 /// Asks the vendor to seal its reasoning, so that it can be sent back to it in the next turn.
 const SEALED: &str = "reasoning.encrypted_content";
 
-/// Writes the caller's own request for an upstream that speaks the same API.
+/// Writes the client's own request for an upstream that speaks the same API.
 pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let able = (target.supports)("reasoning") && target.quirks.reasoning != ReasoningStyle::None;
     let mut writer = Writer {
@@ -149,7 +149,7 @@ impl Writer<'_> {
         match (name, field) {
             ("model" | "input" | "stream" | "instructions", _) => true,
             ("user", _) => quirks.user && self.target.user.is_some() && !rejected,
-            // Codex writes this for its own use. OpenAI's own API refuses it.
+            // Codex writes this for its own use. OpenAI's own API rejects it.
             ("client_metadata", _) => false,
             // In this API, these fields are for the vendor, and not for the gateway.
             ("prompt_cache_options", _) if rejected => self.drop("prompt_cache_options"),
@@ -243,7 +243,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Rewrites schemas with a choice at their top, such as `anyOf`, which the vendor refuses for functions.
+    /// Rewrites schemas with a choice at their top, such as `anyOf`, which the vendor rejects for functions.
     fn tools(&mut self, span: Span) -> Result<(), RequestError> {
         let unread = |error: ScanError| RequestError::invalid("tools", error.to_string());
         let body = &self.source.body;

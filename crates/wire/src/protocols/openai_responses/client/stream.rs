@@ -171,7 +171,7 @@ impl StreamWriter {
                 self.end_item(out);
                 self.finish = self.finish.or(Some(*reason));
             }
-            // The caller does not want to read this reasoning block.
+            // The client does not want to read this reasoning block.
             Delta::Reasoning(None) => {}
         }
     }

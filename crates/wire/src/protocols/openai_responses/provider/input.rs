@@ -16,7 +16,7 @@ use crate::model::{
 /// Longest id of a call, in characters.
 const LONGEST_ID: usize = 64;
 
-/// What to do with the reasoning that the caller sends back.
+/// What to do with the reasoning that the client sends back.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sealed {
     GivenBack,

@@ -23,7 +23,7 @@ const ASSUMED_OUTPUT: u32 = 32_768;
 /// The name for a schema that has none; the API demands a name.
 const SCHEMA_NAME: &str = "answer";
 
-/// Translates the caller's request.
+/// Translates the client's request.
 pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let request = Request::parse(call)?;
     let mut body = call.outlined().room_for_translation();
@@ -127,7 +127,7 @@ impl<'a> Encoder<'_, 'a> {
                 }
                 None => json.raw(schema),
             }
-            // Always written: in this API a function is strict by default, in the caller's dialect it is not.
+            // Always written: in this API a function is strict by default, in the client's dialect it is not.
             json.key("strict");
             json.boolean(function.strict == Some(true));
             json.close_object();
@@ -180,7 +180,7 @@ impl<'a> Encoder<'_, 'a> {
         if effort != asked {
             self.parameters.change("reasoning", "the model thinks as nearly so much as it can be told");
         }
-        // Some accounts may not ask for summaries, so only callers who want to read reasoning ask for one.
+        // Some accounts may not ask for summaries, so only clients that want to read reasoning ask for one.
         let wants_summary = able && self.request.asks_for_reasoning() && thinking != Thinking::Off;
         if effort.is_some() || wants_summary {
             json.object_at("reasoning");
@@ -318,7 +318,7 @@ impl<'a> Encoder<'_, 'a> {
     }
 }
 
-/// Writes a custom tool, which takes a text. A grammar is one level higher here than in the caller's dialect.
+/// Writes a custom tool, which takes a text. A grammar is one level higher here than in the client's dialect.
 fn write_custom(custom: &CustomTool<'_>, json: &mut Json<'_>) {
     json.open_object();
     json.string_at("type", "custom");
@@ -336,7 +336,7 @@ fn write_custom(custom: &CustomTool<'_>, json: &mut Json<'_>) {
     json.close_object();
 }
 
-/// Writes the web search that the API runs itself. The location is one level higher here than in the caller's dialect.
+/// Writes the web search that the API runs itself. The location is one level higher here than in the client's dialect.
 fn write_search(json: &mut Json<'_>, options: &RawValue) -> Result<(), RequestError> {
     #[derive(Deserialize)]
     struct Options<'a> {

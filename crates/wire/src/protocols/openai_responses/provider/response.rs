@@ -159,7 +159,7 @@ pub(super) struct Citation<'a> {
 }
 
 impl<'a> Citation<'a> {
-    /// The source in the caller's form. Files that the vendor stores mean nothing to the caller.
+    /// The source in the client's form. Files that the vendor stores mean nothing to the client.
     pub(super) fn annotation(&self) -> Option<Annotation<'a>> {
         let range = (self.start_index.unwrap_or(0), self.end_index.unwrap_or(0));
         Some(Annotation { source: Source::Url(self.url?), title: self.title, quote: None, range })
@@ -281,7 +281,7 @@ impl<'a> Response<'a> {
     }
 }
 
-/// A list of probabilities in the caller's form; `None` if it is empty.
+/// A list of probabilities in the client's form; `None` if it is empty.
 pub(super) fn logprobs(list: &RawValue) -> Option<BytesMut> {
     let list = list.get();
     if !list.starts_with('[') || list[1..].trim_start().starts_with(']') {

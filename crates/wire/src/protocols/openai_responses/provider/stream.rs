@@ -40,7 +40,7 @@ pub(crate) struct EventDecoder {
 /// An item that was written at least in part.
 #[derive(Debug, Clone, Copy)]
 struct Growing {
-    /// The index that the caller knows for this call or reasoning block; 0 for a message.
+    /// The index that the client knows for this call or reasoning block; 0 for a message.
     index: u32,
     /// Whether some of its content was written, and not only its beginning.
     said: bool,

@@ -66,7 +66,7 @@ pub(super) struct Options {
     pub(super) input_type: Option<Box<str>>,
 }
 
-/// How a caller wants its vectors written.
+/// How a client wants its vectors written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Format {
     /// A list of numbers.
@@ -113,7 +113,7 @@ impl Options {
 pub(super) enum Input {
     /// The texts, with their quotes.
     Texts(Vec<Span>),
-    /// InputSize that the caller has already turned into tokens of the model: the number of tokens in each.
+    /// InputSize that the client has already turned into tokens of the model: the number of tokens in each.
     Tokens(Vec<u32>),
 }
 

@@ -47,7 +47,7 @@ fn for_openai(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
                 DimensionsField::Dimensions => FieldAction::Keep,
                 DimensionsField::OutputDimension => FieldAction::Key("output_dimension"),
             },
-            // The response is converted into the caller's form.
+            // The response is converted into the client's form.
             ENCODING_FORMAT if rejects(target, name) => FieldAction::Remove,
             INPUT_TYPE if !(target.quirks.input_type || target.quirks.aggregator) => FieldAction::Drop(INPUT_TYPE),
             _ if rejects(target, name) => FieldAction::Remove,
@@ -150,7 +150,7 @@ fn written(call: &EmbeddingsCall, target: &Target<'_>, path: String, body: Bytes
 
 /// Cohere's own `embed`, because Cohere's copy of OpenAI's API knows neither `dimensions` nor the purpose of a text.
 fn for_cohere(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
-    // Cohere demands a purpose. A caller who names none has only one kind of text, such as documents that are compared with each other.
+    // Cohere demands a purpose. A client that names none has only one kind of text, such as documents that are compared with each other.
     let purpose = match call.options.input_type.as_deref() {
         Some(purpose) => Purpose::parse(purpose.trim_matches('"')).ok_or_else(|| {
             RequestError::invalid(INPUT_TYPE, "this model knows `search_query`, `search_document`, `classification` and `clustering`")

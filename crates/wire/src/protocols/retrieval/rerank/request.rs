@@ -1,4 +1,4 @@
-//! Reads a caller's request, and writes it for a provider.
+//! Reads a client's request, and writes it for a provider.
 
 use bytes::{Bytes, BytesMut};
 use serde::Deserialize;
