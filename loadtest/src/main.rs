@@ -33,7 +33,7 @@ use clap::{Parser, Subcommand};
 /// Measure an LLM gateway: upstream, floors, load generator and the interleaved comparison in one binary.
 ///
 /// Start with `tidegate-loadtest compare`: it builds Tidegate, starts everything, measures in interleaved rounds, and prints the
-/// tables of docs/internals/performance.md with a verdict for each target. The other commands are its parts, for experiments by hand:
+/// figures of docs/internals/performance.md, and a verdict for each target. The other commands are its parts, for experiments by hand:
 ///
 ///     tidegate-loadtest mock  --listen 127.0.0.1:9100
 ///     tidegate-loadtest floor --listen 127.0.0.1:9200 --upstream 127.0.0.1:9100
@@ -64,11 +64,11 @@ enum Command {
     Build(compare::shipped::Arguments),
     /// Count instructions and system calls per request; with --against, judge a change against an earlier binary.
     Instructions(compare::instructions::Arguments),
-    /// Measure three control nodes that are followed by many simulated edges: the figures of docs/operate/scaling.md.
+    /// Measure three control nodes that are followed by many simulated edges: the figures of docs/internals/scaling.md.
     Scale(scale::Arguments),
-    /// Measure how much usage one control node can store, and what a row costs: the figures of docs/operate/scaling.md.
+    /// Measure how much usage one control node can store, and what a row costs: the figures of docs/internals/scaling.md.
     Usage(scale::usage::Arguments),
-    /// Measure the CPU and size of each page of the console, with a long usage history: the figures of docs/guides/console.md.
+    /// Measure the CPU and size of each page of the console, with a long usage history: the figures of docs/internals/console.md.
     Console(scale::pages::Arguments),
 }
 

@@ -1,5 +1,5 @@
 //! A production-scale test: simulated edges in 20 regions follow 3 real control nodes, and report health, quality, demand for capacity
-//! and usage. See `docs/operate/scaling.md`.
+//! and usage. See `docs/internals/scaling.md`.
 //!
 //! | file | job |
 //! |---|---|

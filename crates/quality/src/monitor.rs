@@ -2,7 +2,7 @@
 //!
 //! A finding takes two steps. A CUSUM shows that an endpoint fails more often than the baseline of the same tenants' requests. Then the samples of
 //! its peers must show that they have not changed in the same time. Each tenant has its own test, which moves only its own traffic. The shared
-//! test needs several workspaces. `docs/guides/quality.md` has the rules and their measured error rates.
+//! test needs several workspaces. `docs/internals/quality-detection.md` has the rules and their measured error rates.
 
 mod cusum;
 mod stratum;

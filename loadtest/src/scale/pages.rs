@@ -1,4 +1,4 @@
-//! The console at production size: the CPU that a control node spends on each page, and the page's size. See `docs/guides/console.md`.
+//! The console at production size: the CPU that a control node spends on each page, and the page's size. See `docs/internals/console.md`.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -1,4 +1,4 @@
-//! The cost of usage accounting: one control node gets the reports of a large mesh as fast as it acknowledges them. See `docs/operate/scaling.md`.
+//! The cost of usage accounting: one control node gets the reports of a large mesh as fast as it acknowledges them. See `docs/internals/scaling.md`.
 //!
 //! Every node of a cluster adds up every row, so one node's limit is that of the mesh.
 

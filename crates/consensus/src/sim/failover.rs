@@ -1,6 +1,6 @@
 //! Measures how long writes stall after a leader failure or a leadership transfer, for each timing profile at its intended latency.
 //!
-//! `TIDEGATE_SEEDS=4 cargo test -p tidegate-consensus costs_writes -- --nocapture` prints the table of `docs/operate/control-plane.md`.
+//! `TIDEGATE_SEEDS=4 cargo test -p tidegate-consensus costs_writes -- --nocapture` prints the table of `docs/internals/control-plane.md`.
 
 use super::*;
 use crate::seeds;

@@ -37,9 +37,21 @@ fn the_index_links_to_every_page() {
     let unlisted: Vec<PathBuf> = pages()
         .into_iter()
         .map(|page| page.path)
-        .filter(|path| path.starts_with(&docs) && *path != index.path && !index.links.iter().any(|link| docs.join(link) == *path))
+        .filter(|path| path.starts_with(&docs) && path.parent() != Some(&docs) && !index.links.iter().any(|link| docs.join(link) == *path))
         .collect();
     assert!(unlisted.is_empty(), "missing in docs/README.md: {unlisted:#?}");
+}
+
+/// Messages, help texts and alerts of released versions name these pages.
+#[test]
+fn every_address_that_a_release_prints_leads_on() {
+    let names = "alerts backup batches capacity clouds configuration console errors experiments getting-started health images-audio kubernetes \
+                 migration models quality quotas routing sign-in upgrades";
+    for name in names.split(' ') {
+        let file = format!("{name}.md");
+        assert!(Page::read(&root().join("docs").join(&file)).links[0].ends_with(&file), "{file}");
+    }
+    assert!(Page::read(&root().join("docs/alerts.md")).anchors.contains("tidegatemodelunavailable"));
 }
 
 #[test]
@@ -53,7 +65,7 @@ fn every_yaml_example_passes_tidegate_check() {
             checked += 1;
         }
     }
-    assert!(checked >= 15, "only {checked} examples were found");
+    assert!(checked >= 50, "only {checked} examples were found");
 }
 
 /// With `--help` appended, the parser rejects unknown commands, flags and values, but nothing runs. It does not notice missing arguments.
@@ -64,7 +76,7 @@ fn every_tidegate_command_line_is_accepted_by_the_parser() {
         let scripts = page.blocks("sh").chain(page.spans.iter().map(String::as_str));
         commands.extend(scripts.flat_map(tidegate_arguments));
     }
-    assert!(commands.len() >= 50, "only {} commands were found", commands.len());
+    assert!(commands.len() >= 100, "only {} commands were found", commands.len());
     let mut rejected = String::new();
     // `tidegate help` takes no `--help`.
     for arguments in commands.iter().filter(|arguments| arguments[0] != "help") {
@@ -88,8 +100,7 @@ fn no_example_names_a_retired_model() {
     let folders = ["docs/examples", "docs/deploy", "helm/tidegate", "k8s", "crates/tidegate/src", "crates/console/src"];
     let others = folders.into_iter().flat_map(|folder| files(root().join(folder))).filter(|path| !path.ends_with("tests.rs"));
     let mut found = BTreeSet::new();
-    // The upgrade notes say what became of retired names.
-    for path in manual().map(|page| page.path).filter(|path| !path.ends_with("upgrades.md")).chain(others) {
+    for path in manual().map(|page| page.path).chain(others) {
         let bytes = fs::read(&path).unwrap();
         let text = String::from_utf8_lossy(&bytes);
         // Unit tests may name any model.
@@ -286,8 +297,8 @@ impl Page {
 
 /// The pages that describe today's product: `docs/` and the top level, without the changelog.
 fn manual() -> impl Iterator<Item = Page> {
-    let folders = [root(), root().join("docs")];
-    let in_manual = move |path: &Path| folders.iter().any(|folder| path.parent() == Some(folder)) && !path.ends_with("CHANGELOG.md");
+    let in_manual =
+        |path: &Path| path.starts_with(root().join("docs")) || (path.parent() == Some(&root()) && !path.ends_with("CHANGELOG.md"));
     pages().into_iter().filter(move |page| in_manual(&page.path))
 }
 

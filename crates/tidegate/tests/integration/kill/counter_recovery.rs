@@ -1,4 +1,4 @@
-//! Tests that quota counters recover as `docs/guides/quotas.md` describes, after an edge is killed or its Redis is wiped.
+//! Tests that quota counters recover as `docs/internals/limit-accuracy.md` describes, after an edge is killed or its Redis is wiped.
 
 use std::io::Write;
 use std::net::TcpStream;
