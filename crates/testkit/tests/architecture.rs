@@ -51,6 +51,7 @@ const TOP_LEVEL: &[&str] = &[
     ".config",
     ".deny.toml",
     ".dockerignore",
+    ".gitattributes",
     ".github",
     ".gitignore",
     ".rustfmt.toml",
