@@ -384,13 +384,5 @@ pub(crate) fn leading(agreement: Agreement, published: &Published, followers: &F
 
 /// Calls `look` until it returns something, for as long as a test may wait.
 pub async fn until<T>(mut look: impl FnMut() -> Option<T>) -> T {
-    let found = async {
-        loop {
-            if let Some(found) = look() {
-                return found;
-            }
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), found).await.expect("what is waited for comes")
+    crate::wait::found(async || look()).await
 }

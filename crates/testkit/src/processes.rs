@@ -17,14 +17,14 @@ use serde_json::Value;
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec, Timing};
 use tokio::runtime::Runtime;
 
+use crate::wait::TIMEOUT;
+
 use crate::wan::Wan;
 
 /// Regions of the mesh; the first has two control nodes, the second one.
 pub const REGIONS: [&str; 2] = ["eu", "us"];
 /// The model that both providers serve; `near` costs a tenth of `spare`.
 pub const MODEL: &str = "acme/one";
-/// Far above what any step takes, so that only a hang reaches it.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 const PROVIDERS: [(&str, u16); 2] = [("near", 9001), ("spare", 9002)];
 /// Region of each control node, as `tidegate certs dev` spreads them.
@@ -409,18 +409,4 @@ fn exchange(address: SocketAddr, request: &str) -> Raw {
         Ok(text) => Raw { status: text.get(9..12).and_then(|status| status.parse().ok()).unwrap_or(0), text },
         Err(error) => Raw { status: 0, text: error.to_string() },
     }
-}
-
-/// Waits until a condition holds and returns how long it took.
-///
-/// # Panics
-/// After [`TIMEOUT`], with what was waited for.
-#[track_caller]
-pub fn until(what: impl std::fmt::Display, mut holds: impl FnMut() -> bool) -> Duration {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < TIMEOUT, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    start.elapsed()
 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tidegate_edge::config::LedgerConfig;
 use tidegate_journal::{ObjectsConfig, ObjectsCredentials};
+use tidegate_testkit::wait::until;
 use tidegate_testkit::{Mesh, Topology, chat, key};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -88,7 +89,7 @@ impl Store {
     async fn until_holds(&self, wanted: &[String]) {
         let mut wanted = wanted.to_vec();
         wanted.sort();
-        until("all records to be in the store", || self.ids().len() >= wanted.len()).await;
+        until("all records to be in the store", async || self.ids().len() >= wanted.len()).await;
         assert_eq!(self.ids(), wanted, "every record once");
     }
 }
@@ -147,15 +148,6 @@ async fn serve(mut socket: TcpStream, state: Arc<Mutex<State>>) {
     let _ = socket.write_all(response.as_bytes()).await;
 }
 
-async fn until(what: &str, wanted: impl Fn() -> bool) {
-    let reached = async {
-        while !wanted() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), reached).await.unwrap_or_else(|_| panic!("waited too long for {what}"));
-}
-
 fn config(directory: &Path, store: &Store, rotate_bytes: u64, waiting_bytes: u64) -> LedgerConfig {
     LedgerConfig {
         directory: Some(directory.join("ledger")),
@@ -200,7 +192,7 @@ async fn every_record_is_in_one_object_whatever_the_store_does() {
         store.set(behavior);
         let before = store.puts();
         ask(&first, 8, &mut ids).await;
-        until("an object to be sent", || store.puts() > before).await;
+        until("an object to be sent", async || store.puts() > before).await;
     }
     // Stopped while nothing goes: the end is not held up for long, and the next start sends what is left.
     first.edge.shutdown().await;
@@ -227,12 +219,12 @@ async fn a_store_that_hangs_holds_up_no_request_and_fills_no_disk() {
     first.until_metric("tidegate_ledger_records_total", &[], |records| records == 60.0).await;
     let folder = directory.path().join("ledger/objects");
     let waiting = || std::fs::read_dir(&folder).map_or(0, Iterator::count);
-    until("a few files", || waiting() >= 2).await;
+    until("a few files", async || waiting() >= 2).await;
     first.edge.shutdown().await;
     assert!(waiting() <= 6, "{} files of some 600 bytes wait", waiting());
     store.set(PutBehavior::Takes);
     let second = mesh(config(directory.path(), &store, SMALL, MUCH)).await;
-    until("what waited in the journal to be sent", || store.ids().len() >= 56).await;
+    until("what waited in the journal to be sent", async || store.ids().len() >= 56).await;
     second.edge.shutdown().await;
     store.until_holds(&ids).await;
 }
@@ -286,7 +278,7 @@ async fn objects_hold_no_secret_and_no_text() {
         }
     }
     mesh.edge.shutdown().await;
-    until("all objects", || store.ids().len() >= 10).await;
+    until("all objects", async || store.ids().len() >= 10).await;
     // Nor the digest, by which the configuration knows the key.
     let digest: String = tidegate_edge::auth::digest(&client_key, None).iter().map(|byte| format!("{byte:02x}")).collect();
     let state = store.state.lock();

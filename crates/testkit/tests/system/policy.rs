@@ -18,7 +18,6 @@ mod traces;
 mod transcripts;
 
 use std::collections::HashMap;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidegate_config::{Environment, Secrets};
@@ -28,6 +27,7 @@ use tidegate_runtime::Tasks;
 use tidegate_runtime::api_key::format_digest;
 use tidegate_runtime::telemetry::Telemetry;
 use tidegate_testkit::TestClient;
+use tidegate_testkit::wait::found as until;
 
 const CHAT: &str = "/v1/chat/completions";
 
@@ -130,20 +130,6 @@ impl Gateway {
     async fn stop(self) {
         self.0.shutdown().await;
     }
-}
-
-/// Polls until `look` finds something.
-async fn until<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let mut poll = tokio::time::interval(Duration::from_millis(10));
-    let found = async {
-        loop {
-            poll.tick().await;
-            if let Some(found) = look().await {
-                return found;
-            }
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), found).await.expect("the condition holds in time")
 }
 
 fn merge(into: &mut Value, more: Value) {

@@ -1,87 +1,14 @@
 //! Tests several edges of a region that share one Redis, and thus their limit counters and ledger.
 
-use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use tidegate_edge::config::{KeyConfig, LedgerConfig, OrganisationConfig, QuotaConfig, StoreConfig};
+use tidegate_edge::config::{KeyConfig, LedgerConfig, OrganisationConfig, QuotaConfig};
 use tidegate_ledger::Money;
-use tidegate_quota::{Dimension, Funding, Limit, RedisOptions, RedisTopology, Scope, Window};
-use tidegate_testkit::{KEY, Mesh, Topology, chat, key};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tidegate_quota::{Dimension, Funding, Limit, Scope, Window};
+use tidegate_testkit::wait::{TIMEOUT, until};
+use tidegate_testkit::{KEY, Mesh, Redis, Topology, chat, key};
 
 const CHAT: &str = "/v1/chat/completions";
-const TIMEOUT: Duration = Duration::from_secs(20);
-
-pub(crate) struct Redis {
-    process: Child,
-    pub(crate) port: u16,
-    folder: tempfile::TempDir,
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-/// The server's program; `TIDEGATE_REDIS_SERVER=/path/to/valkey-server` runs the tests against another.
-pub(crate) fn redis_server() -> String {
-    std::env::var("TIDEGATE_REDIS_SERVER").unwrap_or_else(|_| "redis-server".to_owned())
-}
-
-impl Redis {
-    pub(crate) async fn start() -> Self {
-        let port = std::net::TcpListener::bind(("127.0.0.1", 0)).and_then(|socket| socket.local_addr()).expect("a free port").port();
-        let folder = tempfile::tempdir().expect("a directory");
-        let process = Self::spawn(port, folder.path());
-        let redis = Self { process, port, folder };
-        redis.until_listening().await;
-        redis
-    }
-
-    fn spawn(port: u16, folder: &std::path::Path) -> Child {
-        Command::new(redis_server())
-            .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--dir"])
-            .arg(folder)
-            .stdout(Stdio::null())
-            .spawn()
-            .expect("redis-server 7 or newer: `apt-get install redis-server`")
-    }
-
-    /// Starts it again at the same address, with nothing in it.
-    async fn again(&mut self) {
-        self.process = Self::spawn(self.port, self.folder.path());
-        self.until_listening().await;
-    }
-
-    async fn wipe(&self) {
-        let mut link = tokio::net::TcpStream::connect(("127.0.0.1", self.port)).await.expect("a server");
-        link.write_all(b"FLUSHALL\r\n").await.expect("a request");
-        let mut response = [0; 5];
-        link.read_exact(&mut response).await.expect("an answer");
-        assert_eq!(&response, b"+OK\r\n");
-    }
-
-    async fn until_listening(&self) {
-        until("redis-server to listen", || async { tokio::net::TcpStream::connect(("127.0.0.1", self.port)).await.is_ok() }).await;
-    }
-
-    fn store(&self) -> StoreConfig {
-        let mut options = RedisOptions::new(RedisTopology::Single(format!("127.0.0.1:{}", self.port)));
-        // Test machines stall; what a slow store means has tests of its own.
-        options.call_timeout = Duration::from_secs(5);
-        StoreConfig::Redis(Box::new(options))
-    }
-}
-
-async fn until<F: Future<Output = bool>>(what: &str, wanted: impl Fn() -> F) {
-    let start = Instant::now();
-    while !wanted().await {
-        assert!(start.elapsed() < TIMEOUT, "waited too long for {what}");
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
-}
 
 async fn edge(redis: &Redis, directory: &std::path::Path, keys: Vec<KeyConfig>) -> Mesh {
     edge_with(redis, LedgerConfig { directory: Some(directory.to_owned()), ..LedgerConfig::default() }, keys).await
@@ -109,7 +36,7 @@ fn with_limits(limits: Vec<Limit>) -> KeyConfig {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn four_edges_admit_what_one_limit_allows() {
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     // A burst of ten seconds' worth: 20 at once, then two a second.
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::RequestsPerMinute, 120)])];
@@ -146,7 +73,7 @@ async fn four_edges_admit_what_one_limit_allows() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_at_once_over_four_edges_cannot_outrun_a_budget_for_ten() {
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     // A dollar per million tokens: 50 of a response, which may not be longer, and 5 of the prompt.
     let budget = 10 * 55;
@@ -196,7 +123,7 @@ async fn a_thousand_at_once_over_four_edges_cannot_outrun_a_budget_for_ten() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn use_of_a_region_is_shown_by_every_edge_and_a_generation_is_there_within_a_second() {
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     let keys = || vec![with_limits(Vec::new()), key("other", "other-key")];
     let one = edge(&redis, &directory.path().join("1"), keys()).await;
@@ -246,7 +173,7 @@ async fn use_of_a_region_is_shown_by_every_edge_and_a_generation_is_there_within
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_edge_responds_for_its_region() {
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::Spend(Window::Day), 1_000_000)]), key("other", "other-key")];
     let one = edge(&redis, &directory.path().join("1"), keys()).await;
@@ -287,7 +214,7 @@ async fn every_edge_responds_for_its_region() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn credits_can_be_spent_from_a_store_that_is_new() {
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     let total = Limit::new(Scope::Key, Dimension::Spend(Window::Total), 1_000_000);
     let keys = vec![with_limits(vec![Limit { funding: tidegate_quota::Funding::Prepaid, ..total }])];
@@ -299,7 +226,7 @@ async fn credits_can_be_spent_from_a_store_that_is_new() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_is_away_is_never_a_401_or_a_500() {
-    let mut redis = Redis::start().await;
+    let mut redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     let rate = || vec![Limit::new(Scope::Key, Dimension::RequestsPerMinute, 6_000)];
     let policy = |name: &str, on_store_down| KeyConfig { limits: rate(), on_store_down, ..key(name, name) };
@@ -313,8 +240,7 @@ async fn a_store_that_is_away_is_never_a_401_or_a_500() {
     let status = || async { mesh.operations().get("/status").await.json() };
     let well = status().await;
     assert_eq!((&well["counters"]["store"], &well["counters"]["answers"]), (&"redis".into(), &true.into()), "{well}");
-    redis.process.kill().expect("a running server");
-    redis.process.wait().expect("an end");
+    redis.kill();
     for (text, status) in [(KEY, 200), ("open-key", 200), ("closed-key", 503)] {
         let response = mesh.client().with_key(text).post(CHAT, &chat("m", "hello")).await;
         assert_eq!(response.status, status, "{text}: {}", response.text());
@@ -372,7 +298,7 @@ async fn counted(mesh: &Mesh) -> Option<Money> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_redis_opens_prepaid_keys_again_with_what_every_edge_has_spent() {
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     let one = prepaid_edge(&redis, &directory.path().join("1"), 1_000_000).await;
     let two = prepaid_edge(&redis, &directory.path().join("2"), 1_000_000).await;
@@ -389,7 +315,7 @@ async fn a_wiped_redis_opens_prepaid_keys_again_with_what_every_edge_has_spent()
     .await;
     until("what was spent to be settled", || async { counted(&one).await == Some(sum) }).await;
 
-    redis.wipe().await;
+    redis.wipe();
     // Only one edge is used from here on: what the idle one spent has to be there all the same.
     until("prepaid keys to be open again", || async { one.post(CHAT, &chat("m", "hello")).await.status == 200 }).await;
     until("the counter to hold what both have spent", || async { counted(&one).await.is_some_and(|used| used >= sum) }).await;
@@ -403,7 +329,7 @@ async fn a_wiped_redis_opens_prepaid_keys_again_with_what_every_edge_has_spent()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_redis_is_told_also_what_is_older_than_the_journals() {
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     let budget = Money::parse_usd("1").expect("an amount");
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::Spend(Window::Month), 1_000_000)])];
@@ -432,7 +358,7 @@ async fn a_wiped_redis_is_told_also_what_is_older_than_the_journals() {
         }
     };
     all_know("what was spent").await;
-    redis.wipe().await;
+    redis.wipe();
     all_know("what was spent before the journals begin").await;
     for mesh in edges {
         mesh.edge.shutdown().await;
@@ -441,7 +367,7 @@ async fn a_wiped_redis_is_told_also_what_is_older_than_the_journals() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_cannot_fill_the_region_with_names_of_applications() {
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     let mesh = edge(&redis, directory.path(), vec![with_limits(Vec::new())]).await;
     let apps = || async {
@@ -471,7 +397,7 @@ async fn clients_cannot_fill_the_region_with_names_of_applications() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redis_that_comes_back_empty_is_told_what_was_spent() {
-    let mut redis = Redis::start().await;
+    let mut redis = Redis::start();
     let directory = tempfile::tempdir().expect("a directory");
     let mesh = prepaid_edge(&redis, directory.path(), 1_000_000).await;
     let mut sum = Money::ZERO;
@@ -480,12 +406,11 @@ async fn a_redis_that_comes_back_empty_is_told_what_was_spent() {
         sum += Money::parse_usd(&response.json()["usage"]["cost"].to_string()).expect("a cost");
     }
     until("what was spent to be settled", || async { counted(&mesh).await == Some(sum) }).await;
-    redis.process.kill().expect("a running server");
-    redis.process.wait().expect("an end");
+    redis.kill();
     let rejected = mesh.post(CHAT, &chat("m", "hello")).await;
     assert_eq!(rejected.status, 503, "nothing is lent while it cannot be counted");
     assert_eq!(rejected.json()["error"]["metadata"]["limit_source"], "quota_store", "{}", rejected.text());
-    redis.again().await;
+    redis.restart();
     until("prepaid keys to be open again", || async { mesh.post(CHAT, &chat("m", "hello")).await.status == 200 }).await;
     until("the counter to hold what was spent before", || async { counted(&mesh).await.is_some_and(|used| used > sum) }).await;
     mesh.edge.shutdown().await;

@@ -1,80 +1,22 @@
 //! Tests global limits over real sockets: 2 regions with a Redis each, 4 edges, and a control node behind connections that a test can cut.
 
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use tidegate_edge::config::{ControlEndpoint, Rules, StoreConfig};
+use tidegate_edge::config::{ControlEndpoint, Rules};
 use tidegate_proto::Kind;
-use tidegate_quota::{RedisOptions, RedisTopology};
 use tidegate_testkit::control::{Body, Following, FollowingEdge, until};
 use tidegate_testkit::raw::RawUpstream;
-use tidegate_testkit::{TestClient, Topology, chat};
+use tidegate_testkit::{Redis, TestClient, Topology, chat};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 const CHAT: &str = "/v1/chat/completions";
 const MEMBER: &str = "sk-member-of-acme";
-
-/// A real server on a free port, gone with the test.
-struct Redis {
-    process: Child,
-    port: u16,
-    folder: tempfile::TempDir,
-}
-
-impl Redis {
-    async fn start() -> Self {
-        let port = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port").port();
-        let folder = tempfile::tempdir().expect("a directory");
-        let redis = Self { process: Self::run(port, folder.path()), port, folder };
-        redis.wait_until_ready().await;
-        redis
-    }
-
-    fn run(port: u16, folder: &std::path::Path) -> Child {
-        Command::new(crate::region::redis_server())
-            .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--appendonly", "yes", "--dir"])
-            .arg(folder)
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("redis-server 7 or newer: `apt-get install redis-server`")
-    }
-
-    async fn wait_until_ready(&self) {
-        until(|| std::net::TcpStream::connect(("127.0.0.1", self.port)).ok()).await;
-    }
-
-    /// Starts it again after a kill, with what it knew.
-    async fn revive(&mut self) {
-        self.process = Self::run(self.port, self.folder.path());
-        self.wait_until_ready().await;
-    }
-
-    fn store(&self) -> StoreConfig {
-        let options = RedisOptions::new(RedisTopology::Single(format!("127.0.0.1:{}", self.port)));
-        // A machine that builds and tests at once responds late; what is tested here is not the timeout.
-        StoreConfig::Redis(Box::new(RedisOptions { call_timeout: Duration::from_secs(5), ..options }))
-    }
-}
-
-impl Redis {
-    fn kill(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
 
 /// The way of a region to the control node.
 struct ControlRoute {
@@ -142,7 +84,7 @@ impl World {
         node.put(&[(Kind::Defaults, "mesh", Body { quota_regions: REGIONS.map(str::to_owned).to_vec(), ..Body::default() })]);
         node.put(&[(Kind::Organisation, "acme", acme)]);
         node.create_member("member", MEMBER, "acme");
-        let redis = [Redis::start().await, Redis::start().await];
+        let redis = [Redis::durable(), Redis::durable()];
         let ways = [ControlRoute::to(node.address()).await, ControlRoute::to(node.address()).await];
         let mut edges = Vec::new();
         for (index, region) in REGIONS.into_iter().enumerate() {
@@ -457,7 +399,7 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
                 _ => {}
             }
         }
-        world.redis[0].revive().await;
+        world.redis[0].restart();
         let back = Instant::now();
         while !is_spent().await || back.elapsed() < calm {
             tokio::time::sleep(Duration::from_millis(50)).await;

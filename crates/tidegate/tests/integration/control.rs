@@ -8,17 +8,15 @@ mod rejections;
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
-
-/// Far above what any step takes, so that only a hang reaches it.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use tidegate_testkit::Process;
+use tidegate_testkit::wait::blocking::until;
 
 /// A running control node, killed when the test ends early.
 struct Node {
-    process: Child,
+    process: Process,
     raft: SocketAddr,
     sync: SocketAddr,
     admin: SocketAddr,
@@ -37,33 +35,11 @@ impl Node {
             directory.join(name).display()
         );
         std::fs::write(&path, text).unwrap();
-        let mut process = Command::new(env!("CARGO_BIN_EXE_tidegate"))
-            .args(["control", "--log-format", "json", "--config"])
-            .arg(&path)
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
-        let mut raft = None;
-        let mut sync = None;
-        let mut admin = None;
-        while raft.is_none() || sync.is_none() || admin.is_none() {
-            let line = lines.next().expect("the node ended before it said where it listens").unwrap();
-            let Ok(line) = serde_json::from_str::<Value>(&line) else { continue };
-            let text = line.to_string();
-            if text.contains("\"listening\"") {
-                let address = text.split("\"address\":\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap().parse().unwrap();
-                match () {
-                    () if text.contains("\"raft\"") => raft = Some(address),
-                    () if text.contains("\"admin\"") => admin = Some(address),
-                    () if text.contains("\"sync\"") => sync = Some(address),
-                    () => {}
-                }
-            }
-        }
-        // Somebody has to read on, or the node would wait for space in the pipe.
-        std::thread::spawn(move || lines.for_each(drop));
-        Node { process, raft: raft.unwrap(), sync: sync.unwrap(), admin: admin.unwrap() }
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
+        command.args(["control", "--log-format", "json", "--config"]).arg(&path);
+        let listeners = [r#""listener":"raft""#, r#""listener":"sync""#, r#""listener":"admin""#];
+        let (process, [raft, sync, admin]) = Process::listening(&mut command, listeners);
+        Node { process, raft, sync, admin }
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
@@ -92,25 +68,7 @@ impl Node {
     }
 
     fn stop(mut self) -> i32 {
-        let kill = Command::new("kill").args(["-s", "TERM", &self.process.id().to_string()]).status().unwrap();
-        assert!(kill.success());
-        self.process.wait().unwrap().code().unwrap()
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-#[track_caller]
-fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < TIMEOUT, "{what}");
-        std::thread::sleep(Duration::from_millis(50));
+        self.process.stop()
     }
 }
 
@@ -162,16 +120,16 @@ fn three_nodes_become_a_cluster_and_stop_when_asked() {
         let status = node.json(&["control", "status"]);
         status["cluster"]["members"].as_array().unwrap().iter().filter(|member| member["voter"] == true).count()
     };
-    wait_until("three voters", || voters(&first) == 3);
+    until("three voters", || voters(&first) == 3);
     let shown = third.good(&["control", "status"]);
     assert!(shown.contains("cluster test") && shown.contains("leader") && shown.contains("c2"), "{shown}");
 
     let moved = third.json(&["control", "transfer-leader"])["node_id"].as_u64().unwrap();
-    wait_until("the new leader is known", || second.json(&["control", "status"])["cluster"]["leader"] == moved);
+    until("the new leader is known", || second.json(&["control", "status"])["cluster"]["leader"] == moved);
     let members = second.json(&["control", "status"])["cluster"]["members"].clone();
     let id = members.as_array().unwrap().iter().find(|member| member["name"] == "c3").unwrap()["id"].to_string();
     first.good(&["control", "remove", &id, "--reason", "one is too many"]);
-    wait_until("two voters", || voters(&first) == 2);
+    until("two voters", || voters(&first) == 2);
     for node in [third, second, first] {
         assert_eq!(node.stop(), 0);
     }
@@ -226,7 +184,7 @@ fn what_a_file_declares_becomes_so_and_can_be_taken_back() {
     let restore = ["control", "restore", backup.to_str().unwrap(), "--cluster-id", "copy"];
     assert!(copy.good(&restore).contains("first voter"));
     assert!(copy.good(&restore).contains("nothing was restored"));
-    wait_until("the copy answers", || copy.run(&["diff", "-f", mesh]).status.code() == Some(0));
+    until("the copy answers", || copy.run(&["diff", "-f", mesh]).status.code() == Some(0));
     let text = String::from_utf8_lossy(&std::fs::read(&backup).unwrap()).into_owned();
     assert!(!text.contains("sk-of-the-test"));
 }
@@ -239,7 +197,7 @@ fn what_operators_force_is_listed_with_who_why_since_when_and_until_when() {
     let mesh = write(directory.path(), "mesh.yaml", MESH);
     node.good(&["apply", "-f", mesh.to_str().unwrap(), "--yes", "--immediate"]);
     // Until its build is known nothing is ordered that another one might not understand.
-    wait_until("the node has introduced itself", || node.json(&["control", "status"])["cluster"]["members"][0]["build"].is_string());
+    until("the node has introduced itself", || node.json(&["control", "status"])["cluster"]["members"][0]["build"].is_string());
     assert_eq!(node.good(&["drain", "--list"]), "nothing is drained\n");
     assert!(!node.run(&["drain"]).status.success() && !node.run(&["drain", "provider", "opnai"]).status.success());
 
@@ -256,7 +214,7 @@ fn what_operators_force_is_listed_with_who_why_since_when_and_until_when() {
 
     // An order that prolongs it does not make it younger.
     let now = || std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs();
-    wait_until("another second", || now() > began + 1);
+    until("another second", || now() > began + 1);
     assert!(order("drain", &[]).status.success());
     assert_eq!((&spec("drain")["started_at"], &spec("drain")["expires_at"]), (&Value::from(began), &Value::Null));
     let edges = node.run(&["edges"]);
@@ -291,7 +249,7 @@ fn data_keys_move_to_a_new_key_of_the_edges() {
     write(directory.path(), "kek.pub", &public);
     assert_eq!(node.stop(), 0);
     let node = Node::start(directory.path(), "c1", &sealing);
-    wait_until("it leads again", || node.run(&["kek", "rewrap", "--kek", kek, "--dry-run"]).status.success());
+    until("it leads again", || node.run(&["kek", "rewrap", "--kek", kek, "--dry-run"]).status.success());
     assert!(node.good(&["kek", "rewrap", "--kek", kek, "--dry-run"]).starts_with("1 data keys would be wrapped with `kek-2`"));
     let done = node.json(&["kek", "rewrap", "--kek", kek, "--reason", "yearly"]);
     assert_eq!((&done["rewrapped"], &done["already"]), (&Value::from(1), &Value::from(0)), "{done}");

@@ -3,62 +3,37 @@
 mod bounds;
 mod matrix;
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-/// Far above what any step takes, so that only a hang reaches it.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use tidegate_testkit::Process;
+use tidegate_testkit::wait::blocking::until;
 
 /// Holds the key of every provider.
 const KEY_VARIABLE: &str = "EDGE_TEST_KEY";
 
 /// A running edge, killed when the test ends early.
 pub(crate) struct Edge {
-    process: Child,
+    pub(crate) process: Process,
     operations: SocketAddr,
     pub(crate) listener: SocketAddr,
-    /// What it has logged.
-    pub(crate) log: Arc<Mutex<String>>,
 }
 
 impl Edge {
     pub(crate) fn start(config: &Path) -> Edge {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_tidegate"))
-            .args(["edge", "--log-format", "json", "--config"])
-            .arg(config)
-            // Nothing but what the test configures: a key of the environment would bring its provider.
-            .env_clear()
-            .env(KEY_VARIABLE, "k")
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
-        let mut operations = None;
-        let mut listener = None;
-        let log = Arc::<Mutex<String>>::default();
-        while operations.is_none() || listener.is_none() {
-            let line = lines.next().expect("the edge ended before it said where it listens").unwrap();
-            log.lock().unwrap().push_str(&line);
-            if line.contains("operations port") {
-                operations = Some(address_in(&line));
-            } else if line.contains("\"listening\"") {
-                listener = Some(address_in(&line));
-            }
-        }
-        // Somebody has to read on, or the edge would wait for space in the pipe.
-        let written = Arc::clone(&log);
-        std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| written.lock().unwrap().push_str(&line)));
-        Edge { process, operations: operations.unwrap(), listener: listener.unwrap(), log }
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
+        // Nothing but what the test configures: a key of the environment would bring its provider.
+        command.args(["edge", "--log-format", "json", "--config"]).arg(config).env_clear().env(KEY_VARIABLE, "k");
+        let (process, [operations, listener]) = Process::listening(&mut command, ["operations port", "\"listening\""]);
+        Edge { process, operations, listener }
     }
 
     /// Waits until a reload with this result has been counted this often.
     fn wait_for_reloads(&self, result: &str, count: u64) {
         let series = format!("tidegate_config_reloads_total{{result=\"{result}\"");
-        wait_until(&format!("{series} {count}"), || self.shows(&series, count));
+        until(format!("{series} {count}"), || self.shows(&series, count));
     }
 
     /// Whether a series has this value now; its name with the first labels.
@@ -68,29 +43,7 @@ impl Edge {
     }
 
     fn stop(mut self) -> i32 {
-        let kill = Command::new("kill").args(["-s", "TERM", &self.process.id().to_string()]).status().unwrap();
-        assert!(kill.success());
-        self.process.wait().unwrap().code().unwrap()
-    }
-}
-
-impl Drop for Edge {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-/// The first thing in a log line that is an address.
-fn address_in(line: &str) -> SocketAddr {
-    line.split('"').find_map(|part| part.parse().ok()).unwrap_or_else(|| panic!("no address in {line}"))
-}
-
-fn wait_until(reason: &str, condition: impl Fn() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < TIMEOUT, "waited too long for {reason}");
-        std::thread::yield_now();
+        self.process.stop()
     }
 }
 
@@ -169,15 +122,15 @@ fn a_file_that_is_being_written_takes_nothing_away() {
     }
 
     std::fs::write(&path, config(&["one"]).replace("workers: 1", "workers: 2")).unwrap();
-    wait_until("another number of workers to be noticed", || differs("restart"));
+    until("another number of workers to be noticed", || differs("restart"));
     assert!(status().1.contains("changes of runtime in its"), "{}", status().1);
     std::fs::write(&path, config(&["one"])).unwrap();
-    wait_until("the file to say what runs", || !differs("restart"));
+    until("the file to say what runs", || !differs("restart"));
     assert_eq!(status().0, Some(0));
     std::fs::remove_file(&path).unwrap();
-    wait_until("the deleted file to be noticed", || status().0 == Some(1));
+    until("the deleted file to be noticed", || status().0 == Some(1));
     std::fs::write(&path, format!("{}may_remove: [endpoints]\n", config(&[]))).unwrap();
-    wait_until("what was asked for by name", || !get(edge.listener, "/v1/models").contains("openai/one"));
+    until("what was asked for by name", || !get(edge.listener, "/v1/models").contains("openai/one"));
 }
 
 #[test]

@@ -7,77 +7,34 @@ mod counter_recovery;
 mod disks;
 mod redis_down;
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use serde_json::Value;
 use tidegate_ledger::{Money, Rate};
 use tidegate_provider_sim::{Fault, Script, Sim, SimHandle, SimSpec};
+use tidegate_testkit::wait::{TIMEOUT, blocking::found};
+use tidegate_testkit::{Process, Redis};
 
-/// Far above what any step takes, so that only a hang reaches it.
-const TIMEOUT: Duration = Duration::from_secs(60);
 const KEY: &str = "tg_test_0123456789_key-of-the-kill-test";
 /// US dollars.
 const BUDGET: &str = "5";
-
-struct Process(Child);
-
-impl Process {
-    fn kill(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
 
 struct Edge {
     process: Process,
     operations: SocketAddr,
     listener: SocketAddr,
-    said: Arc<Mutex<String>>,
 }
 
 impl Edge {
     fn start(config: &Path) -> Edge {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_tidegate"))
-            .args(["edge", "--log-format", "json", "--config"])
-            .arg(config)
-            .env("KILL_TEST_KEY", "k")
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
-        let process = Process(process);
-        let mut operations = None;
-        let mut listener = None;
-        let mut said = String::new();
-        while operations.is_none() || listener.is_none() {
-            let line = lines.next().unwrap_or_else(|| panic!("the edge ended before it said where it listens:\n{said}")).unwrap();
-            let address = || line.split('"').find_map(|part| part.parse().ok()).unwrap();
-            if line.contains("operations port") {
-                operations = Some(address());
-            } else if line.contains("\"listening\"") {
-                listener = Some(address());
-            }
-            said.push_str(&line);
-            said.push('\n');
-        }
-        let said = Arc::new(Mutex::new(said));
-        std::thread::spawn({
-            let said = Arc::clone(&said);
-            move || lines.map_while(Result::ok).for_each(|line| said.lock().push_str(&line))
-        });
-        Edge { process, operations: operations.unwrap(), listener: listener.unwrap(), said }
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
+        command.args(["edge", "--log-format", "json", "--config"]).arg(config).env("KILL_TEST_KEY", "k");
+        let (process, [operations, listener]) = Process::listening(&mut command, ["operations port", "\"listening\""]);
+        Edge { process, operations, listener }
     }
 
     /// What `tidegate status` says of it, and with which code it ends.
@@ -101,7 +58,7 @@ impl Edge {
     /// Everything since the first start, once it has heard of so many requests: a region's Redis is told a moment later, and on a busy
     /// machine it may say that it cannot be asked.
     fn total(&self, requests: u64) -> Value {
-        wait_for(|| {
+        found(|| {
             let total = json(&get(self.operations, "/usage?period=all", ""))["total"].clone();
             total["requests"].as_u64().filter(|known| *known >= requests).map(|_| total)
         })
@@ -109,7 +66,7 @@ impl Edge {
 
     /// Waits until nobody holds a slot: what went before is settled.
     fn until_free(&self) {
-        wait_for(|| {
+        found(|| {
             let key = self.key();
             let limits = key["tidegate"]["limits"].as_array()?;
             let mut slots = limits.iter().filter(|limit| limit["dimension"] == "concurrent");
@@ -232,10 +189,10 @@ fn stalled(edge: &Edge, sim: &SimHandle, events: u64) -> TcpStream {
     sim.push_script(script(Some(Fault::Stall { after: usize::try_from(events).unwrap() })));
     let before = sim.stats();
     let mut open = ask(edge, true);
-    let stalled = wait_for(|| Some(sim.stats()).filter(|now| now.events_sent - before.events_sent == events));
+    let stalled = found(|| Some(sim.stats()).filter(|now| now.events_sent - before.events_sent == events));
     let words = stalled.tokens_delivered - before.tokens_delivered;
     read_words(&mut open, words);
-    wait_for(|| (edge.metric("tidegate_ledger_noted_bytes") == (words * 4 - 1) as f64).then_some(()));
+    found(|| (edge.metric("tidegate_ledger_noted_bytes") == (words * 4 - 1) as f64).then_some(()));
     open
 }
 
@@ -265,17 +222,6 @@ fn agrees(edge: &Edge, sim: &SimHandle, requests: u64, rate: Rate) {
     }
 }
 
-fn wait_for<T>(mut look: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(start.elapsed() < TIMEOUT, "waited too long");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-}
-
 #[test]
 fn counted_in_memory() {
     killed_in_mid_stream(None);
@@ -291,7 +237,7 @@ fn only_open_streams_count_as_noted() {
     std::fs::write(&path, config(directory.path(), &sim, None, "")).unwrap();
     let edge = Edge::start(&path);
     drop(stalled(&edge, &sim, 30));
-    wait_for(|| (edge.metric("tidegate_ledger_noted_bytes") == 0.0).then_some(()));
+    found(|| (edge.metric("tidegate_ledger_noted_bytes") == 0.0).then_some(()));
 }
 
 #[test]
@@ -305,7 +251,7 @@ fn a_rate_that_was_used_up_is_used_up_after_a_kill() {
     let mut edge = Edge::start(&path);
     let _open = stalled(&edge, &sim, 30);
     // Written in the background, once a rate was used.
-    wait_for(|| directory.path().join("ledger/rates").exists().then_some(()));
+    found(|| directory.path().join("ledger/rates").exists().then_some(()));
     edge.process.kill();
     let edge = Edge::start(&path);
     let mut rejected = String::new();
@@ -316,26 +262,9 @@ fn a_rate_that_was_used_up_is_used_up_after_a_kill() {
     agrees(&edge, &sim, 1, Rate::per_million_usd("1").unwrap());
 }
 
-/// A Redis that keeps nothing.
-fn redis(port: u16) -> Process {
-    let program = std::env::var("TIDEGATE_REDIS_SERVER").unwrap_or_else(|_| "redis-server".to_owned());
-    let server = Command::new(program)
-        .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""])
-        .stdout(Stdio::null())
-        .spawn()
-        .expect("redis-server 7 or newer: `apt-get install redis-server`");
-    let server = Process(server);
-    wait_for(|| TcpStream::connect(("127.0.0.1", port)).ok().map(drop));
-    server
-}
-
-fn free_port() -> u16 {
-    TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port()
-}
-
 #[test]
 fn counted_in_redis() {
-    let port = free_port();
-    let _server = redis(port);
+    let server = Redis::start();
+    let port = server.port;
     killed_in_mid_stream(Some(port));
 }

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
-use tidegate_testkit::processes::{Processes, Raw, completion, listener, until};
+use tidegate_testkit::processes::{Processes, Raw, completion, listener};
+use tidegate_testkit::wait::blocking::until;
 
 /// Between two requests at an edge: steady, not as fast as it goes, as the machine has other things to do.
 pub(crate) const PAUSE: Duration = Duration::from_millis(20);

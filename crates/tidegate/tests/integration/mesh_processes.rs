@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 
 use crate::mesh::{Mesh, PAUSE, SteadyLoad, caught_up, leader, mesh, seconds, write_again};
 use tidegate_provider_sim::Fault;
-use tidegate_testkit::processes::{MODEL, Raw, until};
+use tidegate_testkit::processes::{MODEL, Raw};
+use tidegate_testkit::wait::blocking::until;
 
 /// What the `continental` profile promises after a lost leader is about 4 s; the rest is for a busy machine.
 const WRITE_GAP: Duration = Duration::from_secs(15);

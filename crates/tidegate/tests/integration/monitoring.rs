@@ -12,12 +12,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::dev_mesh::{Dev, complete_with, exchange, fault, free_ports};
 use serde_json::Value;
 use tidegate_monitoring::dashboards::{Query, boards};
 use tidegate_monitoring::metrics::{self, Role};
+use tidegate_testkit::wait::blocking::until_within;
 
 /// What an operator may wait for the word that a provider is down.
 const KNOWN: Duration = Duration::from_secs(60);
@@ -76,16 +77,6 @@ impl Prometheus {
     }
 }
 
-#[track_caller]
-fn until(what: &str, timeout: Duration, mut holds: impl FnMut() -> bool) -> Duration {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < timeout, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
-    began.elapsed()
-}
-
 /// A `tidegate` command towards the mesh.
 fn command(folder: &Path, port: u16, arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
@@ -107,19 +98,19 @@ fn a_provider_that_fails_raises_its_alert_and_every_panel_has_data() {
     let far = mesh.far_edge();
     let near = (port + 40, far.1.clone());
     let prometheus = Prometheus::start(&mut mesh, port);
-    until("every process to be read", KNOWN, || prometheus.query("up == 1").len() == 5);
+    until_within("every process to be read", KNOWN, || prometheus.query("up == 1").len() == 5);
     the_list_is_that_of_the_processes(port);
 
-    until("the rules to know providers", KNOWN, || !prometheus.query("tidegate:provider_up").is_empty());
+    until_within("the rules to know providers", KNOWN, || !prometheus.query("tidegate:provider_up").is_empty());
     assert_eq!(prometheus.alerts(), BTreeSet::new(), "all is well");
     fault(port, "kelpforge", "status=500");
     let expected = BTreeSet::from(["TidegateProviderUnwell kelpforge eu firing".to_owned()]);
-    let known = until("the alert", KNOWN, || prometheus.alerts() == expected);
+    let known = until_within("the alert", KNOWN, || prometheus.alerts() == expected);
     println!("a provider fails in one region: its alert fires after {:.0} s", known.as_secs_f64());
 
     everything_happens(folder.path(), port, &near, &far);
     let mut empty = Vec::new();
-    until("every panel to have data", KNOWN, || {
+    until_within("every panel to have data", KNOWN, || {
         empty = boards()
             .iter()
             .flat_map(|board| board.panels().flat_map(|panel| panel.queries.iter().map(|query| (board.title, panel.title, query))))
@@ -159,7 +150,7 @@ fn everything_happens(folder: &Path, port: u16, near: &(u16, String), far: &(u16
     std::fs::write(&policy, r#"{"limits":[{"requests_per_minute":1}]}"#).unwrap();
     let key = command(folder, port, &["keys", "create", "--name", "narrow", "--policy", &policy.display().to_string()]);
     let narrow = (near.0, key.clone());
-    until("the key to be refused for its limit", KNOWN, || complete_with(&narrow, "").starts_with("HTTP/1.1 429"));
+    until_within("the key to be refused for its limit", KNOWN, || complete_with(&narrow, "").starts_with("HTTP/1.1 429"));
     command(folder, port, &["keys", "revoke", &key[8..18], "--wait"]);
 }
 

@@ -21,7 +21,8 @@ use crate::mesh::{Mesh, PAUSE, SteadyLoad, StopOnDrop, create_key, leader, mesh,
 use parking_lot::Mutex;
 use tidegate_provider_sim::{FixedResponse, ResponseMode};
 use tidegate_testkit::SmallDisk;
-use tidegate_testkit::processes::{REGIONS, completion, listener, post, until};
+use tidegate_testkit::processes::{REGIONS, completion, listener, post};
+use tidegate_testkit::wait::blocking::until;
 
 const EDGES: [&str; 4] = ["edge-eu-1", "edge-eu-2", "edge-us-1", "edge-us-2"];
 /// A planned change of the leader is to take less than a second; the rest is for a busy machine, on which a command takes as long.

@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::{Value, json};
 use tidegate_testkit::TestCa;
-use tidegate_testkit::processes::until;
+use tidegate_testkit::wait::blocking::until;
 
 use self::rig::{CREDENTIAL, MODEL, Machine, Server, curl, succeeded};
 

@@ -3,10 +3,10 @@
 use http::Method;
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Fault, Script};
+use tidegate_testkit::Redis;
 use tidegate_testkit::TestClient;
 
 use super::{World, until, with};
-use crate::region::Redis;
 
 const RESPONSES: &str = "/v1/responses";
 
@@ -36,7 +36,7 @@ fn events(stream: &str) -> Vec<Value> {
 #[tokio::test]
 async fn another_edge_polls_resumes_and_continues_it_with_any_provider() {
     let world = World::new();
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let config = with(storing(), json!({ "storage": { "redis": { "address": format!("127.0.0.1:{}", redis.port) } } }));
     let edges = [world.edge(config.clone()).await, world.edge(config).await];
     let other = edges[1].key("ann");

@@ -1,11 +1,11 @@
 //! Limits over groups and per user, the switch to a cheaper model, and alerts.
 
 use serde_json::{Value, json};
+use tidegate_testkit::Redis;
 use tidegate_testkit::TestClient;
 use tidegate_testkit::raw::RawUpstream;
 
 use super::{CHAT, World, chat, until, with};
-use crate::region::Redis;
 
 /// Sends the request until it is rejected, and returns how often it was served.
 async fn until_spent(client: &TestClient, request: &Value) -> usize {
@@ -40,7 +40,7 @@ async fn a_spent_budget_of_a_group_removes_its_models_from_the_choice() {
 #[tokio::test]
 async fn each_user_has_a_budget_across_edges_and_only_a_trusted_key_names_users() {
     let world = World::new();
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let config = json!({
         "quota": { "redis": { "address": format!("127.0.0.1:{}", redis.port), "call_timeout": "5s" } },
         "workspaces": { "lab": { "limits": [{ "spend_per_day": 0.15, "per_user": true }] } },
@@ -64,7 +64,7 @@ async fn each_user_has_a_budget_across_edges_and_only_a_trusted_key_names_users(
 #[tokio::test]
 async fn edges_send_each_alert_once_and_sign_it() {
     let world = World::new();
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let hook = RawUpstream::bind().await;
     let secret = |name: &str, text: &str| {
         std::fs::write(world.folder.path().join(name), text).expect("a file");

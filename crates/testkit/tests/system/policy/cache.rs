@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::Script;
+use tidegate_testkit::Redis;
 use tidegate_testkit::TestClient;
 
 use super::{CHAT, Gateway, World, chat, in_every_api, output, until, with};
-use crate::region::Redis;
 
 const STATUS: &str = "x-openrouter-cache-status";
 
@@ -86,7 +86,7 @@ async fn identical_requests_in_flight_share_one_call_and_a_cut_stream_is_not_sto
 #[tokio::test]
 async fn edges_share_entries_in_redis_and_not_across_guardrails() {
     let world = World::new();
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let shared = json!({ "storage": { "redis": { "address": format!("127.0.0.1:{}", redis.port) } } });
     let masking =
         json!({ "guardrails": { "pii": { "action": "mask", "detect": ["email"] } }, "defaults": { "rules": { "guardrails": ["pii"] } } });

@@ -3,11 +3,11 @@
 use http::Method;
 use serde_json::{Value, json};
 use tidegate_provider_sim::Script;
+use tidegate_testkit::Redis;
 use tidegate_testkit::{Event, TestClient};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{World, with};
-use crate::region::Redis;
 
 const RESPONSES: &str = "/v1/responses";
 
@@ -24,7 +24,7 @@ async fn streamed(client: &TestClient, request: Value) -> Value {
 #[tokio::test]
 async fn another_edge_and_provider_continue_a_conversation() {
     let world = World::new();
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let config = storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }));
     let edges = [world.edge(config.clone()).await, world.edge(config).await];
     world.sims["gpt"].push_script(Script::text("Noted: teal."));
@@ -151,7 +151,7 @@ async fn too_many_items_and_repeated_references_are_rejected() {
 #[tokio::test]
 async fn deleting_every_response_leaves_no_text_in_redis() {
     let world = World::new();
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let edge = world.edge(storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }))).await;
     let ann = edge.key("ann");
     let turn = async |previous: &Value| {
@@ -187,7 +187,7 @@ async fn command<T: redis::FromRedisValue>(redis: &Redis, command: &redis::Cmd) 
 #[tokio::test]
 async fn a_conversation_that_0_2_0_stored_opens_and_is_continued() {
     let world = World::new();
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     let fixture: Value = serde_json::from_str(include_str!("stored-42da86a.json")).expect("JSON");
     for (key, hex) in fixture["redis"].as_object().expect("keys") {
         let hex = hex.as_str().expect("a text");
@@ -209,7 +209,7 @@ async fn a_conversation_that_0_2_0_stored_opens_and_is_continued() {
 #[tokio::test]
 async fn a_workspace_that_fills_redis_evicts_only_its_own_responses() {
     let world = World::new();
-    let redis = Redis::start().await;
+    let redis = Redis::start();
     command::<()>(&redis, redis::cmd("CONFIG").arg(&["SET", "maxmemory", "6mb", "maxmemory-policy", "allkeys-lru"])).await;
     let edge = world.edge(storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }))).await;
     let store = async |key: &str, text: String| {

@@ -2,11 +2,11 @@
 
 use serde_json::json;
 use tidegate_testkit::Canned;
+use tidegate_testkit::Redis;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::{CHAT, Gateway, World, chat, with};
-use crate::region::Redis;
 
 /// Sends a command, and reads until `end`.
 async fn exchange(link: &mut TcpStream, command: &str, end: &str) -> String {
@@ -25,8 +25,8 @@ async fn connect(redis: &Redis) -> TcpStream {
 #[tokio::test]
 async fn no_redis_gets_a_prompt_or_a_secret_and_a_forged_response_is_not_served() {
     let world = World::new();
-    let limits = Redis::start().await;
-    let storage = Redis::start().await;
+    let limits = Redis::start();
+    let storage = Redis::start();
     let mut monitors = Vec::new();
     for redis in [&limits, &storage] {
         let mut link = connect(redis).await;

@@ -5,9 +5,10 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
+use tidegate_testkit::wait::until;
 use tidegate_testkit::{Canned, TestClient, chat};
 
-use super::{Node, TIMEOUT, sealing, write};
+use super::{Node, sealing, write};
 use crate::edge::Edge;
 
 struct Mesh {
@@ -52,15 +53,6 @@ pub(super) async fn follower(node: &Node, directory: &Path, name: &str, key: &st
     until("the edge has the key", async || client.get("/v1/key").await.status == 200).await;
     node.good(&["edges", "--wait", "60"]);
     (edge, client)
-}
-
-pub(super) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let wait = async {
-        while !holds().await {
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, wait).await.expect(what);
 }
 
 /// A provider, and a file in which it serves `a/b`.
@@ -130,8 +122,8 @@ async fn stored_responses_survive_a_kill_on_disk_and_everybody_is_told_where_the
     assert_eq!((unstored.header("x-tidegate-changed"), &unstored.json()["store"]), ("store", &json!(false)));
     let rejected = client.post("/v1/responses", &next).await;
     assert!(rejected.status == 400 && rejected.text().contains("storage.redis"), "{}", rejected.text());
-    until("the edge logs it", async || without.log.lock().unwrap().contains("`store_responses` has no effect")).await;
-    until("the other edge logs it", async || with_disk.log.lock().unwrap().contains("the others cannot continue")).await;
+    until("the edge logs it", async || without.process.log().contains("`store_responses` has no effect")).await;
+    until("the other edge logs it", async || with_disk.process.log().contains("the others cannot continue")).await;
 }
 
 #[tokio::test]

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use http::Method;
 use serde_json::{Value, json};
+use tidegate_testkit::wait::until;
 use tidegate_testkit::{Canned, TestClient, chat};
 
-use super::parity::until;
 use super::{Node, sealing, write};
 use crate::edge::Edge;
 
@@ -370,7 +370,7 @@ async fn an_edge_follows_a_moved_secret_and_says_what_its_own_file_lacks() {
     until("the second provider", async || is_served_by(&second).await).await;
 
     let from_file = |path: &Path| immediate(json!({ "base_url": third.url(), "credentials": [format!("file:{}", path.display())] }));
-    let has_logged = |text: &str| edge.log.lock().unwrap().contains(text);
+    let has_logged = |text: &str| edge.process.log().contains(text);
     cluster.ok(SECRETS, "/apply", from_file(&private)).await;
     until("a warning", async || has_logged("credential `private` is disabled")).await;
     until("the revision", async || !is_served_by(&second).await).await;

@@ -4,7 +4,7 @@ use http::Method;
 use serde_json::{Value, json};
 use tidegate_testkit::TestClient;
 
-use super::{Node, sealing, wait_until, write};
+use super::{Node, sealing, until, write};
 use crate::edge::Edge;
 
 const MESH: &str = "
@@ -33,7 +33,7 @@ impl Cluster {
             "control": { "endpoints": [format!("http://{}", node.sync)], "name": "e1", "state_dir": directory.path().join("e1") },
         });
         let cluster = Self { _edge: Edge::start(&write(directory.path(), "edge.yaml", &config.to_string())), node, directory };
-        wait_until("the edge serves", || cluster.edge()["applied"].as_u64() > Some(0));
+        until("the edge serves", || cluster.edge()["applied"].as_u64() > Some(0));
         cluster
     }
 
@@ -104,7 +104,7 @@ fn changes_fail_while_an_edge_rejects_and_the_repair_succeeds() {
     let good = cluster.node.json(&["edges"])["revision"].to_string();
     let spoil = || {
         assert!(cluster.apply(&sealed()).0, "the leader cannot know that the edge has no key");
-        wait_until("the edge rejects", || cluster.edge()["refused"].is_object());
+        until("the edge rejects", || cluster.edge()["refused"].is_object());
     };
     spoil();
     let guarded = sealed() + "guardrails: { pii: { action: block, detect: [email] } }\n";
@@ -134,7 +134,7 @@ fn waiting_for_edges_fails_when_one_rejects_or_the_rollout_was_reverted() {
     assert!(cluster.run(&["edges", "--wait", "60"]).0, "the edge has the previous configuration again");
 
     cluster.apply(&sealed());
-    wait_until("the edge rejects", || cluster.edge()["refused"].is_object());
+    until("the edge rejects", || cluster.edge()["refused"].is_object());
     let (is_ok, error) = cluster.run(&["edges", "--wait", "0"]);
     assert!(!is_ok && error.contains("edge e1 rejects it") && error.contains("control.kek"), "{error}");
 }

@@ -10,8 +10,9 @@ use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
 use tidegate_testkit::TestClient;
+use tidegate_testkit::wait::TIMEOUT;
 
-use super::{Edge, TIMEOUT, get};
+use super::{Edge, get};
 
 const CHAT: &str = "/v1/chat/completions";
 
@@ -63,7 +64,7 @@ async fn a_lookup_without_a_descriptor_counts_against_no_provider_or_mcp_server(
     let mut connection = BufReader::new(TcpStream::connect(edge.listener).unwrap());
     // The edge has accepted the connection once it responds.
     post(&mut connection, CHAT, &json!({}));
-    let pid = Some(Pid::from_child(&edge.process));
+    let pid = Pid::from_raw(edge.process.id().cast_signed());
     let maximum = getrlimit(Resource::Nofile).maximum;
     let before = prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), maximum }).unwrap();
     let client = json!({ "protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": { "name": "test", "version": "1" } });

@@ -9,7 +9,7 @@ use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
 use tokio::runtime::Runtime;
 
 use super::redis_down::{self, ask};
-use super::{Edge, KEY, agrees, config, free_port, get, json, money, redis, stalled, wait_for};
+use super::{Edge, KEY, Redis, agrees, config, found, get, json, money, stalled};
 
 /// Requests that were paid from what an edge had reserved in advance.
 const SLICED: &str = r#"tidegate_quota_decisions_total{decision="allowed",kind="all",mode="slice",region="local"}"#;
@@ -42,8 +42,8 @@ fn used(edge: &Edge, key: &str, dimension: &str) -> Vec<f64> {
 fn what_a_killed_edge_held_counts_everywhere_until_its_next_start() {
     let (_runtime, sim) = provider();
     let directory = tempfile::tempdir().unwrap();
-    let port = free_port();
-    let _server = redis(port);
+    let server = Redis::start();
+    let port = server.port;
     let text = |name: &str| config(&directory.path().join(name), &sim, Some(port), "");
     let mut killed = edge(directory.path(), "killed", &text("killed"));
     let other = edge(directory.path(), "other", &text("other"));
@@ -65,13 +65,13 @@ fn what_a_killed_edge_held_counts_everywhere_until_its_next_start() {
 fn a_slice_of_a_killed_edge_counts_as_spent_and_is_a_twentieth_of_the_limit_at_most() {
     let (_runtime, sim) = provider();
     let directory = tempfile::tempdir().unwrap();
-    let port = free_port();
-    let _server = redis(port);
+    let server = Redis::start();
+    let port = server.port;
     let text = |name: &str| redis_down::config(port, sim.addr(), &directory.path().join(name));
     let mut killed = edge(directory.path(), "killed", &text("killed"));
     let other = edge(directory.path(), "other", &text("other"));
     let mut charged = 0.0;
-    wait_for(|| {
+    found(|| {
         let (status, response) = ask(&killed, "budget");
         assert_eq!(status, 200, "{response}");
         charged += response["usage"]["cost"].as_f64().unwrap();
@@ -101,22 +101,22 @@ fn an_edge_without_redis_and_ledger_begins_anew() {
 fn a_wiped_redis_learns_what_was_spent_and_shuts_credits_until_then() {
     let (_runtime, sim) = provider();
     let directory = tempfile::tempdir().unwrap();
-    let port = free_port();
-    let _server = redis(port);
+    let server = Redis::start();
+    let port = server.port;
     let edges =
         ["one", "two"].map(|name| edge(directory.path(), name, &redis_down::config(port, sim.addr(), &directory.path().join(name))));
     let [one, two] = &edges;
-    wait_for(|| edges.iter().all(|edge| ask(edge, "prepaid").0 == 200).then_some(()));
+    found(|| edges.iter().all(|edge| ask(edge, "prepaid").0 == 200).then_some(()));
     let spent: f64 = edges.iter().map(|edge| ask(edge, "budget").1["usage"]["cost"].as_f64().unwrap()).sum();
     let settled = |edge: &Edge| (used(edge, "budget", "spend_total")[0] - spent).abs() < 1e-9;
-    wait_for(|| settled(one).then_some(()));
+    found(|| settled(one).then_some(()));
     while ask(one, "rate").0 == 200 {}
 
     // On a server that runs on, nothing tells that it is another one.
     write!(TcpStream::connect(("127.0.0.1", port)).unwrap(), "FLUSHALL\r\n").unwrap();
-    wait_for(|| (ask(two, "prepaid").0 == 503).then_some(()));
-    wait_for(|| (ask(two, "prepaid").0 == 200).then_some(()));
+    found(|| (ask(two, "prepaid").0 == 503).then_some(()));
+    found(|| (ask(two, "prepaid").0 == 200).then_some(()));
     let anew = (0..10).filter(|_| ask(two, "rate").0 == 200).count();
     assert!(anew >= 8, "{anew}: a burst of ten can be had again");
-    wait_for(|| settled(two).then_some(()));
+    found(|| settled(two).then_some(()));
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use tidegate_provider_sim::{Sim, SimSpec};
 use tidegate_testkit::SmallDisk;
 
-use super::{Edge, ask, config, get, wait_for};
+use super::{Edge, ask, config, found, get};
 
 const INSIDE: &str = "TIDEGATE_TEST_HAS_ITS_OWN_MOUNTS";
 
@@ -54,9 +54,9 @@ fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
     let ready = |edge: &Edge| get(edge.operations, "/readyz", "").starts_with("HTTP/1.1 200");
 
     let mut edge = Edge::start(&path);
-    wait_for(|| ready(&edge).then_some(()));
+    found(|| ready(&edge).then_some(()));
     assert!(served(&edge));
-    wait_for(|| std::fs::read_to_string(&log).unwrap().ends_with('\n').then_some(()));
+    found(|| std::fs::read_to_string(&log).unwrap().ends_with('\n').then_some(()));
     disk.fill("else", 0);
     let mut requests = 1;
     // The last page of each file still has room.
@@ -64,20 +64,20 @@ fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
         assert!(served(&edge), "request {requests}");
         requests += 1;
     }
-    wait_for(|| edge.said.lock().contains("lines of the access log are lost").then_some(()));
+    found(|| edge.process.log().contains("lines of the access log are lost").then_some(()));
     let (code, status) = edge.status();
     assert!(code == Some(1) && status.contains("`ledger.required`") && status.contains(mounted.to_str().unwrap()), "{status}");
 
     // A crash does not make it worse: it starts on the full disk, and its load balancer hears why it should wait.
     edge.process.kill();
     let edge = Edge::start(&path);
-    assert!(edge.said.lock().contains("make room on its disk"), "{}", edge.said.lock());
-    assert!(!ready(&edge), "{}", edge.said.lock());
+    assert!(edge.process.log().contains("make room on its disk"), "{}", edge.process.log());
+    assert!(!ready(&edge), "{}", edge.process.log());
     assert!(served(&edge));
     disk.remove("else");
-    wait_for(|| ready(&edge).then_some(()));
+    found(|| ready(&edge).then_some(()));
     assert!(served(&edge));
-    wait_for(|| std::fs::read_to_string(&log).unwrap().ends_with('\n').then_some(()));
+    found(|| std::fs::read_to_string(&log).unwrap().ends_with('\n').then_some(()));
     let lines = std::fs::read_to_string(&log).unwrap();
     let torn = lines.lines().filter(|line| serde_json::from_str::<Value>(line).is_err()).count();
     assert!(torn <= 1 && serde_json::from_str::<Value>(lines.lines().last().unwrap()).is_ok(), "{torn} torn lines:\n{lines}");
@@ -85,7 +85,7 @@ fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
 
     // Nothing that the next start reads is damaged.
     let edge = Edge::start(&path);
-    assert!(!edge.said.lock().contains("damaged"), "{}", edge.said.lock());
+    assert!(!edge.process.log().contains("damaged"), "{}", edge.process.log());
     drop(edge);
 
     let remounted = Command::new("mount").args(["-o", "remount,ro"]).arg(&mounted).status().unwrap();

@@ -7,7 +7,7 @@ use std::time::Instant;
 use serde_json::Value;
 use tidegate_provider_sim::{Fault, Script, Sim, SimSpec};
 
-use super::{Edge, free_port, get, json, redis, send, wait_for};
+use super::{Edge, Redis, found, get, json, send};
 
 const EDGES: usize = 4;
 /// US dollars. A twentieth of it is some ten requests.
@@ -66,8 +66,8 @@ fn four_edges_whose_redis_is_killed_let_in_what_the_documentation_says() {
     let _entered = runtime.enter();
     let sim = Sim::start(SimSpec::default()).unwrap();
     let directory = tempfile::tempdir().unwrap();
-    let port = free_port();
-    let mut server = redis(port);
+    let mut server = Redis::start();
+    let port = server.port;
     let mut edges: Vec<Edge> = std::thread::scope(|scope| {
         let starting: Vec<_> = (0..EDGES)
             .map(|number| {
@@ -79,8 +79,8 @@ fn four_edges_whose_redis_is_killed_let_in_what_the_documentation_says() {
         starting.into_iter().map(|edge| edge.join().unwrap()).collect()
     });
     let counters = |edge: &Edge| json(&get(edge.operations, "/status", ""))["counters"].clone();
-    wait_for(|| edges.iter().all(|edge| counters(edge)["edges"] == EDGES).then_some(()));
-    wait_for(|| edges.iter().all(|edge| ask(edge, "prepaid").0 == 200).then_some(()));
+    found(|| edges.iter().all(|edge| counters(edge)["edges"] == EDGES).then_some(()));
+    found(|| edges.iter().all(|edge| ask(edge, "prepaid").0 == 200).then_some(()));
     assert_eq!(edges[0].status().0, Some(0), "{}", edges[0].status().1);
 
     server.kill();
@@ -122,8 +122,8 @@ fn four_edges_whose_redis_is_killed_let_in_what_the_documentation_says() {
     edges[0] = start("0");
 
     // It comes back empty: credits are shut until the ledger has told it what was spent, and the next outage begins anew.
-    server = redis(port);
-    wait_for(|| edges.iter().all(|edge| edge.said.lock().contains("knows what this edge let in alone")).then_some(()));
+    server.restart();
+    found(|| edges.iter().all(|edge| edge.process.log().contains("knows what this edge let in alone")).then_some(()));
     assert!(edges.iter().all(|edge| ask(edge, "prepaid").0 == 200));
     server.kill();
     let again = spend(&edges);

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use tidegate_provider_sim::Fault;
-use tidegate_testkit::processes::{MODEL, until};
+use tidegate_testkit::processes::MODEL;
+use tidegate_testkit::wait::blocking::until;
 
 use crate::mesh::{Mesh, PAUSE, SteadyLoad, mesh, seconds};
 

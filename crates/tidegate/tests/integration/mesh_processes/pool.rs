@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use tidegate_testkit::processes::until;
+use tidegate_testkit::wait::blocking::until;
 
 use crate::mesh::{Mesh, caught_up, mesh_on};
 

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Output};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec, Timing};
-use tidegate_testkit::processes::until;
+use tidegate_testkit::wait::blocking::until;
 use tokio::runtime::Runtime;
 
 pub(crate) const MODEL: &str = "openai/gpt-5.4-mini";

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use tidegate_testkit::processes::until;
+use tidegate_testkit::wait::blocking::until;
 
 use super::mesh::{EDGES, Mesh, current};
 use super::{FIRST, FOURTH, RELEASES, Release, SECOND, THIRD};

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use tidegate_testkit::processes::until;
+use tidegate_testkit::wait::blocking::until;
 
 use super::mesh::{EDGES, Mesh, current};
 use super::{SECOND, fixtures, released};

@@ -11,7 +11,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
-use tidegate_testkit::processes::{MODEL, until};
+use tidegate_testkit::processes::MODEL;
+use tidegate_testkit::wait::blocking::until;
 
 /// The edge that counts in Redis, and the one that counts in its own journal.
 pub(crate) const EDGES: [&str; 2] = ["edge-1", "edge-2"];

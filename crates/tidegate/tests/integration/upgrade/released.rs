@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use tidegate_testkit::processes::until;
+use tidegate_testkit::wait::blocking::until;
 
 use super::mesh::{EDGES, Mesh, current};
 use super::{FIRST, FOURTH, RELEASES, Release, SECOND, THIRD, fixtures};

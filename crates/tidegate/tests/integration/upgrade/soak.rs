@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use serde_json::{Value, json};
 use tidegate_provider_sim::{RateCard, Sim, SimHandle, SimSpec, Timing};
-use tidegate_testkit::processes::until;
+use tidegate_testkit::wait::blocking::until;
 
 use self::services::{SERVICES, Services};
 use super::mesh::{Mesh, current, exchange};

@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
-use tidegate_testkit::processes::until;
+use tidegate_testkit::wait::blocking::until;
 
 use super::mesh::{EDGES, Mesh, current};
 

@@ -1,0 +1,68 @@
+//! One child process of a test.
+
+use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+/// A process that is killed when it is dropped.
+pub struct Process {
+    child: Child,
+    log: Arc<Mutex<String>>,
+}
+
+impl Process {
+    /// Starts `command`.
+    pub fn start(command: &mut Command) -> Self {
+        let child = command.spawn().unwrap_or_else(|error| panic!("start {:?}: {error}", command.get_program()));
+        Self { child, log: Arc::default() }
+    }
+
+    /// Starts a role of `tidegate` that logs JSON. Returns, for each of `markers`, the address in the line that has it.
+    pub fn listening<const N: usize>(command: &mut Command, markers: [&str; N]) -> (Self, [SocketAddr; N]) {
+        let mut process = Self::start(command.stderr(Stdio::piped()));
+        let mut lines = BufReader::new(process.child.stderr.take().expect("a pipe")).lines().map_while(Result::ok);
+        let mut addresses = [None; N];
+        while addresses.contains(&None) {
+            let line = lines.next().unwrap_or_else(|| panic!("it exited before it said where it listens:\n{}", process.log()));
+            if let Some(at) = markers.iter().position(|marker| line.contains(marker)) {
+                addresses[at] = addresses[at].or(line.split('"').find_map(|part| part.parse().ok()));
+            }
+            process.log.lock().push_str(&(line + "\n"));
+        }
+        // Somebody has to read on, or the process would wait for space in the pipe.
+        let log = Arc::clone(&process.log);
+        std::thread::spawn(move || lines.for_each(|line| log.lock().push_str(&(line + "\n"))));
+        (process, addresses.map(|address| address.expect("the loop has ended")))
+    }
+
+    /// Its process ID.
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// What it has logged, if [`Self::listening`] has started it.
+    pub fn log(&self) -> String {
+        self.log.lock().clone()
+    }
+
+    /// Sends SIGTERM, and returns the exit code.
+    pub fn stop(&mut self) -> i32 {
+        assert!(Command::new("kill").args(["-s", "TERM", &self.id().to_string()]).status().is_ok_and(|status| status.success()));
+        self.child.wait().ok().and_then(|status| status.code()).expect("an exit code")
+    }
+
+    /// Sends SIGKILL, and waits.
+    pub fn kill(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}

@@ -1,0 +1,74 @@
+//! A real Redis for a test. It needs `redis-server` 7 or newer; `TIDEGATE_REDIS_SERVER=/path/to/valkey-server` names another program.
+
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use tempfile::TempDir;
+use tidegate_edge::config::StoreConfig;
+use tidegate_quota::{RedisOptions, RedisTopology};
+
+use crate::process::Process;
+use crate::wait::blocking::until;
+
+/// A server on a free port, which is killed when it is dropped.
+pub struct Redis {
+    process: Process,
+    /// On the loopback address.
+    pub port: u16,
+    folder: TempDir,
+    is_durable: bool,
+}
+
+impl Redis {
+    /// A server that keeps nothing on disk.
+    pub fn start() -> Self {
+        Self::new(false)
+    }
+
+    /// A server that still has its data after a restart.
+    pub fn durable() -> Self {
+        Self::new(true)
+    }
+
+    fn new(is_durable: bool) -> Self {
+        let port = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port").port();
+        let folder = tempfile::tempdir().expect("a directory");
+        Self { process: run(port, folder.path(), is_durable), port, folder, is_durable }
+    }
+
+    /// Sends SIGKILL.
+    pub fn kill(&mut self) {
+        self.process.kill();
+    }
+
+    /// Starts it again at the same address, after a kill.
+    pub fn restart(&mut self) {
+        self.process = run(self.port, self.folder.path(), self.is_durable);
+    }
+
+    /// Deletes all keys.
+    pub fn wipe(&self) {
+        let mut connection = TcpStream::connect(("127.0.0.1", self.port)).expect("a server");
+        let mut response = [0; 5];
+        connection.write_all(b"FLUSHALL\r\n").and_then(|()| connection.read_exact(&mut response)).expect("a response");
+        assert_eq!(&response, b"+OK\r\n");
+    }
+
+    /// The quota store of an edge that counts here.
+    pub fn store(&self) -> StoreConfig {
+        let options = RedisOptions::new(RedisTopology::Single(format!("127.0.0.1:{}", self.port)));
+        // Test machines stall, and what a slow store means has tests of its own.
+        StoreConfig::Redis(Box::new(RedisOptions { call_timeout: Duration::from_secs(5), ..options }))
+    }
+}
+
+fn run(port: u16, folder: &Path, is_durable: bool) -> Process {
+    let mut command = Command::new(std::env::var("TIDEGATE_REDIS_SERVER").unwrap_or_else(|_| "redis-server".to_owned()));
+    command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--appendonly", if is_durable { "yes" } else { "no" }]);
+    let process = Process::start(command.arg("--dir").arg(folder).stdout(Stdio::null()));
+    until("redis-server to listen", || TcpStream::connect(("127.0.0.1", port)).is_ok());
+    process
+}
