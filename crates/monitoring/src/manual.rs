@@ -17,8 +17,8 @@ pub fn metrics() -> String {
 const INTRODUCTION: &str = "\
 # Metrics
 
-Every process shows its metrics at `/metrics` of its operations port (`operations.address`), in the text format of Prometheus. What to watch first
-stands on the [dashboards](../../helm/tidegate/dashboards), what somebody has to hear of in [alerts.md](../operate/alerts.md).
+Every process shows its metrics at `/metrics` of its operations port (`operations.address`), in the text format of Prometheus. [Alerts](../operate/alerts.md)
+has the rules and the Grafana dashboards.
 
 ```sh
 curl -s http://127.0.0.1:9090/metrics | grep tidegate_provider_up
