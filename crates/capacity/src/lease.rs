@@ -70,8 +70,8 @@ pub(crate) fn divide(capacity: f64, edges: &[&[Demand]]) -> Vec<Lease> {
     let mut totals = Totals::new();
     for demand in edges.iter().copied().flatten() {
         let total = totals.entry((demand.workspace, demand.priority)).or_default();
-        total.demand = total.demand + demand.rate;
-        total.edges = total.edges + 1.0;
+        total.demand += demand.rate;
+        total.edges += 1.0;
         total.guaranteed = demand.guaranteed;
     }
     let mut left = capacity - guarantee(capacity, &mut totals);

@@ -166,10 +166,10 @@ impl<C: Default> Level<C> {
             self.order.insert((member.tag.to_bits(), id));
         }
         member.weight = weight.max(LEAST_WEIGHT);
-        member.waiting = member.waiting + 1;
-        member.cost = member.cost + cost;
-        self.waiting = self.waiting + 1;
-        self.cost = self.cost + cost;
+        member.waiting += 1;
+        member.cost += cost;
+        self.waiting += 1;
+        self.cost += cost;
         &mut member.inner
     }
 
@@ -180,9 +180,9 @@ impl<C: Default> Level<C> {
             self.virtual_time = self.virtual_time.max(member.tag);
             member.tag += cost / member.weight;
         }
-        member.waiting = member.waiting - 1;
-        self.waiting = self.waiting - 1;
-        self.cost = self.cost - cost;
+        member.waiting -= 1;
+        self.waiting -= 1;
+        self.cost -= cost;
         member.cost = if member.waiting == 0 { 0.0 } else { member.cost - cost };
         if member.waiting > 0 {
             self.order.insert((member.tag.to_bits(), id));

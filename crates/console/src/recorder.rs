@@ -73,7 +73,7 @@ impl History {
             let was_up = at_ms < self.up_until;
             self.change(at_ms, |slot| {
                 slot.up = slot.up.saturating_sub(was_up.into());
-                slot.down = slot.down + 1;
+                slot.down += 1;
                 slot.reason = reason;
             });
         }

@@ -29,8 +29,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         if path.metadata().map_err(|error| format!("{}: {error}", path.display()))?.is_dir() {
             paths.extend(path.read_dir()?.flatten().map(|entry| entry.path()).filter(|path| !path.is_symlink()));
         } else if let Ok(text) = String::from_utf8(std::fs::read(&path)?) {
-            files = files + 1;
-            bytes = bytes + text.len();
+            files += 1;
+            bytes += text.len();
             if let Some(masked) = mask(&scanner, &text) {
                 changed += 1;
                 print_findings(&path, &masked);

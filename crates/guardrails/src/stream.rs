@@ -281,8 +281,8 @@ impl StreamFilter {
 
     fn release(&mut self, redactor: &Redactor, out: &mut BytesMut) {
         while let Some(event) = self.waiting.pop_front_if(|event| event.holds == 0 && redactor.blocked().is_none()) {
-            self.first = self.first + 1;
-            self.waiting_bytes = self.waiting_bytes - event.bytes;
+            self.first += 1;
+            self.waiting_bytes -= event.bytes;
             match event.content {
                 Content::Parsed(texts) => out.extend_from_slice(&texts.finish()),
                 Content::Matched { event, is_edited: false, .. } => out.extend_from_slice(&event),

@@ -174,7 +174,7 @@ mod tests {
             let length = framing.decode(&mut read)?;
             payload.extend_from_slice(&read[..length]);
             rest = after;
-            turn = turn + 1;
+            turn += 1;
         }
         Ok(payload)
     }

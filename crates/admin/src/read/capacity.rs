@@ -104,9 +104,9 @@ impl PoolUse {
             self.regions,
             |one| one.region.clone(),
             |sum, one| {
-                sum.leased = sum.leased + one.leased;
-                sum.available = sum.available + one.available;
-                sum.used = sum.used + one.used;
+                sum.leased += one.leased;
+                sum.available += one.available;
+                sum.used += one.used;
                 sum.edges_without_lease += one.edges_without_lease;
             },
         );
@@ -115,11 +115,11 @@ impl PoolUse {
             self.classes,
             |one| one.priority,
             |sum, one| {
-                sum.waiting = sum.waiting + one.waiting;
-                sum.sent = sum.sent + one.sent;
-                sum.spilled = sum.spilled + one.spilled;
-                sum.rejected = sum.rejected + one.rejected;
-                sum.waited_seconds = sum.waited_seconds + one.waited_seconds;
+                sum.waiting += one.waiting;
+                sum.sent += one.sent;
+                sum.spilled += one.spilled;
+                sum.rejected += one.rejected;
+                sum.waited_seconds += one.waited_seconds;
             },
         );
         Self { regions, workspaces, classes, ..self }

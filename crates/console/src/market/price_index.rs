@@ -33,8 +33,8 @@ pub(crate) fn chain(weeks: &[Basket<'_>], prices: impl Fn(&str, usize) -> Option
         let mut after = Money::ZERO;
         for (endpoint, used) in basket {
             if let Some((old, new)) = prices(endpoint, week - 1).zip(prices(endpoint, week)) {
-                before = before + old.cost(used);
-                after = after + new.cost(used);
+                before += old.cost(used);
+                after += new.cost(used);
             }
         }
         ratio(after.picodollars() as f64, before.picodollars() as f64)

@@ -104,8 +104,8 @@ fn an_endpoint_that_cuts_responses_off_is_avoided_soon() {
         let ratio = failed(&world, 12, 70);
         // A dozen of 1,400: one seed has its luck.
         assert!(ratio < 0.02, "{ratio} of requests failed after the first two seconds");
-        sum = sum + ratio;
-        count = count + 1.0;
+        sum += ratio;
+        count += 1.0;
     });
     assert!(sum / count < 0.01, "{} of requests failed after the first two seconds", sum / count);
 }

@@ -252,7 +252,7 @@ mod tests {
         while let Some((round, pause)) = rounds.next {
             assert!(!rounds.heeds_doubt(), "a store that keeps saying so is not told faster");
             assert!(round < 2 || pause > before, "{pause:?} after {before:?}");
-            done = done + 1;
+            done += 1;
             before = pause;
             rounds.done(true);
         }

@@ -167,7 +167,7 @@ impl Session {
         }
         if now - self.pinged_at >= PING_EVERY {
             self.pinged_at = now;
-            self.unanswered = self.unanswered + 1;
+            self.unanswered += 1;
             return if self.unanswered > MOST_UNANSWERED { Err(Closing::Left) } else { self.send(Message::Ping(Bytes::new())).await };
         }
         Ok(())

@@ -35,7 +35,7 @@ impl Users {
         let mut all = self.0.lock();
         let (known, seen, requests) = all.get_mut(key)?.users.get_mut(user)?;
         *seen = now;
-        *requests = *requests + 1;
+        *requests += 1;
         Arc::ptr_eq(&known.base, base).then(|| Arc::clone(known))
     }
 

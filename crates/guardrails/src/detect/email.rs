@@ -48,7 +48,7 @@ fn local_part(text: &str, from: usize, sign: usize) -> Option<usize> {
         } else if c.is_alphanumeric() {
             start.get_or_insert(at);
         }
-        at = at + length;
+        at += length;
         last = c;
     }
     // `grep` writes `app.py-12-@app.route`.

@@ -148,8 +148,8 @@ impl Format {
         let (mut length, mut end) = body().take(limit).fold((0, prefix.end), |(length, _), (_, end)| (length + 1, end));
         // A full stop ends the sentence.
         while length > 0 && bytes[end - 1] == b'.' {
-            length = length - 1;
-            end = end - 1;
+            length -= 1;
+            end -= 1;
         }
         let is_too_long = self.max.is_some_and(|max| length > max || bytes.get(end).is_some_and(u8::is_ascii_alphanumeric));
         if length < self.min || is_too_long {

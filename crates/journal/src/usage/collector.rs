@@ -269,7 +269,7 @@ impl Run<'_> {
             Some(journal) => Some(journal.outbox.append(journal.read, &batches).inspect(|_| journal.tail.done_until(journal.read))?),
             None => None,
         };
-        self.sequence = self.sequence + batches.len() as u64;
+        self.sequence += batches.len() as u64;
         self.sealed = Some(Instant::now());
         self.was_unsettled = unsettled;
         self.was_importing = importing;

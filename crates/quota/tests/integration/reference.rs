@@ -333,7 +333,7 @@ impl Reference {
                     first += length;
                     month += 1;
                     if month == 12 {
-                        year = year + 1;
+                        year += 1;
                         month = 0;
                     }
                 }

@@ -61,8 +61,8 @@ impl Rejections {
 
         let begun = Episode { limit_before: limit, load_before: None, attempts: 0.0, rejections: 0.0, backed_off: now };
         let mut episode = self.episode.take().filter(|episode| now.since(episode.backed_off) < EPISODE_GAP).unwrap_or(begun);
-        episode.attempts = episode.attempts + attempts;
-        episode.rejections = episode.rejections + rejections;
+        episode.attempts += attempts;
+        episode.rejections += rejections;
         episode.backed_off = now;
         let load = f64::from(in_flight);
         if episode.load_before.is_some_and(|before| load <= LOWER_LOAD * before) {

@@ -342,7 +342,7 @@ async fn without_their_redis_all_edges_together_spend_a_twentieth_of_a_shared_bu
                 break response;
             }
             let cost = response.json()["usage"]["cost"].as_f64().expect("a cost");
-            spent = spent + cost;
+            spent += cost;
             dearest = dearest.max(cost);
             assert!(spent < BUDGET, "nothing ends it");
         };

@@ -332,7 +332,7 @@ fn check_message(events: &[Value]) {
             "content_block_start" => {
                 assert_eq!((open, index), (None, Some(next)), "{event}");
                 open = index;
-                next = next + 1;
+                next += 1;
             }
             "content_block_delta" => assert_eq!((open, open.is_some()), (index, true), "{event}"),
             "content_block_stop" => assert_eq!((open.take(), index.is_some()), (index, true), "{event}"),

@@ -15,7 +15,7 @@ pub(super) fn encode(count: u64) -> u8 {
     let mut shift = shift;
     if mantissa == 32 {
         mantissa = 16;
-        shift = shift + 1;
+        shift += 1;
     }
     ((shift as u8 + 1) << 4) | (mantissa as u8 - 16)
 }

@@ -109,7 +109,7 @@ fn watch_account(mesh: &Mesh, time: Duration) -> (f64, f64) {
         room = (room + (now - at).as_secs_f64() * RATE).min(RATE * BURST) - (sent - seen);
         at = now;
         seen = sent;
-        over = over - room.min(0.0);
+        over -= room.min(0.0);
         room = room.max(0.0);
     }
     (100.0 * (seen - first - over) / (RATE * (at - began).as_secs_f64()), 100.0 * over / (seen - first))

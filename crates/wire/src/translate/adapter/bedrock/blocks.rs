@@ -48,7 +48,7 @@ impl<'w, 'b> Blocks<'w, 'b> {
             let _ = block.each_field(|kind, value| {
                 if value != "null" {
                     only = Some((kind, value));
-                    count = count + 1;
+                    count += 1;
                 }
             });
             let (kind, value) =
