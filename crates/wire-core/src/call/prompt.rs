@@ -113,7 +113,7 @@ impl InputSize {
     }
 }
 
-/// Computes [`PromptFacts`] from messages in the order that they have in the chat form.
+/// Computes `PromptFacts` from messages in the order that they have in the chat form.
 ///
 /// A message is [`begin`](Self::begin), then exactly one content, with its calls and reasoning before or after it. A `text` argument is what
 /// stands between the quotes of a JSON string, still escaped; it may come in several chunks.
