@@ -10,7 +10,7 @@
 //! ```
 //! use std::time::Duration;
 //! use tidegate_routing::{
-//!     AttemptEnd, CredentialSpec, EndpointSpec, Health, Intent, ModelSpec, Next, Outcome, Plan, ProviderSpec, Snapshot,
+//!     AttemptEnd, AttemptOutcome, CredentialSpec, EndpointSpec, Health, Intent, ModelSpec, Next, Plan, ProviderSpec, Snapshot,
 //!     SnapshotSpec, Timestamp,
 //! };
 //!
@@ -30,7 +30,7 @@
 //! let mut served = false;
 //! while let Next::Attempt(attempt) = plan.next(&snapshot, &health, now) {
 //!     // ... send the request to `attempt.endpoint` with `attempt.credential` ...
-//!     let outcome = Outcome::new(AttemptEnd::Success, Duration::from_millis(700));
+//!     let outcome = AttemptOutcome::new(AttemptEnd::Success, Duration::from_millis(700));
 //!     served = outcome.end == AttemptEnd::Success;
 //!     plan.ended(&snapshot, &health, &attempt, &outcome, now);
 //! }
