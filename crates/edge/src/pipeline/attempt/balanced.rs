@@ -10,7 +10,8 @@ use tidegate_routing::{Abandoned, AttemptEnd, Timestamp};
 use tidegate_wire::FailureKind;
 use tokio::time::Instant;
 
-use super::{Prepared, failed, not_sent};
+use super::Prepared;
+use super::failure::{failed, not_sent};
 use crate::active_config::discovery::Server;
 use crate::context::Placement;
 use crate::health::failure::{AttemptFailure, seen};

@@ -8,7 +8,8 @@ use tidegate_http::Fields;
 use tidegate_routing::{AttemptEnd, RateHint, Timestamp};
 use tidegate_wire::{Failure, FailureKind, MediaCall, MediaOptions, StreamReader, Task};
 
-use super::{Found, OpenStream, Prepared, UpstreamResponse, with_details};
+use super::failure::with_details;
+use super::{Found, OpenStream, Prepared, UpstreamResponse};
 use crate::active_config::state::Target;
 use crate::health::failure::{AttemptFailure, end_of, seen};
 use crate::net::upstream::ResponseBody;

@@ -6,7 +6,7 @@ use tidegate_routing::{AttemptEnd, AttemptPlan, Check};
 use tidegate_wire::FailureKind;
 use tokio::time::Instant;
 
-use super::failed;
+use super::failure::failed;
 use crate::health::failure::{AttemptFailure, seen};
 use crate::net::deadline::before;
 use crate::pipeline::generation::Generation;

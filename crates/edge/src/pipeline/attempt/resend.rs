@@ -11,20 +11,14 @@ use futures_util::future::join_all;
 use tidegate_routing::{AttemptEnd, AttemptPlan};
 use tidegate_wire::{Call, Dialect, Failure, FailureKind};
 
-use super::{AttemptInput, Exchange, Failed, Found, Prepared, UpstreamResponse, exchange, failed, output_limit, overdue, prepare, settle};
+use super::encode::{Adaptation, output_limit, prepare};
+use super::exchange::exchange;
+use super::failure::failed;
+use super::{AttemptInput, Exchange, Failed, Found, Prepared, UpstreamResponse, overdue, settle};
 use crate::active_config::state::Target;
 use crate::health::failure::{AttemptFailure, seen};
 use crate::pipeline::generation::Generation;
 use crate::worker::Worker;
-
-/// How a request differs from the first one of its attempt.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Adaptation {
-    /// The output limit that the provider said it has room for.
-    pub(super) max_output: Option<u32>,
-    /// The API's version is put between the base URL and the path.
-    pub(super) adds_version: bool,
-}
 
 /// Whether another request could succeed after this failure.
 pub(super) fn may_help(failure: &Failure) -> bool {
@@ -73,15 +67,6 @@ fn lacks_version(target: &Target, failure: &Failure) -> bool {
         && provider.info.dialect != Dialect::AnthropicMessages
         && !provider.origin.base_path.split('/').any(is_version)
         && !failure.message.to_ascii_lowercase().contains("model ")
-}
-
-/// The version in the paths of `dialect`. Anthropic's paths have it already.
-pub(super) fn version(dialect: Dialect) -> &'static str {
-    match dialect {
-        Dialect::OpenaiChat | Dialect::OpenaiResponses => "/v1",
-        Dialect::Gemini => "/v1beta",
-        Dialect::AnthropicMessages | Dialect::BedrockConverse => "",
-    }
 }
 
 /// Sends the request, in batches if it needs them.

@@ -6,7 +6,8 @@ use tidegate_http::ResponseHead;
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::FailureKind;
 
-use super::{Prepared, failed, not_sent};
+use super::Prepared;
+use super::failure::{failed, not_sent};
 use crate::health::failure::{AttemptFailure, seen};
 use crate::net::shortage::Shortage;
 use crate::net::upstream::{Outgoing, ResponseBody};

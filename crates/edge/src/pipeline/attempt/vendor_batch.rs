@@ -6,7 +6,8 @@ use bytes::Bytes;
 use tidegate_routing::AttemptPlan;
 use tidegate_wire::{RequestError, read_completion};
 
-use super::{Adaptation, UpstreamResponse, encode_attempt, prepare};
+use super::encode::{encode_attempt, prepare};
+use super::{Adaptation, UpstreamResponse};
 use crate::active_config::state::RoutingState;
 use crate::health::failure::AttemptDetails;
 use crate::pipeline::attempt_input::AttemptInput;

@@ -1,0 +1,186 @@
+//! Sends the request of an attempt, and reads the response up to its first token or its end.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use tidegate_http::{Fields, ResponseHead};
+use tidegate_routing::{AttemptEnd, AttemptPlan, RateHint, Timestamp};
+use tidegate_wire::{Call, Dialect, Facts, Failure, FailureKind, StreamReader, classify, rate_limits, read_completion};
+
+use super::failure::{billed, empty, not_sent, with_details};
+use super::response_body::{Collect, ERROR_BYTES, collect, read_up_to};
+use super::{Found, OpenStream, Prepared, UpstreamResponse, balanced, media, signed};
+use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
+use crate::net::cohorts::{next_stage, next_stage_with};
+use crate::net::memory::Urgency;
+use crate::net::offload::{LARGE_DOCUMENT, offload};
+use crate::net::upstream::ResponseBody;
+use crate::pipeline::attempt_input::AttemptInput;
+use crate::pipeline::sampling::Sampling;
+use crate::shared::Shared;
+use crate::worker::Worker;
+
+/// Sends, and reads up to the first token (a stream) or the end (a whole response).
+pub(super) async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared: &Prepared) -> Result<Found, Box<AttemptFailure>> {
+    let Worker { shared, pool, .. } = worker;
+    let Prepared { outgoing, attempt, .. } = prepared;
+    let target = prepared.target();
+    let origin = &target.provider.origin;
+    next_stage_with(ask.call.as_sent().len()).await;
+    let (head, body) = match (&target.provider.identity, &target.provider.server) {
+        (None, None) => pool.send_reporting(origin, outgoing, &|| prepared.on_sent()).await.map_err(|error| not_sent(&error, target))?,
+        (Some(identity), _) => Box::pin(signed::send(worker, prepared, identity)).await?,
+        (None, Some(server)) => Box::pin(balanced::send(worker, prepared, server)).await?,
+    };
+    let now = shared.clock.unix_seconds();
+    let rate = rate_limits(&*head.fields, target.provider.info.rate_limits, now)
+        .map(|limits| RateHint { remaining_ratio: limits.remaining_ratio, reset: limits.reset });
+    if !head.status.is_success() {
+        let names_model = ask.policy.vendor_name(target).is_some_and(|name| name.at(target).is_some());
+        return Err(Box::pin(read_failure(head, body, now, rate, names_model)).await);
+    }
+    if !ask.call.stream() {
+        return read_whole(shared, ask, body, prepared, rate).await;
+    }
+    if let Call::Media(call) = &ask.call {
+        return Box::pin(media::open_stream(shared, call, &head.fields, body, prepared, rate)).await;
+    }
+    // Converse responds whole to a request with tools that the model cannot stream.
+    if is_json(&head.fields) && prepared.form.dialect != Dialect::BedrockConverse {
+        // Some hosts report errors of a stream request as a plain JSON body with status 200.
+        let bytes = read_up_to(body, ERROR_BYTES).await;
+        let failure = classify(head.status.as_u16(), &*head.fields, &bytes, now);
+        // If the body says what is wrong, that counts; otherwise it is a malformed response.
+        let end = if failure.kind == FailureKind::Server { AttemptEnd::Malformed } else { end_of(&failure) };
+        return Err(with_details(failure, end, rate));
+    }
+    open_stream(shared, ask, body, prepared, attempt, rate).await
+}
+
+async fn open_stream(
+    shared: &Shared,
+    ask: &AttemptInput,
+    mut body: ResponseBody,
+    prepared: &Prepared,
+    attempt: &AttemptPlan,
+    rate: Option<RateHint>,
+) -> Result<Found, Box<AttemptFailure>> {
+    let target = prepared.target();
+    let mut reader = StreamReader::for_call(&ask.call, prepared.form, prepared.stamp.clone());
+    let sampling = Sampling::of(shared, &prepared.context, &ask.call, target, true, Timestamp(shared.clock.micros()));
+    if (sampling.is_any() || prepared.context.is_recorded) && ask.call.has_tools() {
+        reader.gather_calls();
+    }
+    let mut first = BytesMut::new();
+    let finished = loop {
+        let Some(data) = body.data().await else {
+            let ended = reader.end_into(&mut first);
+            // A response without content is only a response when the provider says why it is empty.
+            if ended.is_ok() && reader.facts().finish_reason.is_some() && reader.facts().usage.is_some() {
+                break true;
+            }
+            let failure = ended.err().unwrap_or_else(|| seen(FailureKind::Empty, "the response was empty"));
+            let end = if failure.kind == FailureKind::Cut { AttemptEnd::Server(502) } else { AttemptEnd::Empty };
+            return Err(billed(with_details(failure, end, rate), reader.facts()));
+        };
+        let data = data.map_err(|error| {
+            tracing::debug!(%error, endpoint = %target.name, "the stream broke before its first token");
+            with_details(seen(FailureKind::Cut, "the stream broke before its first token"), AttemptEnd::Server(502), rate)
+        })?;
+        let progress = reader.push(data, &mut first).map_err(|failure| {
+            let end = end_of(&failure);
+            billed(with_details(failure, end, rate), reader.facts())
+        })?;
+        if progress.content {
+            break progress.finished;
+        }
+        if progress.finished && reader.facts().finish_reason.is_none() {
+            return Err(empty(reader.facts(), rate));
+        }
+        if progress.finished {
+            break true;
+        }
+        if let Some(usage) = reader.facts().usage.as_ref().filter(|usage| usage.prompt_tokens > 0) {
+            prepared.context.live.announce(attempt.number, usage);
+        }
+        prepared.context.live.keep_alive(attempt.number, Timestamp(shared.clock.micros()));
+    };
+    let at = Timestamp(shared.clock.micros());
+    let response = UpstreamResponse::Stream(Box::new(OpenStream {
+        body,
+        reader,
+        first,
+        idle_timeout: attempt.idle_timeout,
+        rate,
+        finished,
+        sampling,
+    }));
+    Ok(Found { response, at })
+}
+
+async fn read_whole(
+    shared: &Shared,
+    ask: &Arc<AttemptInput>,
+    body: ResponseBody,
+    prepared: &Prepared,
+    rate: Option<RateHint>,
+) -> Result<Found, Box<AttemptFailure>> {
+    let target = prepared.target();
+    let limit = shared.config.limits.response_bytes;
+    let empty_room = || shared.room(prepared.context.principal.membership.workspace.as_deref(), Urgency::Foreground);
+    let (bytes, room) = match collect(body, limit, empty_room).await {
+        Ok(collected) => collected,
+        Err(Collect::TooLarge) => {
+            let failure = seen(FailureKind::Malformed, format!("the response is larger than {limit} bytes"));
+            return Err(billed(with_details(failure, AttemptEnd::Malformed, rate), &Facts::default()));
+        }
+        Err(Collect::Broken(error)) => {
+            tracing::debug!(%error, endpoint = %target.name, "the response was cut off");
+            let mut failed = with_details(seen(FailureKind::Cut, "the response was cut off"), AttemptEnd::Server(502), rate);
+            failed.details.has_worked = true;
+            failed.details.billed = Some(Box::default());
+            return Err(failed);
+        }
+    };
+    let at = Timestamp(shared.clock.micros());
+    next_stage().await;
+    let completion = if bytes.len() < LARGE_DOCUMENT {
+        read_completion(prepared.form, bytes, Some(&ask.call), &prepared.stamp)
+    } else {
+        let form = prepared.form;
+        let ask = Arc::clone(ask);
+        let stamp = prepared.stamp.clone();
+        Box::pin(offload(bytes.len(), move |_| read_completion(form, bytes, Some(&ask.call), &stamp))).await
+    };
+    let completion = completion.map_err(|failure| {
+        let end = end_of(&failure);
+        billed(with_details(failure, end, rate), &Facts::default())
+    })?;
+    let facts = completion.facts();
+    if !facts.content_seen && facts.finish_reason.is_none() {
+        return Err(empty(facts, rate));
+    }
+    let details = AttemptDetails {
+        status: Some(200),
+        rate,
+        output_tokens: facts.usage.as_ref().and_then(|usage| u32::try_from(usage.completion_tokens).ok()),
+        upstream_id: facts.upstream_id.clone(),
+        ..AttemptDetails::default()
+    };
+    Ok(Found { response: UpstreamResponse::Complete(Box::new((completion, details, room))), at })
+}
+
+/// If the client `names_model` for the provider, a model that is not found says nothing about the endpoint.
+async fn read_failure(head: ResponseHead, body: ResponseBody, now: u64, rate: Option<RateHint>, names_model: bool) -> Box<AttemptFailure> {
+    let bytes = read_up_to(body, ERROR_BYTES).await;
+    let mut failure = classify(head.status.as_u16(), &*head.fields, &bytes, now);
+    if names_model && failure.kind == FailureKind::ModelNotFound {
+        failure = Failure { status: Some(400), ..seen(FailureKind::InvalidRequest, failure.message) };
+    }
+    let end = end_of(&failure);
+    with_details(failure, end, rate)
+}
+
+fn is_json(fields: &Fields) -> bool {
+    fields.get("content-type").is_some_and(|value| value.starts_with(b"application/json"))
+}

@@ -1,0 +1,78 @@
+//! The failures that an attempt can end with, and which of them the provider bills.
+
+use std::sync::atomic::Ordering;
+
+use tidegate_routing::{AttemptEnd, RateHint};
+use tidegate_wire::{Facts, Failure, FailureKind, RequestError};
+
+use crate::active_config::state::Target;
+use crate::health::failure::{AttemptFailure, seen};
+use crate::net::upstream::SendError;
+use crate::provider_client::NotSent;
+
+/// The failure of a hedge for which the vendor's limit has no room.
+pub(crate) fn without_room() -> Box<AttemptFailure> {
+    failed(AttemptEnd::OverLimit, seen(FailureKind::RateLimited, "the provider's rate limit has no room for a hedge"))
+}
+
+/// The failure of a hedge that the client's budget does not cover.
+pub(crate) fn without_budget() -> Box<AttemptFailure> {
+    failed(AttemptEnd::OverLimit, seen(FailureKind::RateLimited, "a budget of the client has no room for a hedge"))
+}
+
+/// The failure of a relayed call that got no response.
+pub(crate) fn not_inquired(error: &NotSent, target: &Target) -> Box<AttemptFailure> {
+    match error {
+        NotSent::Failed(error) => not_sent(error, target),
+        NotSent::Unprepared(_) => failed(AttemptEnd::Connect, seen(FailureKind::Server, "the request to the provider cannot be prepared")),
+    }
+}
+
+#[cold]
+pub(super) fn not_sent(error: &SendError, target: &Target) -> Box<AttemptFailure> {
+    match error {
+        SendError::Connect(error) => {
+            // The client's error has no detail, so the operator gets the first cause in the log.
+            if target.provider.logged_connect_error.swap(true, Ordering::Relaxed) {
+                tracing::debug!(%error, endpoint = %target.name, "cannot connect");
+            } else {
+                tracing::warn!(%error, endpoint = %target.name, "cannot connect; further failures of this provider are logged at debug level");
+            }
+            error
+                .shortage
+                .map_or_else(|| failed(AttemptEnd::Connect, seen(FailureKind::Server, "the provider cannot be reached")), Into::into)
+        }
+        SendError::Broken(error) => {
+            tracing::debug!(%error, endpoint = %target.name, "the connection broke");
+            failed(AttemptEnd::Server(502), seen(FailureKind::Cut, "the connection closed before the response"))
+        }
+    }
+}
+
+/// The request cannot be written in this dialect: the client's fault, and no reason to blame the endpoint.
+pub(super) fn not_encodable(error: RequestError) -> Box<AttemptFailure> {
+    let failure = Failure { status: Some(error.status), error_type: error.error_type, ..seen(FailureKind::InvalidRequest, error.message) };
+    Box::new(AttemptFailure { param: error.param, ..*with_details(failure, AttemptEnd::Rejected(error.status), None) })
+}
+
+pub(super) fn empty(facts: &Facts, rate: Option<RateHint>) -> Box<AttemptFailure> {
+    billed(with_details(seen(FailureKind::Empty, "the response was empty"), AttemptEnd::Empty, rate), facts)
+}
+
+/// A provider bills a response that the gateway cannot read, and an empty one that has usage. It does not bill its own errors.
+pub(super) fn billed(mut failed: Box<AttemptFailure>, facts: &Facts) -> Box<AttemptFailure> {
+    if failed.end == AttemptEnd::Malformed || (failed.end == AttemptEnd::Empty && facts.usage.is_some()) {
+        failed.details.billed = Some(Box::new(facts.clone()));
+    }
+    failed
+}
+
+pub(super) fn failed(end: AttemptEnd, failure: Failure) -> Box<AttemptFailure> {
+    with_details(failure, end, None)
+}
+
+pub(super) fn with_details(failure: Failure, end: AttemptEnd, rate: Option<RateHint>) -> Box<AttemptFailure> {
+    let mut failed = AttemptFailure::of(end, failure);
+    failed.details.rate = rate;
+    failed
+}
