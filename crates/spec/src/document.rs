@@ -24,5 +24,5 @@ pub(crate) use place::Place;
 pub use problem::{Finding, Problem, Report, Severity, Source};
 pub(crate) use read::read_structure;
 pub use read::{Environment, Reading, read, read_file, read_with};
-pub use spelling::SPELLINGS;
+pub use spelling::{SPELLINGS, Spelling};
 pub use tree::{Entry, Node, SourceId, Span, Value};

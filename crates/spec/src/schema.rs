@@ -8,7 +8,7 @@ use schemars::{JsonSchema, Schema, json_schema};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::document::{SPELLINGS, duration};
+use crate::document::{SPELLINGS, Spelling, duration};
 
 /// The schema of `T`, with its definitions under `$defs`.
 pub fn of<T: JsonSchema>() -> Value {
@@ -36,11 +36,12 @@ pub fn as_read(schema: &mut Schema) {
     let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
     let properties = schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten();
     properties.filter(|(name, _)| !required.iter().any(|known| known == *name)).for_each(|(_, property)| allow_null(property));
-    SPELLINGS.into_iter().for_each(|spellings| allow_spelling(schema, spellings));
+    SPELLINGS.into_iter().for_each(|spelling| allow_spelling(schema, spelling));
 }
 
 /// As a pattern, so that editors and the reference offer each key once.
-fn allow_spelling(schema: &mut Schema, (accepted, stored): (&str, &str)) {
+fn allow_spelling(schema: &mut Schema, spelling: Spelling) {
+    let Spelling { accepted, stored } = spelling;
     let Some(property) = schema.get("properties").and_then(|properties| properties.get(stored)).cloned() else { return };
     schema.insert("patternProperties".to_owned(), json!({ format!("^{accepted}$"): property }));
     let Some(required) = schema.get_mut("required").and_then(Value::as_array_mut) else { return };

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidegate_admin::{AdminError, Json, Path, Permission, Query, Result, Role, flag};
 use tidegate_proto::{FeatureLevel, Kind};
-use tidegate_spec::document::SPELLINGS;
+use tidegate_spec::document::{SPELLINGS, Spelling};
 
 use super::Admin;
 use super::change::{ChangeResponse, Conflicts, Options, SecretInput, expect_revision};
@@ -194,7 +194,7 @@ pub(super) fn respell(id: &Id, spec: &mut Value) -> Result<()> {
     let Some(fields) = spec.as_object_mut().filter(|_| matches!(id.kind(), Some(Kind::Workspace | Kind::RoleBinding))) else {
         return Ok(());
     };
-    for (accepted, stored) in SPELLINGS {
+    for Spelling { accepted, stored } in SPELLINGS {
         if fields.remove(accepted).and_then(|value| fields.insert(stored.to_owned(), value)).is_some() {
             return Err(AdminError::bad_request(format!("{id}: `{accepted}` and `{stored}` are the same field; use one of them")));
         }

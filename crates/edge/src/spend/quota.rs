@@ -34,6 +34,13 @@ use outputs::Outputs;
 pub(crate) use reservation_guard::ReservationGuard;
 pub(crate) use start::{Bound, Budgets, MeshRegion, Restored, Spent, budgets, open, restore};
 
+/// The model and the provider whose limits apply to a reservation.
+#[derive(Clone, Copy)]
+pub(crate) struct ServedBy<'a> {
+    pub(crate) model: ForModel<'a>,
+    pub(crate) provider: &'a str,
+}
+
 /// What all requests of an edge share of quotas.
 pub(crate) struct Quotas {
     gate: Arc<Gate>,
@@ -197,12 +204,12 @@ impl Quotas {
         self: &Arc<Self>,
         principal: &Principal,
         account: &Account,
-        (model, provider): (ForModel<'_>, &str),
+        served: ServedBy<'_>,
         id: Ulid,
         lifetime: Duration,
         micro_dollars: u64,
     ) -> Result<ReservationGuard, Box<Rejected>> {
-        let selected = account.limits.as_ref().map(|limits| (limits, limits.select_spend(model, Some(provider))));
+        let selected = account.limits.as_ref().map(|limits| (limits, limits.select_spend(served.model, Some(served.provider))));
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
             return Ok(ReservationGuard::nothing(self));
         };

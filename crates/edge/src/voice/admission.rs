@@ -24,7 +24,7 @@ use crate::pipeline::session::{Credential, LIFETIME};
 use crate::records::times::Times;
 use crate::spend::invoice::requested;
 use crate::spend::ledger::micro_dollars;
-use crate::spend::quota::{FixedDemand, ReservationGuard, request_id};
+use crate::spend::quota::{FixedDemand, ReservationGuard, ServedBy, request_id};
 use crate::worker::Worker;
 
 /// Who holds a session.
@@ -97,9 +97,12 @@ impl Client {
     pub(super) async fn grant_for_record(&self, principal: &Arc<Principal>, demand: Demand) -> Option<Granted> {
         let shared = &self.worker.shared;
         let account = principal.account();
-        let place = (self.state.model(demand.model).as_limited(), &*self.state.target(demand.endpoint?).provider.info.slug);
+        let served = ServedBy {
+            model: self.state.model(demand.model).as_limited(),
+            provider: &self.state.target(demand.endpoint?).provider.info.slug,
+        };
         let id = request_id(&arrive(shared, Api::Realtime).id);
-        let held = shared.quotas.reserve_spend(principal, &account, place, id, LIFETIME, 0).await;
+        let held = shared.quotas.reserve_spend(principal, &account, served, id, LIFETIME, 0).await;
         let deadline = Timestamp(shared.clock.micros()) + self.state.config.defaults.deadline;
         let admitted = Admitted {
             permit: Permit::WITHOUT_CLIENT_DATA,
@@ -283,11 +286,11 @@ impl Admissible for Turn<'_> {
         let model = state.model(self.demand.model);
         if let Some(provider) = provider.filter(|_| self.is_transcription()) {
             let most = micro_dollars(self.account.fee.most(price));
-            let place = (model.as_limited(), provider);
+            let served = ServedBy { model: model.as_limited(), provider };
             return Ok(worker
                 .shared
                 .quotas
-                .reserve_spend(&self.principal, &self.account, place, request_id(self.id), LIFETIME, most)
+                .reserve_spend(&self.principal, &self.account, served, request_id(self.id), LIFETIME, most)
                 .await?);
         }
         let demand = FixedDemand { model, provider, price, tokens, id: self.id, timeout: LIFETIME };

@@ -3,8 +3,17 @@
 use super::problem::Problem;
 use super::tree::{Node, Value};
 
-/// Each accepted key, and the one that it stands for.
-pub const SPELLINGS: [(&str, &str); 2] = [SECTION, FIELD];
+/// A key with two spellings.
+#[derive(Debug, Clone, Copy)]
+pub struct Spelling {
+    /// The one that is rewritten on input.
+    pub accepted: &'static str,
+    /// The one that it stands for.
+    pub stored: &'static str,
+}
+
+/// Every key with two spellings.
+pub const SPELLINGS: [Spelling; 2] = [SECTION, FIELD];
 
 /// Rewrites the keys of a file. Names that users choose, such as those of headers and claims, stay as they are.
 pub(super) fn normalize(tree: &mut Node, problems: &mut Vec<Problem>) {
@@ -15,7 +24,8 @@ pub(super) fn normalize(tree: &mut Node, problems: &mut Vec<Problem>) {
     within(field(tree, "console").and_then(|console| field(console, "bindings"))).for_each(|binding| rename(binding, FIELD, problems));
 }
 
-fn rename(node: &mut Node, (accepted, stored): (&str, &str), problems: &mut Vec<Problem>) {
+fn rename(node: &mut Node, spelling: Spelling, problems: &mut Vec<Problem>) {
+    let Spelling { accepted, stored } = spelling;
     let has_both = node.get(stored).is_some();
     let Value::Mapping(mapping) = &mut node.value else { return };
     let Some(at) = mapping.iter().position(|entry| *entry.key == *accepted) else { return };
@@ -44,8 +54,8 @@ fn within(node: Option<&mut Node>) -> impl Iterator<Item = &mut Node> {
     values.into_iter()
 }
 
-const SECTION: (&str, &str) = ("organizations", "organisations");
-const FIELD: (&str, &str) = ("organization", "organisation");
+const SECTION: Spelling = Spelling { accepted: "organizations", stored: "organisations" };
+const FIELD: Spelling = Spelling { accepted: "organization", stored: "organisation" };
 
 #[cfg(test)]
 mod tests {

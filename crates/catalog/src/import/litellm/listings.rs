@@ -52,7 +52,7 @@ pub fn listings(text: &str, current: &Listings, today: &str, source: &str) -> Re
             (is_current && !line.off_peak) || reviewed.contains(&(provider, model)) || current.find(line.key()).is_some()
         };
         let capabilities = Capabilities::of(&offer.iter().rev().map(|one| &one.entry).collect::<Vec<_>>(), &by_model[model]);
-        let all = offer.iter().flat_map(|one| one.listings(model, (facts, &capabilities)));
+        let all = offer.iter().flat_map(|one| one.listings(model, facts, &capabilities));
         lines.extend(all.map(|line| Listing { created: created.clone(), ..line }).filter(is_wanted));
     }
     Ok(Listings::new(today, source, lines))
@@ -86,7 +86,7 @@ impl Candidate<'_> {
     }
 
     /// One listing for each scope. None if its prices cannot be expressed.
-    fn listings(&self, model: &str, facts: (&Entry, &Capabilities)) -> Vec<Listing> {
+    fn listings(&self, model: &str, facts: &Entry, capabilities: &Capabilities) -> Vec<Listing> {
         // Claude's searches are billed one by one, also at Google.
         let biller = if model.starts_with("anthropic/") { "anthropic" } else { self.provider };
         let Ok((mut prices, mut overrides)) = rates(&self.entry, self.raw, biller, &mut Vec::new()) else { return Vec::new() };
@@ -94,7 +94,7 @@ impl Candidate<'_> {
             prices.0.retain(|(name, _)| !name.starts_with("units.web_search"));
             overrides.retain(|entry| entry.when.is_none());
         }
-        let usual = self.listing(model, facts, &prices, &overrides);
+        let usual = self.listing(model, facts, capabilities, &prices, &overrides);
         if self.provider != "google-vertex" {
             return vec![usual];
         }
@@ -105,10 +105,10 @@ impl Candidate<'_> {
         let Some(ppm) = uplift.and_then(|factor| u32::try_from(factor.picodollars()).ok()) else { return vec![usual] };
         let all = std::iter::once(&mut prices).chain(overrides.iter_mut().map(|entry| &mut entry.prices)).flat_map(|prices| &mut prices.0);
         all.filter(|(name, _)| !is_per_use(name)).for_each(|(_, rate)| *rate = rate.times_ppm(ppm));
-        vec![usual, Listing { scope: "regional".to_owned(), ..self.listing(model, facts, &prices, &overrides) }]
+        vec![usual, Listing { scope: "regional".to_owned(), ..self.listing(model, facts, capabilities, &prices, &overrides) }]
     }
 
-    fn listing(&self, model: &str, (facts, capabilities): (&Entry, &Capabilities), prices: &Prices, overrides: &[Override]) -> Listing {
+    fn listing(&self, model: &str, facts: &Entry, capabilities: &Capabilities, prices: &Prices, overrides: &[Override]) -> Listing {
         let output = match facts.mode.as_deref() {
             Some("embedding") => Some("embeddings"),
             Some("rerank") => Some("rerank"),

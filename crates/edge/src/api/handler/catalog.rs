@@ -105,19 +105,26 @@ fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Val
 }
 
 /// A model under one of its listed names.
-pub(super) type Shown<'m> = (ModelIndex, &'m ModelFacts, &'m str);
+#[derive(Clone, Copy)]
+pub(super) struct Shown<'m> {
+    pub(super) index: ModelIndex,
+    pub(super) model: &'m ModelFacts,
+    pub(super) name: &'m str,
+}
 
 pub(super) fn by_listed_name(found: Vec<(ModelIndex, &ModelFacts)>) -> Vec<Shown<'_>> {
-    found.into_iter().flat_map(|(index, model)| model.config.listed_names().iter().map(move |name| (index, model, name.as_str()))).collect()
+    found.into_iter().flat_map(|(index, model)| model.config.listed_names().iter().map(move |name| Shown { index, model, name })).collect()
 }
 
 /// Under the name that was `asked` for if that is listed, or else under its slug.
 pub(super) fn shown_as<'m>(state: &'m RoutingState, index: ModelIndex, asked: &str) -> Shown<'m> {
     let model = state.model(index);
-    (index, model, model.config.listed_as.iter().find(|name| *name == asked).unwrap_or(&model.config.slug))
+    let name = model.config.listed_as.iter().find(|name| *name == asked).unwrap_or(&model.config.slug);
+    Shown { index, model, name }
 }
 
-fn describe_as(state: &RoutingState, (index, model, name): Shown<'_>) -> Value {
+fn describe_as(state: &RoutingState, shown: Shown<'_>) -> Value {
+    let Shown { index, model, name } = shown;
     let mut described = describe(state, index, model);
     described["id"] = name.into();
     described["name"] = display_name(model, name).into();

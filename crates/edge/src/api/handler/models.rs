@@ -80,23 +80,25 @@ fn googles_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     Ok(response)
 }
 
-fn googles(reading: &Reading<'_>, (index, model, name): Shown<'_>) -> Value {
+fn googles(reading: &Reading<'_>, shown: Shown<'_>) -> Value {
+    let Shown { index, model, name } = shown;
     let state = reading.state;
     let endpoints = || state.snapshot.endpoints_of(index).iter().map(|endpoint| state.endpoint(*endpoint));
     let reasons = ParameterSet::from_name("reasoning");
+    let methods: &[&str] = match model.task {
+        Task::Embed => &["embedContent"],
+        Task::Realtime => &["bidiGenerateContent"],
+        _ => &["generateContent", "countTokens"],
+    };
     json!({
-           "name": format!("models/{name}"),
-           "displayName": display_name(model, name),
-           "description": model.config.description,
-           "inputTokenLimit": max_input(state, index),
-           "outputTokenLimit": endpoints().filter_map(|endpoint| endpoint.max_output).max(),
-           "supportedGenerationMethods": match model.task {
-    Task::Embed => &["embedContent"][..],
-    Task::Realtime => &["bidiGenerateContent"],
-    _ => &["generateContent", "countTokens"],
-    },
-           "thinking": endpoints().any(|endpoint| reasons.is_some_and(|reasons| endpoint.parameters.contains(reasons))),
-       })
+        "name": format!("models/{name}"),
+        "displayName": display_name(model, name),
+        "description": model.config.description,
+        "inputTokenLimit": max_input(state, index),
+        "outputTokenLimit": endpoints().filter_map(|endpoint| endpoint.max_output).max(),
+        "supportedGenerationMethods": methods,
+        "thinking": endpoints().any(|endpoint| reasons.is_some_and(|reasons| endpoint.parameters.contains(reasons))),
+    })
 }
 
 fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
@@ -105,7 +107,7 @@ fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     let place = |name| {
         let id = reading.query.get(name);
         id.map(|id| {
-            let place = found.iter().position(|(_, _, name)| **name == *id);
+            let place = found.iter().position(|shown| *shown.name == *id);
             place.ok_or(EdgeError::BadParameter { name, reason: "there is no such model" })
         })
     };
@@ -118,7 +120,7 @@ fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     };
     let page = found.get(start..end).unwrap_or_default();
     let has_more = if after.is_none() && before.is_some() { start > 0 } else { end < found.len() };
-    let id = |model: Option<&Shown<'_>>| model.map(|(_, _, name)| (*name).to_owned());
+    let id = |model: Option<&Shown<'_>>| model.map(|shown| shown.name.to_owned());
     Ok(json!({
         "data": page.iter().map(|model| anthropics(reading, *model)).collect::<Vec<_>>(),
         "has_more": has_more,
@@ -127,7 +129,8 @@ fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     }))
 }
 
-fn anthropics(reading: &Reading<'_>, (index, model, name): Shown<'_>) -> Value {
+fn anthropics(reading: &Reading<'_>, shown: Shown<'_>) -> Value {
+    let Shown { index, model, name } = shown;
     let state = reading.state;
     let endpoints = || state.snapshot.endpoints_of(index).iter().map(|endpoint| state.endpoint(*endpoint));
     json!({

@@ -40,7 +40,8 @@ fn served<'a>(reading: &Reading<'a>) -> Result<Vec<Shown<'a>>, EdgeError> {
     Ok(by_listed_name(usable.collect()))
 }
 
-fn listed((_, model, name): Shown<'_>) -> Value {
+fn listed(shown: Shown<'_>) -> Value {
+    let Shown { model, name, .. } = shown;
     json!({
         "name": name,
         "model": name,

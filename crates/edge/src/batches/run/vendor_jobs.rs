@@ -26,7 +26,7 @@ use crate::net::memory::Room;
 use crate::pipeline::generation::Setback;
 use crate::pipeline::vendor_batch::Encoded;
 use crate::pipeline::vendor_batch_terms::{Access, Destination};
-use crate::spend::quota::ReservationGuard;
+use crate::spend::quota::{ReservationGuard, ServedBy};
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Job {
@@ -237,10 +237,10 @@ impl Run<'_> {
         let Some((slug, provider)) = of_terms.or(target.map(|target| (&*target.model, target.provider.info.slug.as_str()))) else {
             return Ok(Ok(()));
         };
-        let place = (ForModel { slug, is_free: false }, provider);
+        let served = ServedBy { model: ForModel { slug, is_free: false }, provider };
         let id = ulid::Ulid::from_parts(shared.clock.unix_millis(), fastrand::u128(..));
         let lifetime = Duration::from_secs((self.batch.expires_at + LATE_RESULTS).saturating_sub(shared.clock.unix_seconds()));
-        match shared.quotas.reserve_spend(&principal, &principal.resolve(&state.owners), place, id, lifetime, job.highest_cost).await {
+        match shared.quotas.reserve_spend(&principal, &principal.resolve(&state.owners), served, id, lifetime, job.highest_cost).await {
             Ok(held) => (job.reservation, job.held) = (held.to_remember(), Some(held)),
             Err(rejected) if let Some(Setback::OverBudget(bucket, wanted)) = Setback::of_budget(&rejected) => {
                 return Ok(Err((bucket, wanted)));

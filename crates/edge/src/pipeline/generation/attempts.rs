@@ -13,7 +13,7 @@ use crate::active_config::state::RoutingState;
 use crate::health::failure::AttemptDetails;
 use crate::pipeline::trace;
 use crate::records::finished::AttemptNote;
-use crate::spend::quota::{Rejected, ReservationGuard};
+use crate::spend::quota::{Rejected, ReservationGuard, ServedBy};
 
 /// The attempt in progress.
 pub(super) struct Current {
@@ -90,10 +90,10 @@ impl Generation {
         let (Some(current), Some(limits)) = (&mut self.current, self.admission.held.by_attempt()) else { return Ok(()) };
         let target = self.context.state.target(current.plan.endpoint);
         let model = self.context.state.model(self.context.state.endpoint(current.plan.endpoint).model());
-        let place = (model.as_limited(), target.provider.info.slug.as_str());
+        let served = ServedBy { model: model.as_limited(), provider: &target.provider.info.slug };
         let quotas = &self.worker.shared.quotas;
         let number = current.plan.number;
-        let reserved = quotas.reserve_attempt(limits, &self.context.principal, place, number, &mut self.held_by_last).await;
+        let reserved = quotas.reserve_attempt(limits, &self.context.principal, served, number, &mut self.held_by_last).await;
         current.held = match reserved {
             Ok(held) => held,
             Err(rejected) => {

@@ -24,7 +24,7 @@ use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::receive::{BatchLine, Sender};
 use crate::pipeline::vendor_batch_terms::{Agreed, Destination, Terms};
-use crate::spend::quota::{Quotas, ReservationGuard, request_id};
+use crate::spend::quota::{Quotas, ReservationGuard, ServedBy, request_id};
 use crate::worker::Worker;
 
 /// A request as the vendor gets it, after the guardrails.
@@ -156,8 +156,8 @@ impl Admissible for Served<'_> {
     async fn reserve(&mut self) -> Result<ReservationGuard, EdgeError> {
         let ModelRequest { worker, state, principal, account, arrived, models, .. } = &self.request;
         let quotas = &worker.shared.quotas;
-        let place = (state.model(models[0]).as_limited(), &*state.target(self.endpoint).provider.info.slug);
-        let held = quotas.reserve_spend(principal, account, place, request_id(&arrived.id), Duration::ZERO, 0).await;
+        let served = ServedBy { model: state.model(models[0]).as_limited(), provider: &state.target(self.endpoint).provider.info.slug };
+        let held = quotas.reserve_spend(principal, account, served, request_id(&arrived.id), Duration::ZERO, 0).await;
         Ok(held.unwrap_or_else(|_| ReservationGuard::nothing(quotas)))
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidegate_quota::{ForModel, LimitSet, ReserveRequest, Selection};
 use ulid::Ulid;
 
-use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Rejected, ReservationGuard};
+use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Rejected, ReservationGuard, ServedBy};
 use crate::active_config::auth::Principal;
 
 /// What each attempt needs for its reservation, when the client of the request has such limits.
@@ -33,18 +33,18 @@ impl ByAttempt {
 }
 
 impl Quotas {
-    /// Reserves the estimate of attempt `number`, which is planned for `model` at `provider`; `None` when no more limits apply to it. If the
+    /// Reserves the estimate of attempt `number`; `None` when no more limits apply to it. If the
     /// `last` attempt has a reservation in the same limits, this one takes it over: it may be all that was left of them.
     pub(crate) async fn reserve_attempt(
         self: &Arc<Self>,
         of: &ByAttempt,
         principal: &Principal,
-        (model, provider): (ForModel<'_>, &str),
+        served: ServedBy<'_>,
         number: u8,
         last: &mut Option<Box<ReservationGuard>>,
     ) -> Result<Option<Box<ReservationGuard>>, Box<Rejected>> {
         let asked = ForModel { slug: &of.asked, is_free: of.is_free };
-        let selection = of.limits.select_attempt(asked, model, provider);
+        let selection = of.limits.select_attempt(asked, served.model, served.provider);
         if selection.is_empty() {
             return Ok(None);
         }

@@ -9,7 +9,11 @@ use crate::params::Params;
 use crate::ui;
 
 /// The name of a field in the form, and its label.
-pub(super) type Name = (&'static str, &'static str);
+#[derive(Clone, Copy)]
+pub(super) struct Labeled {
+    pub(super) name: &'static str,
+    pub(super) label: &'static str,
+}
 
 #[must_use]
 pub(super) struct Input<'a> {
@@ -39,8 +43,8 @@ impl<'a> Input<'a> {
         Self { name, label, value: cx.form.typed(name), kind: Kind::Text, is_required: false, example: "", about: "" }
     }
 
-    pub(super) fn of(cx: &'a Context<'_>, (name, label): Name) -> Self {
-        Self::new(cx, name, label)
+    pub(super) fn of(cx: &'a Context<'_>, field: Labeled) -> Self {
+        Self::new(cx, field.name, field.label)
     }
 
     pub(super) fn required(self) -> Self {
@@ -109,8 +113,8 @@ impl Render for Input<'_> {
     }
 }
 
-pub(super) fn required(form: &Params, (name, label): Name) -> Result<&str> {
-    form.get(name).ok_or_else(|| missing(label))
+pub(super) fn required(form: &Params, field: Labeled) -> Result<&str> {
+    form.get(field.name).ok_or_else(|| missing(field.label))
 }
 
 pub(super) fn missing(label: &str) -> AdminError {
@@ -118,7 +122,8 @@ pub(super) fn missing(label: &str) -> AdminError {
 }
 
 /// An amount of US dollars, as exact text. A comma is rejected, because it separates thousands for some and decimals for others.
-pub(super) fn dollars(form: &Params, (name, label): Name) -> Result<Option<String>> {
+pub(super) fn dollars(form: &Params, field: Labeled) -> Result<Option<String>> {
+    let Labeled { name, label } = field;
     let Some(text) = form.get(name) else { return Ok(None) };
     let amount = Money::parse_usd(text.trim_start_matches('$')).ok().filter(|amount| *amount >= Money::ZERO);
     let invalid =
@@ -126,14 +131,15 @@ pub(super) fn dollars(form: &Params, (name, label): Name) -> Result<Option<Strin
     amount.map(|amount| Some(amount.to_string())).ok_or_else(invalid)
 }
 
-pub(super) fn whole_number(form: &Params, (name, label): Name) -> Result<Option<u64>> {
+pub(super) fn whole_number(form: &Params, field: Labeled) -> Result<Option<u64>> {
+    let Labeled { name, label } = field;
     let invalid = |text| AdminError::bad_request(format!("{label}: `{text}` is not a whole number. Write only digits."));
     form.get(name).map(|text| text.parse().map_err(|_| invalid(text))).transpose()
 }
 
 pub(super) const PER_MILLION: &str = "USD per million tokens";
-pub(super) const INPUT_PRICE: Name = ("prompt", "Input price");
-pub(super) const OUTPUT_PRICE: Name = ("completion", "Output price");
+pub(super) const INPUT_PRICE: Labeled = Labeled { name: "prompt", label: "Input price" };
+pub(super) const OUTPUT_PRICE: Labeled = Labeled { name: "completion", label: "Output price" };
 
 /// A name that differs from a known one only in letter case is a typing error, which would create a second resource.
 pub(super) fn reject_twin<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Result<()> {

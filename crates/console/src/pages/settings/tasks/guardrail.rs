@@ -5,15 +5,15 @@ use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Result};
 use tidegate_guardrails::Builtin;
 
-use super::fields::{Input, Name, required};
+use super::fields::{Input, Labeled, required};
 use super::{Changes, Step};
 use crate::access::Scope;
 use crate::context::{Context, scope_named};
 use crate::pages::fields::items;
 
-const TEAM: Name = ("team", "Apply it to");
-const NAME: Name = ("name", "Guardrail");
-const ACTION: Name = ("action", "What happens to a finding");
+const TEAM: Labeled = Labeled { name: "team", label: "Apply it to" };
+const NAME: Labeled = Labeled { name: "name", label: "Guardrail" };
+const ACTION: Labeled = Labeled { name: "action", label: "What happens to a finding" };
 const ACTIONS: [(&str, &str); 3] =
     [("mask", "Mask it, and restore it in the response"), ("block", "Block the request"), ("report", "Only count and report it")];
 

@@ -5,15 +5,15 @@ use serde_json::json;
 use tidegate_admin::Result;
 use tidegate_spec::catalog::endpoint_name;
 
-use super::fields::{INPUT_PRICE, Input, Name, OUTPUT_PRICE, PER_MILLION, dollars, missing, reject_twin, required, whole_number};
+use super::fields::{INPUT_PRICE, Input, Labeled, OUTPUT_PRICE, PER_MILLION, dollars, missing, reject_twin, required, whole_number};
 use super::{Changes, Step};
 use crate::context::Context;
 
-const PROVIDER: Name = ("provider", "Provider");
-const UPSTREAM: Name = ("upstream_model", "The provider's name of the model");
-const MODEL: Name = ("model", "The name that clients use");
-const CONTEXT: Name = ("context_length", "Context length");
-const CACHED_PRICE: Name = ("cache_read", "Price of cached input");
+const PROVIDER: Labeled = Labeled { name: "provider", label: "Provider" };
+const UPSTREAM: Labeled = Labeled { name: "upstream_model", label: "The provider's name of the model" };
+const MODEL: Labeled = Labeled { name: "model", label: "The name that clients use" };
+const CONTEXT: Labeled = Labeled { name: "context_length", label: "Context length" };
+const CACHED_PRICE: Labeled = Labeled { name: "cache_read", label: "Price of cached input" };
 
 pub(super) fn fields(cx: &Context<'_>, providers: &[String]) -> Result<Markup> {
     let catalog = cx.catalog()?;
@@ -37,12 +37,12 @@ pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
         "provider": required(form, PROVIDER)?,
         "model": model,
         "upstream_model": required(form, UPSTREAM)?,
-        "context_length": whole_number(form, CONTEXT)?.ok_or_else(|| missing(CONTEXT.1))?,
+        "context_length": whole_number(form, CONTEXT)?.ok_or_else(|| missing(CONTEXT.label))?,
     });
     for price in [INPUT_PRICE, OUTPUT_PRICE] {
-        endpoint["prices"][price.0] = dollars(form, price)?.ok_or_else(|| missing(price.1))?.into();
+        endpoint["prices"][price.name] = dollars(form, price)?.ok_or_else(|| missing(price.label))?.into();
     }
-    dollars(form, CACHED_PRICE)?.into_iter().for_each(|price| endpoint["prices"][CACHED_PRICE.0] = price.into());
+    dollars(form, CACHED_PRICE)?.into_iter().for_each(|price| endpoint["prices"][CACHED_PRICE.name] = price.into());
     let new_model = Some(Step::of_present(cx, "models", model).await?).filter(|step| step.before.is_null());
     let steps = new_model.into_iter().chain([Step::create("endpoints", &endpoint_name(&endpoint), endpoint)]);
     Ok(Changes { steps: steps.collect(), next: cx.link_to("/models", model) })

@@ -5,15 +5,15 @@ use serde_json::json;
 use tidegate_admin::{AdminError, Result};
 use tidegate_spec::resource::provider::built_in;
 
-use super::fields::{INPUT_PRICE, Input, Name, OUTPUT_PRICE, PER_MILLION, dollars, required};
+use super::fields::{INPUT_PRICE, Input, Labeled, OUTPUT_PRICE, PER_MILLION, dollars, required};
 use super::{CREDENTIAL, Changes, Step};
 use crate::context::Context;
 
-const VENDOR: Name = ("vendor", "Provider");
-const NAME: Name = ("name", "Name");
-const ADDRESS: Name = ("base_url", "Address");
-const SECRET: Name = ("secret", "Provider credential");
-const ENGINE: Name = ("engine", "Software");
+const VENDOR: Labeled = Labeled { name: "vendor", label: "Provider" };
+const NAME: Labeled = Labeled { name: "name", label: "Name" };
+const ADDRESS: Labeled = Labeled { name: "base_url", label: "Address" };
+const SECRET: Labeled = Labeled { name: "secret", label: "Provider credential" };
+const ENGINE: Labeled = Labeled { name: "engine", label: "Software" };
 const ENGINES: [(&str, &str); 4] = [("vllm", "vLLM"), ("sglang", "SGLang"), ("llama.cpp", "llama.cpp"), ("ollama", "Ollama")];
 /// Not a slug, so no built-in provider has it.
 const OTHER: &str = "(other)";
@@ -36,7 +36,7 @@ pub(super) fn vendor_changes(cx: &Context<'_>) -> Result<Changes> {
     let form = &cx.form;
     let mut spec = json!({});
     let vendor = required(form, VENDOR)?;
-    let name = match (vendor, form.get(NAME.0)) {
+    let name = match (vendor, form.get(NAME.name)) {
         (OTHER, _) => {
             required(form, ADDRESS)?;
             unlisted(required(form, NAME)?)?
@@ -48,7 +48,7 @@ pub(super) fn vendor_changes(cx: &Context<'_>) -> Result<Changes> {
         }
         _ => vendor,
     };
-    form.get(ADDRESS.0).into_iter().for_each(|address| spec["base_url"] = address.into());
+    form.get(ADDRESS.name).into_iter().for_each(|address| spec["base_url"] = address.into());
     required(form, SECRET)?;
     Ok(with_secret(cx, Step::create("providers", name, spec)))
 }
@@ -67,12 +67,12 @@ pub(super) fn server_fields(cx: &Context<'_>) -> Markup {
 pub(super) fn server_changes(cx: &Context<'_>) -> Result<Changes> {
     let form = &cx.form;
     let name = required(form, NAME)?;
-    let name = if form.get(ENGINE.0) == Some(name) { name } else { unlisted(name)? };
+    let name = if form.get(ENGINE.name) == Some(name) { name } else { unlisted(name)? };
     // Without a name of its own, pages would call every server by its software.
     let mut spec = json!({ "name": name, "inherits": required(form, ENGINE)?, "base_url": required(form, ADDRESS)?, "server": {} });
     match (dollars(form, INPUT_PRICE)?, dollars(form, OUTPUT_PRICE)?) {
         (None, None) => {}
-        (Some(input), Some(output)) => spec["server"]["prices"] = json!({ INPUT_PRICE.0: input, OUTPUT_PRICE.0: output }),
+        (Some(input), Some(output)) => spec["server"]["prices"] = json!({ INPUT_PRICE.name: input, OUTPUT_PRICE.name: output }),
         _ => return Err(AdminError::bad_request("Fill in both prices, or neither. A price may be 0.")),
     }
     Ok(with_secret(cx, Step::create("servers", name, spec)))
@@ -86,7 +86,7 @@ fn unlisted(name: &str) -> Result<&str> {
 
 /// The provider's page comes next, because it has the connection test.
 fn with_secret(cx: &Context<'_>, mut step: Step) -> Changes {
-    step.secret = cx.form.text(SECRET.0);
+    step.secret = cx.form.text(SECRET.name);
     if step.secret.is_some() {
         step.spec["credentials"] = json!([{ "name": CREDENTIAL, "secret": "sealed" }]);
     }

@@ -4,17 +4,17 @@ use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Result};
 
-use super::fields::{Input, Name, dollars, reject_twin, required, whole_number};
+use super::fields::{Input, Labeled, dollars, reject_twin, required, whole_number};
 use super::{Changes, Step};
 use crate::context::Context;
 
-const NAME: Name = ("name", "Name of the team");
-const ORGANISATION: Name = ("organisation", "Organization");
-const MONTHLY: Name = ("spend_per_month", "Budget of the team");
-const WARN_AT: Name = ("warn_at", "Warn from");
-const PER_PERSON: Name = ("per_person", "Budget of each person");
-const MAX_GRANT: Name = ("max_grant", "Owners may grant a person up to");
-const CONTACT: Name = ("budget_contact", "Contact");
+const NAME: Labeled = Labeled { name: "name", label: "Name of the team" };
+const ORGANISATION: Labeled = Labeled { name: "organisation", label: "Organization" };
+const MONTHLY: Labeled = Labeled { name: "spend_per_month", label: "Budget of the team" };
+const WARN_AT: Labeled = Labeled { name: "warn_at", label: "Warn from" };
+const PER_PERSON: Labeled = Labeled { name: "per_person", label: "Budget of each person" };
+const MAX_GRANT: Labeled = Labeled { name: "max_grant", label: "Owners may grant a person up to" };
+const CONTACT: Labeled = Labeled { name: "budget_contact", label: "Contact" };
 
 pub(super) fn fields(cx: &Context<'_>) -> Result<Markup> {
     let catalog = cx.catalog()?;
@@ -39,7 +39,7 @@ pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
     reject_twin(required(form, NAME)?, catalog.teams.iter().filter_map(|team| team.workspace.as_deref()))?;
     let warn_at = whole_number(form, WARN_AT)?;
     if warn_at.is_some_and(|percent| percent > 100) {
-        return Err(AdminError::bad_request(format!("\"{}\" is a percentage. Write at most 100.", WARN_AT.1)));
+        return Err(AdminError::bad_request(format!("\"{}\" is a percentage. Write at most 100.", WARN_AT.label)));
     }
     let mut spec = json!({ "organisation": organisation });
     let of_team = budget("spend_per_month", dollars(form, MONTHLY)?, WARN_AT, warn_at.map(Value::from), MONTHLY)?;
@@ -49,18 +49,18 @@ pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
     if of_team.is_some() || of_person.is_some() {
         spec["limits"] = of_team.into_iter().chain(of_person).collect();
     }
-    form.get(CONTACT.0).into_iter().for_each(|contact| spec["rules"][CONTACT.0] = contact.into());
+    form.get(CONTACT.name).into_iter().for_each(|contact| spec["rules"][CONTACT.name] = contact.into());
     let new_organisation = Some(Step::of_present(cx, "organisations", organisation).await?).filter(|step| step.before.is_null());
     let steps = new_organisation.into_iter().chain([Step::create("workspaces", required(form, NAME)?, spec)]);
     Ok(Changes { steps: steps.collect(), next: cx.link("/budgets") })
 }
 
 /// A limit with one option, which means nothing without the amount of the field `of`.
-fn budget(unit: &str, amount: Option<String>, option: Name, value: Option<Value>, of: Name) -> Result<Option<Value>> {
+fn budget(unit: &str, amount: Option<String>, option: Labeled, value: Option<Value>, of: Labeled) -> Result<Option<Value>> {
     match (amount, value) {
-        (Some(amount), Some(value)) => Ok(Some(json!({ unit: amount, option.0: value }))),
+        (Some(amount), Some(value)) => Ok(Some(json!({ unit: amount, option.name: value }))),
         (Some(amount), None) => Ok(Some(json!({ unit: amount }))),
-        (None, Some(_)) => Err(AdminError::bad_request(format!("\"{}\" needs \"{}\". Fill in both, or neither.", option.1, of.1))),
+        (None, Some(_)) => Err(AdminError::bad_request(format!("\"{}\" needs \"{}\". Fill in both, or neither.", option.label, of.label))),
         (None, None) => Ok(None),
     }
 }
