@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStderr, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -16,14 +16,13 @@ pub struct Process {
 impl Process {
     /// Starts `command`.
     pub fn start(command: &mut Command) -> Self {
-        let child = command.spawn().unwrap_or_else(|error| panic!("start {:?}: {error}", command.get_program()));
-        Self { child, log: Arc::default() }
+        command.spawn().unwrap_or_else(|error| panic!("start {:?}: {error}", command.get_program())).into()
     }
 
     /// Starts a role of `tidegate` that logs JSON. Returns, for each of `markers`, the address in the line that has it.
     pub fn listening<const N: usize>(command: &mut Command, markers: [&str; N]) -> (Self, [SocketAddr; N]) {
         let mut process = Self::start(command.stderr(Stdio::piped()));
-        let mut lines = BufReader::new(process.child.stderr.take().expect("a pipe")).lines().map_while(Result::ok);
+        let mut lines = BufReader::new(process.stderr()).lines().map_while(Result::ok);
         let mut addresses = [None; N];
         while addresses.contains(&None) {
             let line = lines.next().unwrap_or_else(|| panic!("it exited before it said where it listens:\n{}", process.log()));
@@ -48,16 +47,42 @@ impl Process {
         self.log.lock().clone()
     }
 
+    /// Takes its standard output, which must be piped.
+    pub fn stdout(&mut self) -> ChildStdout {
+        self.child.stdout.take().expect("a pipe")
+    }
+
+    /// Takes its standard error, which must be piped.
+    pub fn stderr(&mut self) -> ChildStderr {
+        self.child.stderr.take().expect("a pipe")
+    }
+
+    /// `None` while it runs.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().expect("a child of this process")
+    }
+
     /// Sends SIGTERM, and returns the exit code.
     pub fn stop(&mut self) -> i32 {
-        assert!(Command::new("kill").args(["-s", "TERM", &self.id().to_string()]).status().is_ok_and(|status| status.success()));
-        self.child.wait().ok().and_then(|status| status.code()).expect("an exit code")
+        self.signal("TERM").code().expect("an exit code")
+    }
+
+    /// Sends a signal such as `TERM`, and waits for the process to exit.
+    pub fn signal(&mut self, name: &str) -> ExitStatus {
+        assert!(Command::new("kill").args(["-s", name, &self.id().to_string()]).status().is_ok_and(|status| status.success()));
+        self.child.wait().expect("a child of this process")
     }
 
     /// Sends SIGKILL, and waits.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+}
+
+impl From<Child> for Process {
+    fn from(child: Child) -> Self {
+        Self { child, log: Arc::default() }
     }
 }
 

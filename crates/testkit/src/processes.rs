@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,7 @@ use tokio::runtime::Runtime;
 
 use crate::wait::TIMEOUT;
 
+use crate::process::Process;
 use crate::wan::Wan;
 
 /// Regions of the mesh; the first has two control nodes, the second one.
@@ -38,7 +39,7 @@ const KEPT_LINES: usize = 400;
 pub struct Processes {
     binary: PathBuf,
     directory: tempfile::TempDir,
-    running: Mutex<BTreeMap<String, Process>>,
+    running: Mutex<BTreeMap<String, Running>>,
     /// Output of the processes that were told to stop.
     last_words: Mutex<BTreeMap<String, String>>,
     sims: BTreeMap<(String, String), SimHandle>,
@@ -47,8 +48,8 @@ pub struct Processes {
     wan: Wan,
 }
 
-struct Process {
-    child: Child,
+struct Running {
+    process: Process,
     said: Arc<Mutex<Vec<String>>>,
 }
 
@@ -211,8 +212,8 @@ impl Processes {
         let mut command = Command::new(words.next().expect("at least the binary"));
         command.args(words).args([role, "--log-format", "json", "--config", &self.file(&format!("{name}.yaml"))]);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut child = self.wan.spawn(region, &mut command).expect("the binary runs");
-        let lines = BufReader::new(child.stderr.take().expect("a pipe")).lines();
+        let mut process = Process::from(self.wan.spawn(region, &mut command).expect("the binary runs"));
+        let lines = BufReader::new(process.stderr()).lines();
         let said = Arc::new(Mutex::new(Vec::new()));
         let keep = Arc::clone(&said);
         // This thread keeps reading, or the process would wait for space in the pipe.
@@ -224,26 +225,23 @@ impl Processes {
                 }
             }
         });
-        let before = self.running.lock().insert(name.to_owned(), Process { child, said });
+        let before = self.running.lock().insert(name.to_owned(), Running { process, said });
         assert!(before.is_none(), "{name} runs already");
     }
 
     /// Ends a role at once, as a lost machine does (SIGKILL).
     pub fn kill(&self, name: &str) {
-        let mut process = self.running.lock().remove(name).unwrap_or_else(|| panic!("{name} does not run"));
-        process.child.kill().expect("a process of ours");
-        process.child.wait().expect("a process of ours");
+        let mut running = self.running.lock().remove(name).unwrap_or_else(|| panic!("{name} does not run"));
+        running.process.kill();
     }
 
     /// Asks a role to stop (SIGTERM) and waits until it has: the exit code, and how long it took.
     pub fn stop(&self, name: &str) -> (Option<i32>, Duration) {
-        let mut process = self.running.lock().remove(name).unwrap_or_else(|| panic!("{name} does not run"));
+        let mut running = self.running.lock().remove(name).unwrap_or_else(|| panic!("{name} does not run"));
         let asked = Instant::now();
-        let stopped = Command::new("kill").args(["-s", "TERM", &process.child.id().to_string()]).status();
-        assert!(stopped.is_ok_and(|status| status.success()), "{name} cannot be told to stop");
-        let code = process.child.wait().expect("a process of ours").code();
+        let code = running.process.signal("TERM").code();
         let took = asked.elapsed();
-        let said = process.said.lock().join("\n");
+        let said = running.said.lock().join("\n");
         self.last_words.lock().insert(name.to_owned(), said);
         (code, took)
     }
@@ -251,14 +249,14 @@ impl Processes {
     /// The process of a running role.
     #[must_use]
     pub fn id(&self, name: &str) -> u32 {
-        self.running.lock().get(name).unwrap_or_else(|| panic!("{name} does not run")).child.id()
+        self.running.lock().get(name).unwrap_or_else(|| panic!("{name} does not run")).process.id()
     }
 
     /// Whether a role has ended by itself, and how: its exit code and what it has said. It can be started again then.
     #[must_use]
     pub fn ended(&self, name: &str) -> Option<(Option<i32>, String)> {
         let mut running = self.running.lock();
-        let code = running.get_mut(name)?.child.try_wait().expect("a process of ours")?.code();
+        let code = running.get_mut(name)?.process.exit_status()?.code();
         let process = running.remove(name)?;
         let said = process.said.lock().join("\n");
         Some((code, said))
@@ -345,10 +343,8 @@ impl Processes {
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        for process in self.running.lock().values_mut() {
-            let _ = process.child.kill();
-            let _ = process.child.wait();
-        }
+        // Before their network and their files are removed.
+        self.running.get_mut().clear();
     }
 }
 

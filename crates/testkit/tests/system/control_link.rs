@@ -1,7 +1,7 @@
 //! Black-box tests of an edge that follows a control node: changes, rejections, revocations, outages and restarts.
 
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use tidegate_control::state::raise_feature_level;
@@ -11,6 +11,7 @@ use tidegate_proto::v1::{Note, command};
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_provider_sim::Script;
 use tidegate_quota::{RedisOptions, RedisTopology};
+use tidegate_testkit::Process;
 use tidegate_testkit::control::{Body, ControlNode, Following, FollowingEdge, damage, key_of, until};
 use tidegate_testkit::{TestClient, Topology, chat, stream};
 
@@ -372,7 +373,7 @@ async fn a_configuration_that_ends_the_process_does_so_once() {
     // Another change does not make it better.
     let index = following.node.put(&[(Kind::Endpoint, "b/m", drained())]);
     following.node.until_rejected("child", index).await;
-    assert!(child.process.try_wait().expect("a child of ours").is_none(), "it lives");
+    assert!(child.process.exit_status().is_none(), "it lives");
     let index = following.node.put(&[(Kind::Endpoint, "a/m", Body::default())]);
     let status = following.node.until_applied("child", index).await;
     assert!(status.rejected.is_none());
@@ -381,39 +382,31 @@ async fn a_configuration_that_ends_the_process_does_so_once() {
 
 /// An edge in a process of its own: this test's binary again.
 struct Edge {
-    process: Child,
+    process: Process,
     directory: PathBuf,
 }
 
 impl Edge {
     fn start(control: &str, directory: PathBuf) -> Self {
         let _ = std::fs::remove_file(directory.join("address"));
-        let process = std::process::Command::new(std::env::current_exe().expect("this binary"))
+        let mut command = std::process::Command::new(std::env::current_exe().expect("this binary"));
+        command
             .args(["--exact", "control_link::child_edge", "--ignored", "--nocapture"])
             .env("TESTKIT_CONTROL", control)
             .env("TESTKIT_DIRECTORY", &directory)
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("this binary runs");
-        Self { process, directory }
+            .stderr(Stdio::null());
+        Self { process: Process::start(&mut command), directory }
     }
 
     /// Whether it ended well.
     async fn ended(&mut self) -> bool {
-        until(|| self.process.try_wait().expect("a child of ours")).await.success()
+        until(|| self.process.exit_status()).await.success()
     }
 
     async fn ask(&self) -> u16 {
         let address = until(|| std::fs::read_to_string(self.directory.join("address")).ok()?.parse().ok()).await;
         TestClient::new(address).with_key(tidegate_testkit::KEY).post("/v1/chat/completions", &chat("m", "hello")).await.status
-    }
-}
-
-impl Drop for Edge {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

@@ -3,18 +3,20 @@
 use std::io::{BufRead, BufReader, Lines, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
+
+use tidegate_testkit::Process;
 
 /// The command while it runs.
 pub(crate) struct Dev {
-    process: Child,
+    process: Process,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Dev {
     pub(crate) fn start(command: &mut Command) -> Dev {
-        let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
-        let lines = BufReader::new(process.stdout.take().unwrap()).lines();
+        let mut process = Process::start(command.stdout(Stdio::piped()));
+        let lines = BufReader::new(process.stdout()).lines();
         Dev { process, lines }
     }
 
@@ -40,18 +42,15 @@ impl Dev {
     }
 
     pub(crate) fn stop(mut self) -> Option<i32> {
-        let stopped = Command::new("kill").args(["-s", "TERM", &self.process.id().to_string()]).status().unwrap();
-        assert!(stopped.success());
-        self.process.wait().unwrap().code()
+        self.process.signal("TERM").code()
     }
 }
 
 /// Asks for the end, as nothing else would end its processes.
 impl Drop for Dev {
     fn drop(&mut self) {
-        if self.process.try_wait().is_ok_and(|ended| ended.is_none()) {
-            let _ = Command::new("kill").args(["-s", "TERM", &self.process.id().to_string()]).status();
-            let _ = self.process.wait();
+        if self.process.exit_status().is_none() {
+            self.process.signal("TERM");
         }
     }
 }

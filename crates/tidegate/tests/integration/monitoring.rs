@@ -11,13 +11,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::dev_mesh::{Dev, complete_with, exchange, fault, free_ports};
 use serde_json::Value;
 use tidegate_monitoring::dashboards::{Query, boards};
 use tidegate_monitoring::metrics::{self, Role};
+use tidegate_testkit::Process;
 use tidegate_testkit::wait::blocking::until_within;
 
 /// What an operator may wait for the word that a provider is down.
@@ -25,15 +26,8 @@ const KNOWN: Duration = Duration::from_secs(60);
 
 /// A Prometheus that ends with the test.
 struct Prometheus {
-    process: Child,
+    _process: Process,
     port: u16,
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 impl Prometheus {
@@ -41,8 +35,8 @@ impl Prometheus {
     fn start(mesh: &mut Dev, port: u16) -> Prometheus {
         let begin = mesh.until("prometheus --config.file=");
         let command = format!("exec {}{}", begin.trim().trim_end_matches('\\'), mesh.until("--web.listen-address=").trim());
-        let process = Command::new("sh").args(["-c", &command]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        Prometheus { process, port: port + 99 }
+        let process = Process::start(Command::new("sh").args(["-c", &command]).stdout(Stdio::null()).stderr(Stdio::null()));
+        Prometheus { _process: process, port: port + 99 }
     }
 
     /// `data` of a response of its API; nothing while it starts.

@@ -2,11 +2,12 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output};
+use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec, Timing};
+use tidegate_testkit::Process;
 use tidegate_testkit::wait::blocking::until;
 use tokio::runtime::Runtime;
 
@@ -23,7 +24,7 @@ pub(crate) struct Machine {
 
 /// It is killed with SIGKILL when it is dropped.
 pub(crate) struct Server {
-    process: Child,
+    process: Process,
     log: PathBuf,
     addresses: Value,
 }
@@ -101,10 +102,10 @@ impl Machine {
     pub(crate) fn start(&self, command: &mut Command) -> Server {
         let log = self.path(&format!("serve-{}.log", fastrand::u32(..)));
         let file = File::create(&log).unwrap();
-        let process = command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
+        let process = Process::start(command.stdout(file.try_clone().unwrap()).stderr(file));
         let mut server = Server { process, log, addresses: Value::Null };
         until("the server", || {
-            assert!(server.process.try_wait().unwrap().is_none(), "the server has exited: {}", server.log());
+            assert!(server.process.exit_status().is_none(), "the server has exited: {}", server.log());
             server.log().contains("# a new sign-in link")
         });
         let addresses = Path::new(&server.printed("  Data ")).join("server.json");
@@ -158,15 +159,7 @@ impl Server {
 
     /// Sends SIGTERM, and expects a clean exit.
     pub(crate) fn stop(mut self) {
-        succeeded(&Command::new("kill").arg(self.id().to_string()).output().unwrap());
-        assert!(self.process.wait().unwrap().success(), "{}", self.log());
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        assert!(self.process.signal("TERM").success(), "{}", self.log());
     }
 }
 

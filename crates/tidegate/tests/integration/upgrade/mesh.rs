@@ -5,12 +5,13 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde_json::Value;
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
+use tidegate_testkit::Process;
 use tidegate_testkit::processes::MODEL;
 use tidegate_testkit::wait::blocking::until;
 
@@ -27,7 +28,7 @@ pub(crate) fn current() -> &'static Path {
 
 /// Control nodes `control-1` to `control-3`, the two [`EDGES`], a Redis and a simulated provider. Dropping it kills the processes.
 pub(crate) struct Mesh {
-    running: Mutex<BTreeMap<String, Process>>,
+    running: Mutex<BTreeMap<String, Running>>,
     directory: tempfile::TempDir,
     /// Reserves the ports above its own, which stay the same when a process restarts.
     ports: TcpListener,
@@ -35,8 +36,8 @@ pub(crate) struct Mesh {
     _runtime: tokio::runtime::Runtime,
 }
 
-struct Process {
-    child: Child,
+struct Running {
+    process: Process,
     binary: PathBuf,
 }
 
@@ -171,29 +172,29 @@ impl Mesh {
 
     fn run_in_background(&self, name: &str, command: &mut Command) {
         let log = File::options().create(true).append(true).open(self.path(&format!("{name}.log"))).unwrap();
-        let child = command.current_dir(self.directory.path()).stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn();
-        let process = Process { child: child.unwrap(), binary: command.get_program().into() };
-        assert!(self.running.lock().insert(name.to_owned(), process).is_none(), "{name} runs already");
+        let process =
+            Process::start(command.current_dir(self.directory.path()).stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log));
+        let running = Running { process, binary: command.get_program().into() };
+        assert!(self.running.lock().insert(name.to_owned(), running).is_none(), "{name} runs already");
     }
 
     /// Sends a signal such as `TERM`, waits for the process to exit, and returns its exit code.
     pub(crate) fn stop(&self, name: &str, signal: &str) -> Option<i32> {
         assert_eq!(self.exit_code(name), None, "{name} had exited by itself");
-        let mut process = self.running.lock().remove(name).unwrap();
-        assert!(Command::new("kill").args(["-s", signal, &process.child.id().to_string()]).status().unwrap().success());
-        process.child.wait().unwrap().code()
+        let mut running = self.running.lock().remove(name).unwrap();
+        running.process.signal(signal).code()
     }
 
     /// The resident memory of a process without the pages of files, in MiB.
     pub(crate) fn memory(&self, name: &str) -> u64 {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.running.lock()[name].child.id())).unwrap();
+        let status = fs::read_to_string(format!("/proc/{}/status", self.running.lock()[name].process.id())).unwrap();
         status.split_once("RssAnon:").unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap() >> 10
     }
 
     /// The exit code of a process that has exited by itself; it can be started again then.
     pub(crate) fn exit_code(&self, name: &str) -> Option<i32> {
         let mut running = self.running.lock();
-        let status = running.get_mut(name).unwrap().child.try_wait().unwrap()?;
+        let status = running.get_mut(name).unwrap().process.exit_status()?;
         running.remove(name);
         Some(status.code().unwrap_or(-1))
     }
@@ -301,10 +302,7 @@ impl Mesh {
 
 impl Drop for Mesh {
     fn drop(&mut self) {
-        for process in self.running.get_mut().values_mut() {
-            let _ = process.child.kill();
-            let _ = process.child.wait();
-        }
+        self.running.get_mut().clear();
         if std::thread::panicking() {
             for name in [SERVER, "control-1", "control-2", "control-3"].into_iter().chain(EDGES) {
                 let log = self.log(name);
