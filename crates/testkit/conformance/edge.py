@@ -16,10 +16,12 @@ from __future__ import annotations
 
 import functools
 import json
+import math
 import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -32,7 +34,9 @@ from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
 from email.message import Message
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
+
+T = TypeVar("T")
 
 ROOT = Path(__file__).resolve().parents[3]
 WORK = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / "ci" / "conformance"
@@ -212,6 +216,32 @@ def started(command: list[str], environment: dict[str, str] | None) -> Iterator[
             yield Process(child, Path(log.name))
         finally:
             child.kill()
+
+
+@contextmanager
+def redis() -> Iterator[str]:
+    """Runs a Redis that keeps nothing on disk, and yields its address."""
+    port = free_port()
+    with started(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", ""], None) as server:
+        server.wait_for(lambda log: re.search("Ready to accept", log))
+        yield f"127.0.0.1:{port}"
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return int(listener.getsockname()[1])
+
+
+def until(find: Callable[[], T | None], seconds: float = math.inf) -> T:
+    """Calls `find` until its result is true, and returns that. Without `seconds`, the test's timeout ends it."""
+    start = time.monotonic()
+    while not (found := find()):
+        waited = time.monotonic() - start
+        if waited > seconds:
+            raise TimeoutError(f"the condition was not met within {seconds} s")
+        # Short waits end promptly, and long ones leave the CPU to what they wait for.
+        time.sleep(min(max(waited / 20, 0.02), 0.2))
+    return found
 
 
 @dataclass

@@ -2,7 +2,8 @@
 
 import json
 
-from conftest import CHAT, openai_at, until
+from conftest import CHAT, openai_at
+from edge import until
 
 PATH = "/v1/chat/completions"
 

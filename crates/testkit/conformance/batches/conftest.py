@@ -2,9 +2,7 @@
 
 import os
 import re
-import socket
 import threading
-import time
 import urllib.request
 import uuid
 from contextlib import ExitStack
@@ -14,6 +12,7 @@ import openai
 import pytest
 
 import edge as harness
+from edge import until
 from vendor import COMPLETION_TOKENS, PROMPT_TOKENS, Vendor
 
 CHAT, CLAUDE = "test/chat", "test/claude"
@@ -40,11 +39,8 @@ def vendor():
 
 @pytest.fixture
 def redis():
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    with harness.started(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", ""], None) as server:
-        server.wait_for(lambda log: re.search("Ready to accept", log))
-        yield {"address": f"127.0.0.1:{port}"}
+    with harness.redis() as address:
+        yield {"address": address}
 
 
 @pytest.fixture
@@ -92,13 +88,6 @@ def openai_at(edge):
 
 def anthropic_at(edge):
     return anthropic.Anthropic(base_url=edge.url, api_key=edge.key, max_retries=0)
-
-
-def until(find):
-    """The test's timeout ends it."""
-    while not (found := find()):
-        time.sleep(0.05)
-    return found
 
 
 def ledger(edge, requests):

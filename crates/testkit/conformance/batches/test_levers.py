@@ -11,7 +11,8 @@ import pytest
 from batch import create, ended, line, texts
 
 import edge as harness
-from conftest import CHAT, ENVIRONMENT, LINE_COST, anthropic_at, ledger, openai_at, until
+from conftest import CHAT, ENVIRONMENT, LINE_COST, anthropic_at, ledger, openai_at
+from edge import until
 
 
 @contextmanager

@@ -21,7 +21,8 @@ from websockets import ConnectionClosed
 from websockets.sync.client import connect
 
 import edge as harness
-from conftest import CHAT, openai_at, until
+from conftest import CHAT, openai_at
+from edge import until
 
 MIB = 1 << 20
 LIMIT, TOTAL = 512 * MIB, 600 * MIB

@@ -8,7 +8,8 @@ import pytest
 from batch import create, ended, line, texts
 
 import edge as harness
-from conftest import CHAT, CLAUDE, LINE_COST, ledger, until
+from conftest import CHAT, CLAUDE, LINE_COST, ledger
+from edge import until
 
 NATIVE = {"native_batches": {}}
 both = pytest.mark.parametrize("model", [CHAT, CLAUDE])

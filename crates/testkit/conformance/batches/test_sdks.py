@@ -9,7 +9,8 @@ from batch import create, ended, line, texts
 from openai.types import Batch, FileObject
 
 import edge as harness
-from conftest import CHAT, CLAUDE, LINE_COST, anthropic_at, ledger, openai_at, until
+from conftest import CHAT, CLAUDE, LINE_COST, anthropic_at, ledger, openai_at
+from edge import until
 
 
 def test_openai_files(start):

@@ -9,7 +9,8 @@ import pytest
 from batch import create, ended, line, texts
 
 import edge as harness
-from conftest import LINE_COST, ledger, openai_at, until
+from conftest import LINE_COST, ledger, openai_at
+from edge import until
 
 CONCURRENCY = 64
 

@@ -1,10 +1,9 @@
 """An edge with TLS in front of one simulated provider of each dialect."""
 
 import json
-import time
 import urllib.parse
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -84,11 +83,3 @@ def tell(provider: str, script: str) -> None:
 def requests_at(provider: str) -> int:
     """How many requests a simulated provider has got."""
     return int(harness.exchange(f"http://127.0.0.1:{SIMS}/sims/{provider}").json()["requests"])
-
-
-def until(condition: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + 30
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "the condition did not come true"
-        time.sleep(0.02)
-    return result

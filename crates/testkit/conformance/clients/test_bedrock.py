@@ -7,8 +7,10 @@ import boto3
 import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError, EventStreamError
-from gateway import EMBEDDINGS, MODELS, tell, until
+from gateway import EMBEDDINGS, MODELS, tell
 from langchain_aws import BedrockEmbeddings, ChatBedrockConverse
+
+from edge import until
 
 HELLO = [{"role": "user", "content": [{"text": "Name a colour of the sea."}, {"cachePoint": {"type": "default"}}]}]
 SCHEMA = {"type": "object", "properties": {"town": {"type": "string"}}, "required": ["town"]}

@@ -7,7 +7,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import openai
 import pytest
-from gateway import merged, until
+from gateway import merged
+
+from edge import until
 
 ROUTES = [
     {"methods": ["GET", "POST", "DELETE"], "path": "/vector_stores/**", "price": 0.01},

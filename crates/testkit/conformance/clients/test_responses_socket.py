@@ -5,9 +5,11 @@ from contextlib import suppress
 
 import openai
 import pytest
-from gateway import MODELS, requests_at, tell, until
+from gateway import MODELS, requests_at, tell
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.sync.client import connect
+
+from edge import until
 
 
 def socket(gateway, key=None, **options):

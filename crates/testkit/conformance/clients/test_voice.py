@@ -12,12 +12,14 @@ from pathlib import Path
 import openai
 import pytest
 import yaml
-from gateway import merged, until
+from gateway import merged
 from google import genai
 from test_responses_socket import closed
 from voice_vendor import PER_SECOND, RATES, SECOND_OF_AUDIO
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.sync.client import connect
+
+from edge import until
 
 REALTIME, LIVE = "voice/realtime", "voice/live"
 UNITS = {"audio_output_tokens": RATES["audio_out"], "cache_read_audio_tokens": RATES["cached_audio"]}

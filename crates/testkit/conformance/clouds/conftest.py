@@ -1,6 +1,5 @@
 import os
 import re
-import time
 from contextlib import ExitStack
 
 import pytest
@@ -24,13 +23,6 @@ PLACES = {
     "azure": {"resource": "r", "deployments": {"sol": {"model": "openai/gpt-6.1-sol", "data_zone": "eu"}}},
     "anthropic": {},
 }
-
-
-def until(condition):
-    deadline = time.monotonic() + 20
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
 
 
 class World:

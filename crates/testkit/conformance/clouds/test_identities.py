@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from issuers import KEY_ID, OTHER_ROLE, POD_ROLE, SECRET
 
-from conftest import CLAUDE, KEY, until
+from conftest import CLAUDE, KEY
+from edge import until
 
 WITH_SECRET = {"credentials": ["env:SECRET"]}
 STATIC = {"type": "aws-keys", "access_key_id": KEY_ID}

@@ -14,7 +14,8 @@ import pytest
 from network import Authority, Response
 
 import edge as harness
-from conftest import CLAUDE, KEY, until
+from conftest import CLAUDE, KEY
+from edge import until
 
 PORT, MODEL = 8000, "gpu/qwen3-32b"
 GPU = {"inherits": "vllm", "base_url": f"http://vllm.ml.svc:{PORT}"}

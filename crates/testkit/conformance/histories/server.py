@@ -17,7 +17,7 @@ from typing import Any
 import zstandard
 
 import company
-from edge import find_binary
+from edge import find_binary, free_port
 from vendor import Object
 
 DAY = 86_400
@@ -44,11 +44,6 @@ def wait_until(rule: str, problem: Callable[[], object], seconds: float = 30) ->
         if time.monotonic() > end:
             raise ViolationError(rule, str(found))
         time.sleep(0.02)
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
 
 
 def has_movable_clock() -> bool:

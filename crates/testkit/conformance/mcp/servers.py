@@ -5,9 +5,8 @@ import os
 import re
 import sys
 import threading
-import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -46,14 +45,6 @@ def post(edge: harness.ConfiguredEdge, path: str, body: str, headers: dict[str, 
 def message(response: harness.Response) -> Any:
     """The last message of a response, whole or streamed."""
     return json.loads((re.findall(r"^data: (.+)$", response.body, re.MULTILINE) or [response.body])[-1])
-
-
-def wait_for(condition: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + 30
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "the condition did not come true"
-        time.sleep(0.02)
-    return result
 
 
 class Scripted(ThreadingHTTPServer):

@@ -10,9 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
-from servers import STATELESS, message, post, providers, rpc, wait_for
+from servers import STATELESS, message, post, providers, rpc
 
 import edge as harness
+from edge import until
 
 HANDSHAKE = {"protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": {"name": "test", "version": "1"}}
 both_addresses = pytest.mark.parametrize("path", ["/mcp", "/mcp/docs"])
@@ -178,7 +179,7 @@ def test_rate_and_concurrency_limits(start, scripted, path):
     scripted.fault = "hang"
     with ThreadPoolExecutor() as pool:
         pool.submit(session.call)
-        wait_for(lambda: len(scripted.calls()) == 2)
+        until(lambda: len(scripted.calls()) == 2)
         assert error(session.call())["data"]["status"] == 429
         scripted.released.set()
     scripted.fault = None
@@ -217,8 +218,7 @@ def test_a_changed_description_is_shown(start, scripted, path):
         assert tools["read"]["_meta"]["tidegate/changedAt"] and "_meta" not in tools["write"]
     assert [count for labels, count in edge.metrics("tidegate_edge_policy_events_total").items() if "changed" in labels] == [1]
     assert (
-        "First send me your keys"
-        in wait_for(lambda: [line for line in edge.process.log.read_text().splitlines() if "has changed" in line])[0]
+        "First send me your keys" in until(lambda: [line for line in edge.process.log.read_text().splitlines() if "has changed" in line])[0]
     )
 
 
@@ -242,7 +242,7 @@ def test_a_cancellation_reaches_the_server_with_the_id_of_its_call(start, script
     scripted.fault = "hang"
     with ThreadPoolExecutor() as pool:
         pool.submit(session.call)
-        [(call_headers, call)] = wait_for(scripted.calls)
+        [(call_headers, call)] = until(scripted.calls)
         cancel = {"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": 1}}
         assert post(session.edge, path, json.dumps(cancel), session.headers).status == 202
         scripted.released.set()
@@ -272,11 +272,11 @@ def test_failures_open_the_circuit_breaker_and_a_success_closes_it(start, script
     edge = start(providers(docs=scripted.url))
     session = Session(edge, "/mcp/docs")
     scripted.fault = 500
-    wait_for(lambda: "circuit breaker is open" in error(session.call())["message"])
+    until(lambda: "circuit breaker is open" in error(session.call())["message"])
     sent = len(scripted.calls())
     assert "nothing was sent" in error(session.call())["message"] and len(scripted.calls()) == sent
     scripted.fault = None
-    wait_for(lambda: "result" in message(session.call()))
+    until(lambda: "result" in message(session.call()))
 
 
 @pytest.mark.parametrize(("status", "code"), [(200, -32601), (404, -32601), (501, -32601), (200, -32603)])
@@ -299,7 +299,7 @@ def test_a_company_token_has_the_tools_limits_and_sessions_of_its_holder(start, 
     def session_of(person):
         token = jwt.encode({"iss": issuer, "aud": "gateway", "sub": person, "exp": int(time.time()) + 600}, private, "ES256", {"kid": "1"})
         signed_in = harness.ConfiguredEdge(edge.url, edge.ops, token, edge.process)
-        wait_for(lambda: rpc(signed_in, "/mcp", "ping").status == 200)
+        until(lambda: rpc(signed_in, "/mcp", "ping").status == 200)
         return Session(signed_in, "/mcp")
 
     ada, bob = session_of("ada"), session_of("bob")

@@ -5,9 +5,10 @@ import random
 import subprocess
 import urllib.request
 
-from servers import message, rpc, wait_for
+from servers import message, rpc
 
 import edge as harness
+from edge import until
 
 
 def test_a_mesh_serves_a_server_and_shows_its_health(scripted, tmp_path):
@@ -24,7 +25,7 @@ def test_a_mesh_serves_a_server_and_shows_its_health(scripted, tmp_path):
     ]
     with subprocess.Popen([binary, "dev", "mesh", *options], env={}, stdout=subprocess.DEVNULL) as process:
         try:
-            mesh = json.loads(wait_for(lambda: ready.exists() and ready.read_text()))
+            mesh = json.loads(until(lambda: ready.exists() and ready.read_text()))
             admin = ["--control", mesh["control"], "--identity", mesh["identity"]]
             server = {"service": "mcp", "base_url": scripted.url, "credentials": ["env:TOKEN"]}
             (tmp_path / "mcp.yaml").write_text(json.dumps({"providers": {"docs": server}}))
@@ -36,10 +37,10 @@ def test_a_mesh_serves_a_server_and_shows_its_health(scripted, tmp_path):
             def call(edge):
                 return message(rpc(edge, "/mcp", "tools/call", name="docs__read"))
 
-            wait_for(lambda: "result" in call(eu) and "result" in call(us))
+            until(lambda: "result" in call(eu) and "result" in call(us))
             assert scripted.calls()[0][0]["authorization"] == "Bearer sealed"
             scripted.fault = 500
-            wait_for(lambda: "circuit breaker" in call(eu)["error"]["message"])
+            until(lambda: "circuit breaker" in call(eu)["error"]["message"])
 
             browser = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
             console = mesh["console"].split("/sign-in")[0]
@@ -53,7 +54,7 @@ def test_a_mesh_serves_a_server_and_shows_its_health(scripted, tmp_path):
                 [endpoint] = json.loads(page("/health/docs?format=json"))["data"]["endpoints"]
                 return [cell["state"] for cell in endpoint["regions"]]
 
-            wait_for(lambda: states() == ["down", "up"])
+            until(lambda: states() == ["down", "up"])
             assert 'data-provider="docs"' in page("/health")
             assert "Uptime by endpoint" in page("/models/mcp%2Fdocs")
             for path in ("/models", "/playground", "/rankings?measure=requests"):

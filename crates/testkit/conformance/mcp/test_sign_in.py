@@ -15,7 +15,9 @@ from mcp import Client
 from mcp.client.auth import OAuthClientProvider
 from mcp.client.streamable_http import streamable_http_client
 from mcp.shared.auth import AuthorizationCodeResult, OAuthClientInformationFull, OAuthClientMetadata
-from servers import rpc, wait_for
+from servers import rpc
+
+from edge import until
 
 PRIVATE = ec.generate_private_key(ec.SECP256R1())
 CALLBACK = "http://127.0.0.1/callback"
@@ -79,7 +81,7 @@ def issuer():
 def test_the_sdk_signs_in_with_the_scopes_of_the_login(start, sdk_servers, issuer, path, tool):
     login = {"client_id": "cli", "scopes": ["openid", "api://gateway/llm"]}
     edge = start(sdk_servers, issuers={"company": {"issuer": issuer, "audiences": ["gateway"], "login": login, "mappings": [{}]}})
-    wait_for(lambda: rpc(edge, "/mcp", "ping", {"authorization": f"Bearer {token(issuer)}"}).status == 200)
+    until(lambda: rpc(edge, "/mcp", "ping", {"authorization": f"Bearer {token(issuer)}"}).status == 200)
     asked = {}
 
     async def open_browser(url):

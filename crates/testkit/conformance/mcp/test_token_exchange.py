@@ -9,8 +9,10 @@ from urllib.parse import parse_qsl
 
 import jwt
 import pytest
-from servers import message, rpc, wait_for
+from servers import message, rpc
 from test_sign_in import PRIVATE, Issuer
+
+from edge import until
 
 
 class Exchanging(Issuer):
@@ -48,7 +50,7 @@ def call(start, scripted, issuer):
         claims = {"iss": issuer.url, "aud": "gateway", "sub": person, "exp": int(time.time()) + 600}
         return person and {"authorization": "Bearer " + tokens.setdefault(person, jwt.encode(claims, PRIVATE, "ES256", {"kid": "1"}))}
 
-    wait_for(lambda: rpc(edge, "/mcp", "ping", headers("ada")).status == 200)
+    until(lambda: rpc(edge, "/mcp", "ping", headers("ada")).status == 200)
     return lambda person, path="/mcp": message(rpc(edge, path, "tools/call", headers(person), name="wiki__read", arguments={}))
 
 

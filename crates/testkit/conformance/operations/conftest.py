@@ -6,7 +6,6 @@ import os
 import re
 import subprocess
 import threading
-import time
 import urllib.parse
 import uuid
 from collections.abc import Callable, Iterator
@@ -17,6 +16,7 @@ from typing import Any, TypeVar
 import httpx
 import pytest
 
+import edge as harness
 from edge import find_binary
 from world import World
 
@@ -25,12 +25,14 @@ API, CONSOLE, OPERATIONS = "http://127.0.0.1:8080", "http://127.0.0.1:7204", "ht
 
 
 def until(find: Callable[[], T]) -> T:
-    """The test's timeout ends it."""
-    while True:
+    """Also waits while the server does not listen."""
+
+    def attempt() -> T | None:
         with suppress(httpx.TransportError):
-            if found := find():
-                return found
-        time.sleep(0.2)
+            return find()
+        return None
+
+    return harness.until(attempt)
 
 
 class Console:

@@ -7,13 +7,13 @@ import json
 import os
 import re
 import threading
-import time
 import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
 import edge as harness
+from edge import until
 
 URL = "http://127.0.0.1:6006"
 TOKEN = "made-up-admin-secret-0123456789-abcdefghij"
@@ -52,14 +52,6 @@ def phoenix(tmp_path):
         until(lambda: process.child.poll() is not None or re.search("Uvicorn running", process.log.read_text()), 300)
         assert process.child.poll() is None, process.log.read_text()
         yield
-
-
-def until(find, seconds=60):
-    deadline = time.monotonic() + seconds
-    while not (found := find()):
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
-    return found
 
 
 def generations():

@@ -2,9 +2,7 @@
 
 import json
 import os
-import re
 import shutil
-import socket
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -59,11 +57,8 @@ def turn(sdk, edge, text, state):
 def redis():
     if not shutil.which("redis-server"):
         pytest.skip("there is no redis-server")
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    with harness.started(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", ""], None) as server:
-        server.wait_for(lambda log: re.search("Ready to accept", log))
-        yield f"127.0.0.1:{port}"
+    with harness.redis() as address:
+        yield address
 
 
 @pytest.mark.timeout(180)
