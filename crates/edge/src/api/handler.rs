@@ -13,9 +13,11 @@ mod keys;
 mod login;
 mod models;
 mod ollama;
+mod pricing;
 mod providers;
 mod responses;
 mod responses_socket;
+mod schemas;
 mod service;
 mod stored_work;
 mod table;
@@ -29,7 +31,8 @@ use http::header::{
     ACCESS_CONTROL_MAX_AGE, ALLOW, CACHE_CONTROL,
 };
 use http::{HeaderValue, Method, StatusCode};
-use serde_json::Value;
+use schemars::JsonSchema;
+use serde::Serialize;
 use tidegate_http::{Fields, Head};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::paths::{self, decoded, matched};
@@ -37,6 +40,7 @@ use tidegate_wire::Api;
 use tidegate_wire::adapter::Adapter;
 
 use find::{below, find, find_of_sdk, no_route};
+pub(crate) use schemas::derived_schemas;
 pub use table::routes;
 use table::{Action, ROOT_ROUTES};
 pub(crate) use table::{Served, all_served};
@@ -294,8 +298,14 @@ impl<'a> Query<'a> {
     }
 }
 
-pub(crate) fn json_response(value: &Value) -> Reply {
-    Reply::json(value.to_string())
+/// OpenRouter's envelope of a response.
+#[derive(Serialize, JsonSchema)]
+struct Data<T> {
+    data: T,
+}
+
+fn json_response(value: &impl Serialize) -> Reply {
+    Reply::json(serde_json::to_string(value).expect("every key of a response is text"))
 }
 
 /// Tells a browser that a page may send what it asks to send: SDKs have a dozen headers of their own, and unknown ones are ignored.

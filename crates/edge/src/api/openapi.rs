@@ -14,7 +14,7 @@ use std::sync::LazyLock;
 
 use serde_json::{Map, Value, json};
 
-use crate::api::handler::{Served, all_served};
+use crate::api::handler::{Served, all_served, derived_schemas};
 pub(crate) use operation::Operation;
 
 /// [`document`] as JSON. It is made when it is first asked for: that takes milliseconds and 3 MB, and most edges are never asked.
@@ -53,10 +53,20 @@ pub fn document() -> Value {
     })
 }
 
-/// Schemas of requests and responses. Requests are described by what is checked here, no more: unknown fields go on to the provider.
-/// Responses name the members that clients can rely on and allow others, because providers add their own.
-fn schemas() -> Value {
-    tidegate_json::tree(include_bytes!("openapi/schemas.json"), usize::MAX).expect("a part of this program, read by its tests")
+/// Schemas of requests and responses. Those that no type of a handler describes are in `schemas.json`: the vendors' APIs, whose bodies are relayed
+/// without being read into types, and what the control plane and the ledger write.
+///
+/// There, requests are described by what is checked here, no more: unknown fields go on to the provider. Responses name the members that clients can
+/// rely on and allow others, because providers add their own.
+fn schemas() -> Map<String, Value> {
+    let mut all = written_schemas();
+    all.extend(derived_schemas());
+    all.sort_keys();
+    all
+}
+
+fn written_schemas() -> Map<String, Value> {
+    tidegate_json::from_str(include_str!("openapi/schemas.json")).expect("a part of this program, read by its tests")
 }
 
 /// What can come in paths, queries and headers, each name with one meaning.
@@ -89,6 +99,13 @@ mod tests {
             let name = reference.split('"').next().expect("a closing quote");
             assert!(document["components"]["schemas"][name].is_object(), "{name}");
         }
+    }
+
+    #[test]
+    fn no_schema_is_both_written_and_derived() {
+        let written = written_schemas();
+        let twice: Vec<_> = derived_schemas().into_iter().map(|(name, _)| name).filter(|name| written.contains_key(name)).collect();
+        assert!(twice.is_empty(), "{twice:?}");
     }
 
     #[test]

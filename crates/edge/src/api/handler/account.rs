@@ -3,17 +3,19 @@
 //! Responses come from the ledger's usage totals and the quota store, so they match the records exactly. An API key sees only its own
 //! usage, and the credits of its organization.
 
-mod activity;
+pub(super) mod activity;
 mod generation;
 pub(super) mod key;
 
 use std::sync::Arc;
 
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
+use tidegate_admin::read::UsageScope;
 use tidegate_ledger::{Filter, Money, Row};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 
-use super::{Reading, json_response};
+use super::{Data, Reading, json_response};
 use crate::active_config::auth::Principal;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
@@ -28,6 +30,24 @@ pub(super) enum Account {
     Credits,
     Activity,
     Generation,
+}
+
+/// In US dollars.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Credits {
+    #[schemars(with = "f64")]
+    total_credits: Money,
+    #[schemars(with = "f64")]
+    total_usage: Money,
+    tidegate: UsageCoverage,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "UsageScope")]
+struct UsageCoverage {
+    /// Whose requests the usage counts. In a mesh it is `mesh`, unless the control plane cannot be reached.
+    #[schemars(schema_with = "UsageScope::json_schema")]
+    usage_scope: UsageScope,
 }
 
 /// Handles one of these queries.
@@ -51,7 +71,8 @@ async fn credits(reading: &Reading<'_>, principal: &Arc<Principal>) -> Result<Re
     let used = totals(reading.shared, principal, &[UsageQuestion::new(RollupPeriod::Total, &filter, &[])]).await?;
     let purchased = Money::from_picodollars(i128::from(principal.account().credits.unwrap_or_default()) * 1_000_000);
     let charged = Row::sum(used.rows.iter().flatten()).charged;
-    Ok(json_response(&json!({ "data": { "total_credits": purchased, "total_usage": charged, "tidegate": { "usage_scope": used.scope } } })))
+    let tidegate = UsageCoverage { usage_scope: used.scope };
+    Ok(json_response(&Data { data: Credits { total_credits: purchased, total_usage: charged, tidegate } }))
 }
 
 /// What a client has used, in the widest scope that can be read now.

@@ -2,19 +2,88 @@
 
 use std::cmp::Ordering;
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::{Map, Value};
 use tidegate_ledger::UnixMillis;
 use tidegate_routing::{ModalitySet, ModelIndex, ParameterSet, Timestamp};
 
 use tidegate_wire::Task;
 
-use super::{Query, Reading, json_response};
+use super::{Data, Query, Reading, json_response};
 use crate::active_config::state::{ModelFacts, RoutingState};
-use crate::api::handler::endpoints;
+use crate::api::handler::pricing::Pricing;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::authentication::authenticate_for_models;
 use crate::pipeline::model_name::similar;
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ModelList<'a> {
+    object: &'static str,
+    data: Vec<Model<'a>>,
+    total_count: usize,
+    links: PageLinks,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct PageLinks {
+    next: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(super) struct Count {
+    count: usize,
+}
+
+/// A model in the fields of OpenAI and OpenRouter.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Model<'a> {
+    id: &'a str,
+    object: &'static str,
+    owned_by: &'a str,
+    canonical_slug: &'a str,
+    name: &'a str,
+    created: u64,
+    description: &'a str,
+    /// The longest of its endpoints.
+    context_length: Option<u32>,
+    architecture: Architecture<'a>,
+    /// Of its cheapest endpoint.
+    pricing: Option<Pricing<'a>>,
+    top_provider: TopProvider,
+    per_request_limits: (),
+    supported_voices: (),
+    supported_parameters: Vec<&'static str>,
+    default_parameters: Map<String, Value>,
+    hugging_face_id: &'static str,
+    expiration_date: Option<String>,
+    knowledge_cutoff: (),
+    links: ModelLinks,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Architecture<'a> {
+    modality: String,
+    input_modalities: Vec<&'static str>,
+    output_modalities: &'a [String],
+    tokenizer: &'a str,
+    instruct_type: (),
+}
+
+#[derive(Serialize, JsonSchema)]
+struct TopProvider {
+    context_length: Option<u32>,
+    max_completion_tokens: Option<u32>,
+    is_moderated: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ModelLinks {
+    /// The path of its endpoints.
+    details: String,
+}
 
 /// Lists models. Filters narrow, unknown parameters are ignored, paging happens when `offset` or `limit` is given.
 pub(super) fn models(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
@@ -29,7 +98,7 @@ pub(super) fn embedding_models(reading: &Reading<'_>) -> Result<Reply, EdgeError
 
 /// How many models there are, with the same filters.
 pub(super) fn count(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(json_response(&json!({ "data": { "count": by_listed_name(admitted(reading)?).len() } })).public())
+    Ok(json_response(&Data { data: Count { count: by_listed_name(admitted(reading)?).len() } }).public())
 }
 
 /// The models that the calling key can use: allowed to it, and with an endpoint that its policies leave.
@@ -48,10 +117,10 @@ pub(super) fn model(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 
 /// The same in OpenRouter's shape.
 pub(super) fn model_data(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(json_response(&json!({ "data": one(reading)? })).public())
+    Ok(json_response(&Data { data: one(reading)? }).public())
 }
 
-fn one(reading: &Reading<'_>) -> Result<Value, EdgeError> {
+fn one<'a>(reading: &Reading<'a>) -> Result<Model<'a>, EdgeError> {
     let state = reading.state;
     let slug = reading.model_name();
     match state.named(&slug) {
@@ -78,7 +147,7 @@ fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &
     listed.filter(|(index, model)| model.task != Task::Tools && filter.admits(state, *index, model) && is_usable(*index)).collect()
 }
 
-fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Value {
+fn list<'a>(reading: &Reading<'a>, mut found: Vec<(ModelIndex, &'a ModelFacts)>) -> ModelList<'a> {
     let state = reading.state;
     let query = &reading.query;
     sort(&mut found, query.get("sort").as_deref(), state, reading.now());
@@ -90,18 +159,17 @@ fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Val
     let paged = offset.is_some() || limit.is_some();
     let limit = limit.unwrap_or(PAGE).min(PAGE_MAX);
     let offset = offset.unwrap_or(0);
-    let data: Vec<Value> = found
+    let data = found
         .iter()
         .skip(if paged { offset } else { 0 })
         .take(if paged { limit } else { total })
         .map(|shown| describe_as(state, *shown))
         .collect();
-    let mut response = json!({ "object": "list", "data": data, "total_count": total, "links": { "next": null } });
-    if paged && offset.saturating_add(limit) < total {
+    let next = (paged && offset.saturating_add(limit) < total).then(|| {
         let others: String = query.without(&["offset", "limit"]).map(|pair| format!("&{pair}")).collect();
-        response["links"] = json!({ "next": format!("/api/v1/models?offset={}&limit={limit}{others}", offset + limit) });
-    }
-    response
+        format!("/api/v1/models?offset={}&limit={limit}{others}", offset + limit)
+    });
+    ModelList { object: "list", data, total_count: total, links: PageLinks { next } }
 }
 
 /// A model under one of its listed names.
@@ -123,12 +191,9 @@ pub(super) fn shown_as<'m>(state: &'m RoutingState, index: ModelIndex, asked: &s
     Shown { index, model, name }
 }
 
-fn describe_as(state: &RoutingState, shown: Shown<'_>) -> Value {
+fn describe_as<'a>(state: &'a RoutingState, shown: Shown<'a>) -> Model<'a> {
     let Shown { index, model, name } = shown;
-    let mut described = describe(state, index, model);
-    described["id"] = name.into();
-    described["name"] = display_name(model, name).into();
-    described
+    Model { id: name, name: display_name(model, name), ..describe(state, index, model) }
 }
 
 /// Chat interfaces show this, so a model without a name of its own has the listed one.
@@ -137,7 +202,7 @@ pub(super) fn display_name<'m>(model: &'m ModelFacts, listed: &'m str) -> &'m st
 }
 
 /// One model under its slug.
-pub(super) fn describe(state: &RoutingState, index: ModelIndex, model: &ModelFacts) -> Value {
+pub(super) fn describe<'a>(state: &'a RoutingState, index: ModelIndex, model: &'a ModelFacts) -> Model<'a> {
     let endpoints = state.snapshot.endpoints_of(index);
     let of = |endpoint: &tidegate_routing::EndpointIndex| state.endpoint(*endpoint);
     let context = endpoints.iter().map(|endpoint| of(endpoint).context_length).max();
@@ -146,33 +211,33 @@ pub(super) fn describe(state: &RoutingState, index: ModelIndex, model: &ModelFac
     let parameters = parameters_of(state, index);
     let inputs: Vec<&str> = inputs.names().collect();
     let config = &model.config;
-    json!({
-        "id": model.slug.as_ref(),
-        "object": "model",
-        "owned_by": model.slug.split('/').next().unwrap_or_default(),
-        "canonical_slug": model.slug.as_ref(),
-        "name": config.name,
-        "created": config.created,
-        "description": config.description,
-        "context_length": context,
-        "architecture": {
-            "modality": format!("{}->{}", inputs.join("+"), config.output_modalities.join("+")),
-            "input_modalities": inputs,
-            "output_modalities": config.output_modalities,
-            "tokenizer": config.tokenizer.as_deref().unwrap_or("Other"),
-            "instruct_type": null,
+    Model {
+        id: &model.slug,
+        object: "model",
+        owned_by: model.slug.split('/').next().unwrap_or_default(),
+        canonical_slug: &model.slug,
+        name: &config.name,
+        created: config.created,
+        description: &config.description,
+        context_length: context,
+        architecture: Architecture {
+            modality: format!("{}->{}", inputs.join("+"), config.output_modalities.join("+")),
+            input_modalities: inputs,
+            output_modalities: &config.output_modalities,
+            tokenizer: config.tokenizer.as_deref().unwrap_or("Other"),
+            instruct_type: (),
         },
-        "pricing": endpoints::cheapest(state, model),
-        "top_provider": { "context_length": context, "max_completion_tokens": output, "is_moderated": false },
-        "per_request_limits": null,
-        "supported_voices": null,
-        "supported_parameters": published(parameters),
-        "default_parameters": {},
-        "hugging_face_id": "",
-        "expiration_date": config.retires.map(|day| UnixMillis(day.saturating_mul(1_000)).date().to_string()),
-        "knowledge_cutoff": null,
-        "links": { "details": format!("/api/v1/models/{}/endpoints", model.slug) },
-    })
+        pricing: Pricing::cheapest(state, model),
+        top_provider: TopProvider { context_length: context, max_completion_tokens: output, is_moderated: false },
+        per_request_limits: (),
+        supported_voices: (),
+        supported_parameters: published(parameters),
+        default_parameters: Map::new(),
+        hugging_face_id: "",
+        expiration_date: config.retires.map(|day| UnixMillis(day.saturating_mul(1_000)).date().to_string()),
+        knowledge_cutoff: (),
+        links: ModelLinks { details: format!("/api/v1/models/{}/endpoints", model.slug) },
+    }
 }
 
 /// Parameter names as the published vocabulary has them: clients with a schema reject lists that hold others. Routing knows more,

@@ -1,14 +1,119 @@
 //! `GET /models/{author}/{slug}/endpoints`: the providers of a model, with prices and health.
 
-use serde_json::{Value, json};
-use tidegate_ledger::{Metered, PriceTable, Rate};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::{Map, Value};
 use tidegate_routing::{BreakerState, EndpointIndex, ModelIndex, ObservedState, ParameterSet, Percentiles, Tier};
 
-use super::{Reading, json_response};
-use crate::active_config::state::{ModelFacts, RoutingState};
+use super::catalog::{self, Model};
+use super::pricing::Pricing;
+use super::{Data, Reading, json_response};
 use crate::error::EdgeError;
 use crate::health::region_health::{Figures, RegionSummary, Spread};
 use crate::net::reply::Reply;
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ModelEndpoints<'a> {
+    #[serde(flatten)]
+    model: Model<'a>,
+    endpoints: Vec<Endpoint<'a>>,
+}
+
+/// A model at one provider, in OpenRouter's fields and some more.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Endpoint<'a> {
+    name: String,
+    model_id: &'a str,
+    model_name: &'a str,
+    provider_name: &'a str,
+    tag: &'a str,
+    quantization: &'static str,
+    context_length: u32,
+    max_completion_tokens: Option<u32>,
+    max_prompt_tokens: (),
+    pricing: Pricing<'a>,
+    supported_parameters: Vec<&'static str>,
+    supports_implicit_caching: bool,
+    supports_voice_cloning: bool,
+    supports_diarization: bool,
+    supports_tool_choice: ToolChoices,
+    native_tools: Map<String, Value>,
+    /// 0 is normal, more negative is worse.
+    status: i8,
+    #[schemars(extend("enum" = ObservedState::ALL.map(ObservedState::label)))]
+    state: &'static str,
+    /// Milliseconds to the first token. Null without a valid API key.
+    latency_last_30m: Option<Distribution>,
+    /// Tokens per second. Null without a valid API key.
+    throughput_last_30m: Option<Distribution>,
+    /// Percent of the responses with tool calls in which all could be carried out, as this edge judged a sample of two hours.
+    #[schemars(range(min = 0, max = 100))]
+    valid_tool_calls: Option<f64>,
+    /// The same per region of the mesh; empty without a control plane.
+    seen_from: Vec<RegionView>,
+    region: Option<&'a str>,
+    data_policy: DataPolicy,
+    service_tier: &'static str,
+    #[serde(flatten)]
+    availability: Availability,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct RegionView {
+    region: String,
+    #[schemars(extend("enum" = ObservedState::ALL.map(ObservedState::label)))]
+    state: &'static str,
+    #[schemars(extend("enum" = ["healthy", "degraded", "probing", "ejected"]))]
+    verdict: &'static str,
+    latency_last_30m: Option<Distribution>,
+    throughput_last_30m: Option<Distribution>,
+    #[serde(flatten)]
+    availability: Availability,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Availability {
+    /// Percent of the known time in which it was up.
+    #[schemars(range(min = 0, max = 100))]
+    uptime_last_5m: Option<f64>,
+    /// Percent of the known time in which it was up.
+    #[schemars(range(min = 0, max = 100))]
+    uptime_last_30m: Option<f64>,
+    /// Percent of the known time in which it was up.
+    #[schemars(range(min = 0, max = 100))]
+    uptime_last_1d: Option<f64>,
+    /// Percent of the attempts that succeeded.
+    #[schemars(range(min = 0, max = 100))]
+    success_last_5m: Option<f64>,
+    /// Percent of the attempts that succeeded.
+    #[schemars(range(min = 0, max = 100))]
+    success_last_30m: Option<f64>,
+    /// Percent of the attempts that succeeded.
+    #[schemars(range(min = 0, max = 100))]
+    success_last_1d: Option<f64>,
+}
+
+/// Other regions report only the median and the 95th percentile.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+enum Distribution {
+    Whole { p50: f64, p75: f64, p90: f64, p99: f64 },
+    Reported { p50: f64, p95: Option<f64> },
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ToolChoices {
+    auto: bool,
+    function: bool,
+    none: bool,
+    required: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct DataPolicy {
+    training: bool,
+    retains_prompts: bool,
+}
 
 /// Describes the endpoints of one model. Latency and throughput are shown to authenticated clients only.
 pub(super) fn of_model(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
@@ -16,9 +121,9 @@ pub(super) fn of_model(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let Some(index) = reading.state.snapshot.model(&slug) else {
         return Err(EdgeError::UnknownModel { model: slug, similar: Vec::new() });
     };
-    let mut data = super::catalog::describe(reading.state, index, reading.state.model(index));
-    data["endpoints"] = described(reading, reading.state.snapshot.endpoints_of(index).iter());
-    Ok(json_response(&json!({ "data": data })).public())
+    let model = catalog::describe(reading.state, index, reading.state.model(index));
+    let endpoints = described(reading, reading.state.snapshot.endpoints_of(index).iter());
+    Ok(json_response(&Data { data: ModelEndpoints { model, endpoints } }).public())
 }
 
 /// Every endpoint that keeps no prompts, of all models.
@@ -26,15 +131,15 @@ pub(super) fn zdr(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let state = reading.state;
     let models = (0u32..).map(ModelIndex::new).take(state.models().len());
     let endpoints = models.flat_map(|model| state.snapshot.endpoints_of(model)).filter(|endpoint| !state.endpoint(**endpoint).data.retains);
-    Ok(json_response(&json!({ "data": described(reading, endpoints) })).public())
+    Ok(json_response(&Data { data: described(reading, endpoints) }).public())
 }
 
-fn described<'a>(reading: &Reading<'_>, endpoints: impl Iterator<Item = &'a EndpointIndex>) -> Value {
+fn described<'a>(reading: &Reading<'a>, endpoints: impl Iterator<Item = &'a EndpointIndex>) -> Vec<Endpoint<'a>> {
     let authenticated = reading.shared.keys.load().authenticate(reading.fields, reading.shared.clock.unix_seconds()).is_ok();
     endpoints.map(|endpoint| describe(reading, *endpoint, authenticated)).collect()
 }
 
-fn describe(reading: &Reading<'_>, index: EndpointIndex, authenticated: bool) -> Value {
+fn describe<'a>(reading: &Reading<'a>, index: EndpointIndex, authenticated: bool) -> Endpoint<'a> {
     let state = reading.state;
     let shared = reading.shared;
     let now = reading.now();
@@ -46,79 +151,77 @@ fn describe(reading: &Reading<'_>, index: EndpointIndex, authenticated: bool) ->
     let shown = |percentiles: Option<Percentiles>, factor| percentiles.filter(|_| authenticated).map(|p| of_percentiles(p, factor));
     let least = state.snapshot.settings().uptime_min_requests;
     let figures = Figures::agreed(&agreed, least).or_own(&view, &observed);
-    let mut described = json!({
-        "name": format!("{} | {}", target.provider.name, target.model),
-        "model_id": target.model.as_ref(),
-        "model_name": state.model(endpoint.model()).config.name,
-        "provider_name": target.provider.name.as_ref(),
-        "tag": endpoint.tag,
-        "quantization": endpoint.quantization.as_str(),
-        "context_length": endpoint.context_length,
-        "max_completion_tokens": endpoint.max_output,
-        "max_prompt_tokens": null,
-        "pricing": pricing(&target.prices),
-        "supported_parameters": super::catalog::published(endpoint.parameters),
-        "supports_implicit_caching": target.implicit_caching,
-        "supports_voice_cloning": false,
-        "supports_diarization": false,
-        "supports_tool_choice": tool_choice(endpoint.parameters),
-        "native_tools": {},
-        "status": status(observed.state, view.breaker, figures.success[0]),
-        "state": observed.state.label(),
-        "latency_last_30m": shown(view.latency_30m, MILLIS),
-        "throughput_last_30m": shown(view.throughput_30m, 1.0),
-        "valid_tool_calls": view.valid_tools,
-        "seen_from": agreed.iter().map(|region| seen_from(region, authenticated, least)).collect::<Vec<_>>(),
-        "region": endpoint.region,
-        "data_policy": { "training": endpoint.data.trains, "retains_prompts": endpoint.data.retains },
-        "service_tier": match endpoint.tier { Tier::Default => "default", Tier::Flex => "flex", Tier::Priority => "priority" },
-    });
-    add(&mut described, &figures);
-    described
-}
-
-/// Uptime and success by window, in percent. The windows are those of the reference.
-fn add(described: &mut Value, figures: &Figures) {
-    for (kind, percents) in [("uptime", figures.uptime), ("success", figures.success)] {
-        for (window, percent) in ["5m", "30m", "1d"].into_iter().zip(percents) {
-            described[format!("{kind}_last_{window}")] = percent.into();
-        }
+    Endpoint {
+        name: format!("{} | {}", target.provider.name, target.model),
+        model_id: &target.model,
+        model_name: &state.model(endpoint.model()).config.name,
+        provider_name: &target.provider.name,
+        tag: &endpoint.tag,
+        quantization: endpoint.quantization.as_str(),
+        context_length: endpoint.context_length,
+        max_completion_tokens: endpoint.max_output,
+        max_prompt_tokens: (),
+        pricing: Pricing::of(&target.prices),
+        supported_parameters: catalog::published(endpoint.parameters),
+        supports_implicit_caching: target.implicit_caching,
+        supports_voice_cloning: false,
+        supports_diarization: false,
+        supports_tool_choice: tool_choice(endpoint.parameters),
+        native_tools: Map::new(),
+        status: status(observed.state, view.breaker, figures.success[0]),
+        state: observed.state.label(),
+        latency_last_30m: shown(view.latency_30m, MILLIS),
+        throughput_last_30m: shown(view.throughput_30m, 1.0),
+        valid_tool_calls: view.valid_tools,
+        seen_from: agreed.iter().map(|region| seen_from(region, authenticated, least)).collect(),
+        region: endpoint.region.as_deref(),
+        data_policy: DataPolicy { training: endpoint.data.trains, retains_prompts: endpoint.data.retains },
+        service_tier: match endpoint.tier {
+            Tier::Default => "default",
+            Tier::Flex => "flex",
+            Tier::Priority => "priority",
+        },
+        availability: availability(&figures),
     }
 }
 
-/// The same as one region of the mesh sees it. Other regions report only the median and the 95th percentile.
-fn seen_from(region: &RegionSummary, authenticated: bool, least: u32) -> Value {
+fn availability(figures: &Figures) -> Availability {
+    let [uptime_last_5m, uptime_last_30m, uptime_last_1d, ..] = figures.uptime;
+    let [success_last_5m, success_last_30m, success_last_1d, ..] = figures.success;
+    Availability { uptime_last_5m, uptime_last_30m, uptime_last_1d, success_last_5m, success_last_30m, success_last_1d }
+}
+
+fn seen_from(region: &RegionSummary, authenticated: bool, least: u32) -> RegionView {
     let spread = |spread: Option<Spread>| {
         spread.filter(|_| authenticated).map(|spread| match spread.whole {
             Some(whole) => of_percentiles(whole, 1.0),
-            None => json!({ "p50": spread.p50, "p95": spread.p95 }),
+            None => Distribution::Reported { p50: spread.p50, p95: spread.p95 },
         })
     };
-    let mut seen = json!({
-        "region": region.region,
-        "state": region.state.label(),
-        "verdict": region.verdict.label(),
-        "latency_last_30m": spread(region.first_token),
-        "throughput_last_30m": spread(region.speed),
-    });
-    add(&mut seen, &Figures::agreed(std::slice::from_ref(region), least));
-    seen
+    RegionView {
+        region: region.region.clone(),
+        state: region.state.label(),
+        verdict: region.verdict.label(),
+        latency_last_30m: spread(region.first_token),
+        throughput_last_30m: spread(region.speed),
+        availability: availability(&Figures::agreed(std::slice::from_ref(region), least)),
+    }
 }
 
 /// An endpoint that takes `tool_choice` takes every form of it.
-fn tool_choice(parameters: ParameterSet) -> Value {
+fn tool_choice(parameters: ParameterSet) -> ToolChoices {
     let supported = ParameterSet::from_name("tool_choice").is_some_and(|choice| parameters.contains(choice));
-    json!({ "auto": supported, "function": supported, "none": supported, "required": supported })
+    ToolChoices { auto: supported, function: supported, none: supported, required: supported }
 }
 
-fn of_percentiles(percentiles: Percentiles, factor: f64) -> Value {
+fn of_percentiles(percentiles: Percentiles, factor: f64) -> Distribution {
     let rounded = |value: f64| (value * factor * 1000.0).round() / 1000.0;
-    json!({
-        "p50": rounded(percentiles.p50),
-        "p75": rounded(percentiles.p75),
-        "p90": rounded(percentiles.p90),
-        "p99": rounded(percentiles.p99),
-    })
+    Distribution::Whole {
+        p50: rounded(percentiles.p50),
+        p75: rounded(percentiles.p75),
+        p90: rounded(percentiles.p90),
+        p99: rounded(percentiles.p99),
+    }
 }
 
 /// The reference shows latency in milliseconds.
@@ -135,46 +238,4 @@ fn status(state: ObservedState, breaker: BreakerState, success: Option<f64>) -> 
         ObservedState::Up | ObservedState::Unknown if success.is_some_and(|success| success < 95.0) => -1,
         ObservedState::Up | ObservedState::Unknown => 0,
     }
-}
-
-/// Prices as decimal strings, US dollars per unit.
-pub(super) fn pricing(prices: &PriceTable) -> Value {
-    let mut pricing = json!({
-        "prompt": prices.prompt.usd_per_unit(),
-        "completion": prices.completion.usd_per_unit(),
-        "request": prices.request.usd_per_unit(),
-        "image": prices.image.usd_per_unit(),
-    });
-    let optional: [(&str, Option<Rate>); 5] = [
-        ("input_cache_read", prices.cache_read),
-        ("input_cache_write", prices.cache_write),
-        ("input_cache_write_1h", prices.cache_write_1h),
-        ("internal_reasoning", prices.reasoning),
-        ("audio", prices.audio),
-    ];
-    for (unit, rate) in &prices.units {
-        if [Metered::OUTPUT_IMAGES, Metered::INPUT_CHARACTERS, Metered::INPUT_SECONDS, Metered::IMAGE_INPUT].contains(&&**unit) {
-            pricing[&**unit] = rate.usd_per_unit().into();
-        }
-    }
-    for (name, rate) in optional {
-        if let Some(rate) = rate {
-            pricing[name] = rate.usd_per_unit().into();
-        }
-    }
-    if prices.discount_ppm > 0 {
-        pricing["discount"] = json!(f64::from(prices.discount_ppm) / 1e6);
-    }
-    pricing
-}
-
-/// The cheapest endpoint's prices stand for the model.
-pub(super) fn cheapest(state: &RoutingState, model: &ModelFacts) -> Value {
-    let Some(index) = state.snapshot.model(&model.slug) else { return Value::Null };
-    let endpoints = state.snapshot.endpoints_of(index).iter();
-    let price = |endpoint: &&EndpointIndex| {
-        let price = state.endpoint(**endpoint).price;
-        (price.prompt + price.completion, price.request)
-    };
-    endpoints.min_by_key(price).map_or(Value::Null, |endpoint| pricing(&state.target(*endpoint).prices))
 }

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tidegate_ledger::tags;
 use tidegate_quality::Feedback;
 use tidegate_routing::Timestamp;
 use tidegate_wire::{ErrorType, RequestError};
 
-use super::json_response;
+use super::{Data, json_response};
 use crate::active_config::auth::Principal;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
@@ -19,20 +20,40 @@ use crate::pipeline::enrollment;
 use crate::pipeline::load_shedding::read_small_body;
 use crate::shared::Shared;
 
-#[derive(Deserialize)]
+/// It needs `category` or `score`.
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct Body {
+pub(super) struct Body {
     generation_id: String,
+    #[schemars(extend("enum" = CATEGORIES.map(Some).into_iter().chain([None]).collect::<Vec<_>>()))]
     category: Option<String>,
+    #[schemars(length(max = MAX_COMMENT))]
     comment: Option<String>,
     score: Option<Score>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Score {
+    #[schemars(pattern("^[a-z0-9_.-]{1,32}$"))]
     name: String,
+    /// Higher is better.
+    #[schemars(range(min = -MAX_SCORE, max = MAX_SCORE))]
     value: f64,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct FeedbackReceipt<'a> {
+    success: bool,
+    tidegate: FeedbackUse<'a>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct FeedbackUse<'a> {
+    /// The split in whose report it counts.
+    experiment: Option<&'a str>,
+    /// Whether the comment was written to the access log.
+    comment_stored: bool,
 }
 
 pub(super) async fn respond(shared: &Arc<Shared>, connection: &ConnectionInfo, request: Request) -> Result<Reply, EdgeError> {
@@ -66,7 +87,7 @@ pub(super) async fn respond(shared: &Arc<Shared>, connection: &ConnectionInfo, r
             return Err(unavailable("This edge has too much feedback waiting for the control plane. Try again shortly."));
         }
     }
-    let split = split.map(|(split, ..)| &split.config.name);
+    let split = split.map(|(split, ..)| &*split.config.name);
     shared.metrics.policy("feedback", category.as_deref().unwrap_or("score"), if split.is_some() { "in_split" } else { "received" });
     let said = category.iter().cloned().chain(score.iter().map(|(name, value)| format!("{name} = {value}")));
     shared.notes.add(&id.as_str().into(), format!("feedback: {}", said.collect::<Vec<_>>().join(", ")));
@@ -79,7 +100,8 @@ pub(super) async fn respond(shared: &Arc<Shared>, connection: &ConnectionInfo, r
             json!({ "ts_ms": shared.clock.unix_millis(), "key": &*principal.name, "feedback": feedback }).to_string().as_bytes(),
         );
     });
-    Ok(json_response(&json!({ "data": { "success": true, "tidegate": { "experiment": split, "comment_stored": comment.is_some() } } })))
+    let tidegate = FeedbackUse { experiment: split, comment_stored: comment.is_some() };
+    Ok(json_response(&Data { data: FeedbackReceipt { success: true, tidegate } }))
 }
 
 fn parse(json: &[u8]) -> Result<Body, RequestError> {
@@ -90,12 +112,12 @@ fn parse(json: &[u8]) -> Result<Body, RequestError> {
         Body { category: Some(category), .. } if !CATEGORIES.contains(&&**category) => {
             ("category", format!("`category` must be one of {}", CATEGORIES.join(", ")))
         }
-        Body { comment: Some(comment), .. } if comment.chars().count() > 1_000 => {
-            ("comment", "`comment` is longer than 1000 characters".to_owned())
+        Body { comment: Some(comment), .. } if comment.chars().count() > MAX_COMMENT => {
+            ("comment", format!("`comment` is longer than {MAX_COMMENT} characters"))
         }
         Body { score: Some(score), .. } if !tags::is_name(&score.name) => ("score.name", format!("`score.name`: {}", tags::NAME_RULE)),
-        Body { score: Some(score), .. } if score.value.abs() > 1e6 => {
-            ("score.value", "`score.value` must be from -1000000 to 1000000".to_owned())
+        Body { score: Some(score), .. } if score.value.abs() > MAX_SCORE => {
+            ("score.value", format!("`score.value` must be from -{MAX_SCORE} to {MAX_SCORE}"))
         }
         Body { .. } => return Ok(body),
     };
@@ -122,4 +144,6 @@ fn unavailable(message: &str) -> EdgeError {
 }
 
 const CATEGORIES: [&str; 7] = ["latency", "incoherence", "incorrect_response", "formatting", "billing", "api_error", "other"];
+const MAX_COMMENT: usize = 1_000;
+const MAX_SCORE: f64 = 1e6;
 const MAX_BODY: usize = 16 * 1024;

@@ -106,17 +106,8 @@ async fn complete(key: &mut Map<String, Value>, shared: &Shared) -> Result<(), E
     let limit = key.get("limit").and_then(Value::as_number).and_then(|limit| Money::parse_usd(&limit.to_string()).ok());
     let left = limit.map(|limit| Money::from_picodollars((limit.picodollars() - spent.picodollars()).max(0)));
     key.insert("limit_remaining".to_owned(), json!(left));
-    for (name, amount) in [
-        ("usage", used.total.charged),
-        ("usage_daily", used.day.charged),
-        ("usage_weekly", used.week.charged),
-        ("usage_monthly", used.month.charged),
-        ("byok_usage", used.total.own_key_cost),
-        ("byok_usage_daily", used.day.own_key_cost),
-        ("byok_usage_weekly", used.week.own_key_cost),
-        ("byok_usage_monthly", used.month.own_key_cost),
-    ] {
-        key.insert(name.to_owned(), json!(amount));
+    if let Value::Object(amounts) = json!(used.amounts()) {
+        key.extend(amounts);
     }
     if let Some(more) = key.get_mut("tidegate").and_then(Value::as_object_mut) {
         more.insert("usage_scope".to_owned(), json!(used.scope));

@@ -1,30 +1,33 @@
 //! `GET /providers`: the configured providers.
 
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
 
-use super::{Reading, json_response};
+use super::{Data, Reading, json_response};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Provider<'a> {
+    name: &'a str,
+    slug: &'a str,
+    privacy_policy_url: Option<&'a str>,
+    terms_of_service_url: Option<&'a str>,
+    status_page_url: Option<&'a str>,
+    headquarters: Option<&'a str>,
+    datacenters: &'a [String],
+}
+
 /// Lists the configured providers. Public: names and policies, no accounts.
 pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    let data: Vec<_> = reading
-        .state
-        .config
-        .providers
-        .iter()
-        .map(|provider| {
-            let info = &provider.info;
-            json!({
-                "name": info.name,
-                "slug": info.slug,
-                "privacy_policy_url": info.privacy_policy_url,
-                "terms_of_service_url": info.terms_of_service_url,
-                "status_page_url": info.status_page_url,
-                "headquarters": info.headquarters,
-                "datacenters": info.datacenters,
-            })
-        })
-        .collect();
-    Ok(json_response(&json!({ "data": data })).public())
+    let providers = reading.state.config.providers.iter().map(|provider| &provider.info).map(|info| Provider {
+        name: &info.name,
+        slug: &info.slug,
+        privacy_policy_url: info.privacy_policy_url.as_deref(),
+        terms_of_service_url: info.terms_of_service_url.as_deref(),
+        status_page_url: info.status_page_url.as_deref(),
+        headquarters: info.headquarters.as_deref(),
+        datacenters: &info.datacenters,
+    });
+    Ok(json_response(&Data { data: providers.collect::<Vec<_>>() }).public())
 }

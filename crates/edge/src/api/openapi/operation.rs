@@ -12,7 +12,7 @@ pub(crate) struct Operation {
     pub(super) key: bool,
     /// The names of its query parameters and headers in `parameters.json`.
     pub(super) parameters: &'static [&'static str],
-    /// The name of the request body's schema in `schemas.json`.
+    /// The name of the request body's schema.
     pub(super) request: Option<&'static str>,
     /// The name of the response's schema.
     pub(super) response: &'static str,

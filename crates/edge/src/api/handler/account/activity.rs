@@ -2,15 +2,42 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
-use tidegate_ledger::{Facet, Filter, Period, Row, UnixMillis};
+use schemars::JsonSchema;
+use serde::Serialize;
+use tidegate_ledger::{Facet, Filter, Money, Period, Row, UnixMillis};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 
-use super::{Reading, of_key, totals};
+use super::{Reading, UsageCoverage, of_key, totals};
 use crate::active_config::auth::Principal;
 use crate::api::handler::json_response;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
+
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api::handler) struct ActivityList<'a> {
+    data: Vec<Activity<'a>>,
+    tidegate: UsageCoverage,
+}
+
+/// The usage of one endpoint on one day. Amounts are US dollars.
+#[derive(Serialize, JsonSchema)]
+struct Activity<'a> {
+    #[schemars(extend("format" = "date"))]
+    date: String,
+    model: &'a str,
+    model_permaslug: &'a str,
+    endpoint_id: &'a str,
+    provider_name: &'a str,
+    #[schemars(with = "f64")]
+    usage: Money,
+    #[schemars(with = "f64")]
+    byok_usage_inference: Money,
+    requests: u64,
+    byok_requests: u64,
+    prompt_tokens: u64,
+    completion_tokens: u64,
+    reasoning_tokens: u64,
+}
 
 /// The last 30 whole days of UTC, or the day that `date` names, today included. Newest first.
 pub(super) async fn daily(reading: &Reading<'_>, principal: &Arc<Principal>) -> Result<Reply, EdgeError> {
@@ -34,26 +61,26 @@ pub(super) async fn daily(reading: &Reading<'_>, principal: &Arc<Principal>) -> 
     let mut rows = Row::grouped(used.rows.into_iter().flatten(), &by);
     rows.retain(|row| row.totals.requests > 0);
     rows.reverse();
-    Ok(json_response(&json!({ "data": rows.iter().map(shown).collect::<Vec<Value>>(), "tidegate": { "usage_scope": used.scope } })))
+    Ok(json_response(&ActivityList { data: rows.iter().map(shown).collect(), tidegate: UsageCoverage { usage_scope: used.scope } }))
 }
 
-fn shown(row: &Row) -> Value {
+fn shown(row: &Row) -> Activity<'_> {
     let facets = &row.facets;
     let totals = &row.totals;
-    json!({
-        "date": UnixMillis(row.period.begins_ms()).date().to_string(),
-        "model": &*facets.model,
-        "model_permaslug": &*facets.model,
-        "endpoint_id": &*facets.endpoint,
-        "provider_name": &*facets.provider,
-        "usage": totals.charged,
-        "byok_usage_inference": totals.own_key_cost,
-        "requests": totals.requests,
-        "byok_requests": totals.own_key,
-        "prompt_tokens": totals.prompt_tokens,
-        "completion_tokens": totals.completion_tokens,
-        "reasoning_tokens": totals.reasoning_tokens,
-    })
+    Activity {
+        date: UnixMillis(row.period.begins_ms()).date().to_string(),
+        model: &facets.model,
+        model_permaslug: &facets.model,
+        endpoint_id: &facets.endpoint,
+        provider_name: &facets.provider,
+        usage: totals.charged,
+        byok_usage_inference: totals.own_key_cost,
+        requests: totals.requests,
+        byok_requests: totals.own_key,
+        prompt_tokens: totals.prompt_tokens,
+        completion_tokens: totals.completion_tokens,
+        reasoning_tokens: totals.reasoning_tokens,
+    }
 }
 
 /// The number of a day written as `2026-11-28`.

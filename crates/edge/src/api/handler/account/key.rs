@@ -2,21 +2,136 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use tidegate_admin::read::UsageScope;
 use tidegate_ledger::{Filter, Money, Period as SumPeriod, Row, UnixMillis, UsageTotals};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
-use tidegate_quota::{Dimension, Funding, Limit, Period, Remaining, Scope, Window};
+use tidegate_quota::{Dimension, Funding, Limit, Period, Remaining, Scope, StoreDown, Window};
 use tidegate_routing::ModelIndex;
 
-use super::{Reading, of_key, totals};
+use super::{Reading, UsageCoverage, of_key, totals};
 use crate::active_config::auth::{Principal, Restrictions};
 use crate::active_config::state::RoutingState;
-use crate::api::handler::json_response;
+use crate::api::handler::{Data, json_response};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::user::own_account;
 use crate::shared::Shared;
+
+/// An API key in OpenRouter's fields. Amounts are US dollars.
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api::handler) struct Key<'a> {
+    label: &'a str,
+    name: &'a str,
+    hash: String,
+    disabled: bool,
+    /// The key's own budget.
+    #[schemars(with = "Option<f64>")]
+    limit: Option<Money>,
+    #[schemars(with = "Option<f64>")]
+    limit_remaining: Option<Money>,
+    limit_reset: Option<Reset>,
+    include_byok_in_limit: bool,
+    #[serde(flatten)]
+    usage: KeyUsage,
+    is_free_tier: bool,
+    is_management_key: bool,
+    is_provisioning_key: bool,
+    creator_user_id: Option<&'a str>,
+    organization_id: Option<&'a str>,
+    workspace_id: Option<&'a str>,
+    effective_budget: (),
+    budgets: [(); 0],
+    allowed_data_regions: &'a [String],
+    free_model_daily_requests: FreeRequests,
+    expires_at: Option<String>,
+    allowed_models: Vec<String>,
+    rate_limit: RateLimit,
+    tidegate: KeyDetails<'a>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum Reset {
+    Daily,
+    Weekly,
+    Monthly,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api::handler) struct KeyUsage {
+    #[schemars(with = "f64")]
+    usage: Money,
+    #[schemars(with = "f64")]
+    usage_daily: Money,
+    #[schemars(with = "f64")]
+    usage_weekly: Money,
+    #[schemars(with = "f64")]
+    usage_monthly: Money,
+    #[schemars(with = "f64")]
+    byok_usage: Money,
+    #[schemars(with = "f64")]
+    byok_usage_daily: Money,
+    #[schemars(with = "f64")]
+    byok_usage_weekly: Money,
+    #[schemars(with = "f64")]
+    byok_usage_monthly: Money,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct FreeRequests {
+    limit: u64,
+    remaining: u64,
+    used: u64,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct RateLimit {
+    /// -1 without a limit.
+    requests: i64,
+    interval: &'static str,
+    note: &'static str,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct KeyDetails<'a> {
+    #[serde(flatten)]
+    coverage: Option<UsageCoverage>,
+    restricts_models: bool,
+    zdr: bool,
+    /// The least that is left of any budget which counts all requests.
+    #[schemars(with = "Option<f64>")]
+    spend_remaining: Option<Money>,
+    /// Every limit that applies to the key. Null while the quota store does not respond.
+    limits: Option<Vec<LimitUse<'a>>>,
+    #[schemars(with = "Option<String>")]
+    on_store_down: Option<StoreDown>,
+    stores_content: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct LimitUse<'a> {
+    scope: &'static str,
+    dimension: &'static str,
+    model: Option<&'a str>,
+    provider: Option<&'a str>,
+    limit: Amount,
+    used: Amount,
+    remaining: Amount,
+    resets_at: Option<String>,
+    shadow: bool,
+    of_person: bool,
+    prepaid: bool,
+}
+
+/// US dollars for a budget, and a count for any other limit.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+enum Amount {
+    Usd(#[schemars(with = "f64")] Money),
+    Count(u64),
+}
 
 /// Describes the calling key in OpenRouter's fields; every limit with its use stands in `tidegate`.
 pub(super) async fn current(reading: &Reading<'_>, principal: &Arc<Principal>) -> Result<Reply, EdgeError> {
@@ -44,53 +159,49 @@ pub(super) async fn current(reading: &Reading<'_>, principal: &Arc<Principal>) -
     let per_minute = configured.iter().filter(of_key_itself).find(|limit| limit.dimension == Dimension::RequestsPerMinute);
     let free = configured.iter().find(|limit| limit.dimension == Dimension::FreeRequestsPerDay);
     let free_left = free.and_then(|limit| left(limit)).map(|left| u64::try_from(left).unwrap_or(0));
-    Ok(json_response(&json!({ "data": {
-        "label": principal.name.as_ref(),
-        "name": principal.name.as_ref(),
-        "hash": principal.hash(),
-        "disabled": false,
-        "limit": spend.map(|limit| usd(limit.amount)),
-        "limit_remaining": spend.and_then(|limit| left(limit)).map(|left| usd(u64::try_from(left).unwrap_or(0))),
-        "limit_reset": spend.and_then(|limit| reset(limit.dimension)),
-        "include_byok_in_limit": false,
-        "usage": used.total.charged,
-        "usage_daily": used.day.charged,
-        "usage_weekly": used.week.charged,
-        "usage_monthly": used.month.charged,
-        "byok_usage": used.total.own_key_cost,
-        "byok_usage_daily": used.day.own_key_cost,
-        "byok_usage_weekly": used.week.own_key_cost,
-        "byok_usage_monthly": used.month.own_key_cost,
-        "is_free_tier": false,
-        "is_management_key": principal.management,
-        "is_provisioning_key": principal.management,
-        "creator_user_id": principal.person.as_ref().filter(|_| principal.is_personal_key).map(|person| person.id.as_str()),
-        "organization_id": account.organisation.as_deref(),
-        "workspace_id": account.workspace.as_deref(),
-        "effective_budget": null,
-        "budgets": [],
-        "allowed_data_regions": preferences.data_regions,
-        "free_model_daily_requests": {
-            "limit": free.map_or(0, |limit| limit.amount),
-            "remaining": free_left.unwrap_or(0),
-            "used": free.map_or(0, |limit| limit.amount.saturating_sub(free_left.unwrap_or(limit.amount))),
+    let key = Key {
+        label: &principal.name,
+        name: &principal.name,
+        hash: principal.hash(),
+        disabled: false,
+        limit: spend.map(|limit| usd(limit.amount)),
+        limit_remaining: spend.and_then(|limit| left(limit)).map(|left| usd(u64::try_from(left).unwrap_or(0))),
+        limit_reset: spend.and_then(|limit| reset(limit.dimension)),
+        include_byok_in_limit: false,
+        usage: used.amounts(),
+        is_free_tier: false,
+        is_management_key: principal.management,
+        is_provisioning_key: principal.management,
+        creator_user_id: principal.person.as_ref().filter(|_| principal.is_personal_key).map(|person| person.id.as_str()),
+        organization_id: account.organisation.as_deref(),
+        workspace_id: account.workspace.as_deref(),
+        effective_budget: (),
+        budgets: [],
+        allowed_data_regions: &preferences.data_regions,
+        free_model_daily_requests: FreeRequests {
+            limit: free.map_or(0, |limit| limit.amount),
+            remaining: free_left.unwrap_or(0),
+            used: free.map_or(0, |limit| limit.amount.saturating_sub(free_left.unwrap_or(limit.amount))),
         },
-        "expires_at": (principal.expires_at != 0).then(|| UnixMillis(principal.expires_at.saturating_mul(1000)).to_string()),
-        "allowed_models": allowed_models(&account.restrictions, reading.state),
-        "rate_limit": match per_minute {
-            Some(limit) => json!({ "requests": limit.amount, "interval": "1m", "note": "Requests per minute." }),
-            None => json!({ "requests": -1, "interval": "10s", "note": "No limit is set." }),
+        expires_at: (principal.expires_at != 0).then(|| UnixMillis(principal.expires_at.saturating_mul(1000)).to_string()),
+        allowed_models: allowed_models(&account.restrictions, reading.state),
+        rate_limit: match per_minute {
+            Some(limit) => {
+                RateLimit { requests: limit.amount.try_into().unwrap_or(i64::MAX), interval: "1m", note: "Requests per minute." }
+            }
+            None => RateLimit { requests: -1, interval: "10s", note: "No limit is set." },
         },
-        "tidegate": {
-            "usage_scope": used.scope,
-            "restricts_models": account.restrictions.limits_models(),
-            "zdr": preferences.zdr,
-            "spend_remaining": limits.as_deref().and_then(spend_remaining),
-            "limits": limits.map(|limits| limits.iter().map(|limit| shown(limit, now_ms)).collect::<Vec<Value>>()),
-            "on_store_down": account.limits.as_ref().map(|limits| limits.on_store_down()),
-            "stores_content": principal.stores_content() && shared.content.is_on(),
+        tidegate: KeyDetails {
+            coverage: used.scope.map(|usage_scope| UsageCoverage { usage_scope }),
+            restricts_models: account.restrictions.limits_models(),
+            zdr: preferences.zdr,
+            spend_remaining: limits.as_deref().and_then(spend_remaining),
+            limits: limits.as_ref().map(|limits| limits.iter().map(|limit| shown(limit, now_ms)).collect()),
+            on_store_down: account.limits.as_ref().map(|limits| limits.on_store_down()),
+            stores_content: principal.stores_content() && shared.content.is_on(),
         },
-    }})))
+    };
+    Ok(json_response(&Data { data: key }))
 }
 
 /// A single list as it was written; of several, the models and classes that all of them allow.
@@ -147,37 +258,50 @@ impl Used {
         let total = sum(&|period| period == SumPeriod::Total);
         Ok(Self { total, day: from(day), week: from(week), month: from(month), scope: Some(used.scope) })
     }
+
+    pub(in crate::api::handler) fn amounts(&self) -> KeyUsage {
+        KeyUsage {
+            usage: self.total.charged,
+            usage_daily: self.day.charged,
+            usage_weekly: self.week.charged,
+            usage_monthly: self.month.charged,
+            byok_usage: self.total.own_key_cost,
+            byok_usage_daily: self.day.own_key_cost,
+            byok_usage_weekly: self.week.own_key_cost,
+            byok_usage_monthly: self.month.own_key_cost,
+        }
+    }
 }
 
 /// One limit with its use.
-fn shown(limit: &Remaining, now_ms: u64) -> Value {
+fn shown(limit: &Remaining, now_ms: u64) -> LimitUse<'_> {
     let configured = &limit.bucket.limit;
     let money = configured.dimension.is_spend();
-    let amount = |value: u64| if money { json!(usd(value)) } else { json!(value) };
-    json!({
-        "scope": configured.scope.as_str(),
-        "dimension": configured.dimension.as_str(),
-        "model": configured.model.as_deref(),
-        "provider": configured.provider.as_deref(),
-        "limit": amount(configured.amount),
-        "used": amount(limit.used),
-        "remaining": amount(u64::try_from(limit.remaining).unwrap_or(0)),
-        "resets_at": limit.reset_after.map(|after| UnixMillis(now_ms.saturating_add(after / 1_000)).to_string()),
-        "shadow": configured.shadow,
-        "of_person": configured.of_person,
-        "prepaid": money && configured.funding == Funding::Prepaid,
-    })
+    let amount = |value: u64| if money { Amount::Usd(usd(value)) } else { Amount::Count(value) };
+    LimitUse {
+        scope: configured.scope.as_str(),
+        dimension: configured.dimension.as_str(),
+        model: configured.model.as_deref(),
+        provider: configured.provider.as_deref(),
+        limit: amount(configured.amount),
+        used: amount(limit.used),
+        remaining: amount(u64::try_from(limit.remaining).unwrap_or(0)),
+        resets_at: limit.reset_after.map(|after| UnixMillis(now_ms.saturating_add(after / 1_000)).to_string()),
+        shadow: configured.shadow,
+        of_person: configured.of_person,
+        prepaid: money && configured.funding == Funding::Prepaid,
+    }
 }
 
 fn usd(micro_dollars: u64) -> Money {
     Money::from_picodollars(i128::from(micro_dollars) * 1_000_000)
 }
 
-fn reset(dimension: Dimension) -> Option<&'static str> {
+fn reset(dimension: Dimension) -> Option<Reset> {
     match dimension {
-        Dimension::Spend(Window::Day) => Some("daily"),
-        Dimension::Spend(Window::Week) => Some("weekly"),
-        Dimension::Spend(Window::Month) => Some("monthly"),
+        Dimension::Spend(Window::Day) => Some(Reset::Daily),
+        Dimension::Spend(Window::Week) => Some(Reset::Weekly),
+        Dimension::Spend(Window::Month) => Some(Reset::Monthly),
         _ => None,
     }
 }
