@@ -12,7 +12,7 @@ use thiserror::Error;
 use tidegate_ledger::{ApiType, AttemptRecord, Charge, Ending, Generation, Itemization, LineItem, Money, Rate, Usage};
 
 use crate::v1;
-pub use encoded::{BorrowedRow, RowList, totals_in, write_totals};
+pub use encoded::{BorrowedRow, RowList, add_totals, totals_in, write_totals};
 
 /// Why a message is not a record.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

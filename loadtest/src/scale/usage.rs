@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use prost::Message;
-use tidegate_proto::v1::{UsageBatch, UsageEdge, UsageFound, UsageLookup, UsageQuestion, UsageUpload};
+use tidegate_proto::v1::{RollupPeriod, UsageBatch, UsageEdge, UsageFound, UsageLookup, UsageQuestion, UsageUpload};
 use tokio::task::JoinSet;
 
 use super::cluster::{Cluster, More};
@@ -64,15 +64,17 @@ impl Source {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
-    report(arguments).map(console::result)
+    report(arguments, 0).map(console::result)
 }
 
-/// A short run with flushes, for the profile of a PGO build.
+/// A short run with flushes and reports by model, for the profile of a PGO build.
 pub(crate) fn train(binary: &Path) -> Result<()> {
-    report(&Arguments { binary: binary.to_owned(), edges: 20, rate: 250, keys: 500, reports: 10, buffer: Some("4MiB".into()) }).map(drop)
+    report(&Arguments { binary: binary.to_owned(), edges: 20, rate: 250, keys: 500, reports: 10, buffer: Some("4MiB".into()) }, 10)
+        .map(drop)
 }
 
-fn report(arguments: &Arguments) -> Result<String> {
+/// `reads` is the number of reports by model that are read afterwards.
+fn report(arguments: &Arguments, reads: u32) -> Result<String> {
     let Arguments { edges, rate, keys, reports, .. } = *arguments;
     let traffic = Traffic::new(ENDPOINTS, keys, rate);
     let per_report = rate * USAGE_EVERY.as_secs();
@@ -94,7 +96,15 @@ fn report(arguments: &Arguments) -> Result<String> {
     let node = arguments.buffer.as_ref().map(|size| format!("usage: {{buffer_bytes: {size:?}}}\n")).unwrap_or_default();
     let cluster = Cluster::start(&arguments.binary, directory.path(), 1, ENDPOINTS, keys, &More { node, mesh: String::new() })?;
     console::progress(format!("reporting {rows} rows"));
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(&cluster, all, requests, rows))
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let result = measure(&cluster, all, requests, rows).await?;
+        let reader = Connection::open(cluster.sync_addresses()[0]).await?;
+        for _ in 0..reads {
+            let by_model = UsageQuestion { period: RollupPeriod::Day.into(), by: vec!["model".to_owned()], ..UsageQuestion::default() };
+            stored_requests(&reader, by_model).await?;
+        }
+        Ok(result)
+    })
 }
 
 /// `uploads` has those of each edge.
@@ -118,7 +128,7 @@ async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, r
     while !edges.is_empty() {
         interrupt::check()?;
         let asked = Instant::now();
-        stored_requests(&reader, Some(keys::id(0))).await?;
+        stored_requests(&reader, UsageQuestion { key: Some(keys::id(0)), ..UsageQuestion::default() }).await?;
         lookups.push(asked.elapsed());
         memory = memory.max(cluster.usage()[0].rss);
         tokio::time::sleep(LOOKUP_PAUSE).await;
@@ -128,7 +138,7 @@ async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, r
     }
     let micros = cluster.usage()[0].cpu_since(&before).as_secs_f64() * 1e6;
     let seconds = began.elapsed().as_secs_f64();
-    let stored = stored_requests(&reader, None).await?;
+    let stored = stored_requests(&reader, UsageQuestion::default()).await?;
     ensure!(stored == requests, "the node has {stored} of {requests} requests");
     lookups.sort_unstable();
     let lines = [
@@ -140,9 +150,8 @@ async fn measure(cluster: &Cluster, uploads: Vec<Vec<Vec<u8>>>, requests: u64, r
     Ok(lines.join("\n"))
 }
 
-async fn stored_requests(connection: &Connection, key: Option<String>) -> Result<u64> {
-    let questions = vec![UsageQuestion { key, ..UsageQuestion::default() }];
-    let lookup = UsageLookup { cluster_id: CLUSTER_ID.to_owned(), questions, ..UsageLookup::default() };
+async fn stored_requests(connection: &Connection, question: UsageQuestion) -> Result<u64> {
+    let lookup = UsageLookup { cluster_id: CLUSTER_ID.to_owned(), questions: vec![question], ..UsageLookup::default() };
     let found = UsageFound::decode(connection.unary("UsageStore/Lookup", &lookup.encode_to_vec()).await?)?;
     Ok(found.results.iter().flat_map(|result| &result.rows).map(|row| row.requests).sum())
 }

@@ -51,7 +51,8 @@ impl Admin {
                 key => [key.clone()].into(),
             };
             let of_key = |key| Question { filter: Filter { key, ..question.filter.clone() }, ..question.clone() };
-            Ok(store.query(&keys.into_iter().map(of_key).collect::<Vec<_>>(), &[], now_ms)?.0.concat())
+            let (results, _) = store.query(&keys.into_iter().map(of_key).collect::<Vec<_>>(), &[], now_ms)?;
+            Ok(results.into_iter().flatten().collect())
         });
         Ok(rows.await?)
     }

@@ -58,7 +58,8 @@ impl<'a> BorrowedRow<'a> {
         let mut kind = 0;
         let mut period = 0;
         let mut names = [&row[..0]; _];
-        let totals = read_totals(row, |field, number, bytes| {
+        let mut totals = UsageTotals::default();
+        read_totals(row, &mut totals, |field, number, bytes| {
             let facet = match field {
                 1 => return kind = number as i32,
                 2 => return period = number as u32,
@@ -84,7 +85,14 @@ impl<'a> BorrowedRow<'a> {
 /// The counts in the bytes of a `RollupRow`. `None` if they are damaged.
 #[inline]
 pub fn totals_in(row: &[u8]) -> Option<UsageTotals> {
-    read_totals(row, |_, _, _| ())
+    let mut totals = UsageTotals::default();
+    add_totals(row, &mut totals).map(|()| totals)
+}
+
+/// Adds the counts in the bytes of a `RollupRow` to `sum`. This touches only those that the row has, which are few. `None` if they are damaged.
+#[inline]
+pub fn add_totals(row: &[u8], sum: &mut UsageTotals) -> Option<()> {
+    read_totals(row, sum, |_, _, _| ())
 }
 
 /// Appends a `RollupRow` that has only these counts.
@@ -115,41 +123,43 @@ pub fn write_totals(totals: &UsageTotals, out: &mut Vec<u8>) {
     write_number(34, totals.quantity, out);
 }
 
-/// `other` gets the fields that are no counts, as [`next_field`] returns them.
+/// Adds to `totals`. `other` gets the fields that are no counts, as [`next_field`] returns them.
 #[inline]
-fn read_totals<'a>(mut row: &'a [u8], mut other: impl FnMut(u64, u64, &'a [u8])) -> Option<UsageTotals> {
-    let mut totals = UsageTotals::default();
+fn read_totals<'a>(mut row: &'a [u8], totals: &mut UsageTotals, mut other: impl FnMut(u64, u64, &'a [u8])) -> Option<()> {
+    let add = |sum: &mut u64, number| *sum = sum.saturating_add(number);
     while !row.is_empty() {
         let (field, number, mut bytes) = next_field(&mut row)?;
         match field {
-            11 => totals.requests = number,
-            12 => totals.failed = number,
-            13 => totals.cancelled = number,
-            14 => totals.cut = number,
-            15 => totals.own_key = number,
-            16 => totals.prompt_tokens = number,
-            17 => totals.completion_tokens = number,
-            18 => totals.reasoning_tokens = number,
-            19 => totals.cached_tokens = number,
-            20 => totals.cache_write_tokens = number,
-            21 => totals.cost = amount_in(bytes)?,
-            22 => totals.upstream = amount_in(bytes)?,
-            23 => totals.fee = amount_in(bytes)?,
-            24 => totals.charged = amount_in(bytes)?,
-            25 => totals.own_key_cost = amount_in(bytes)?,
-            26 => totals.saved_by_retry = number,
-            27 => totals.cache_savings = amount_in(bytes)?,
-            28 => totals.first_token.iter_mut().zip(std::iter::from_fn(|| varint(&mut bytes))).for_each(|(bucket, count)| *bucket = count),
-            30 => totals.client_errors = number,
-            31 => totals.unavailable = number,
-            34 => totals.quantity = number,
+            11 => add(&mut totals.requests, number),
+            12 => add(&mut totals.failed, number),
+            13 => add(&mut totals.cancelled, number),
+            14 => add(&mut totals.cut, number),
+            15 => add(&mut totals.own_key, number),
+            16 => add(&mut totals.prompt_tokens, number),
+            17 => add(&mut totals.completion_tokens, number),
+            18 => add(&mut totals.reasoning_tokens, number),
+            19 => add(&mut totals.cached_tokens, number),
+            20 => add(&mut totals.cache_write_tokens, number),
+            21 => totals.cost += amount_in(bytes)?,
+            22 => totals.upstream += amount_in(bytes)?,
+            23 => totals.fee += amount_in(bytes)?,
+            24 => totals.charged += amount_in(bytes)?,
+            25 => totals.own_key_cost += amount_in(bytes)?,
+            26 => add(&mut totals.saved_by_retry, number),
+            27 => totals.cache_savings += amount_in(bytes)?,
+            28 => {
+                totals.first_token.iter_mut().zip(std::iter::from_fn(|| varint(&mut bytes))).for_each(|(bucket, count)| add(bucket, count))
+            }
+            30 => add(&mut totals.client_errors, number),
+            31 => add(&mut totals.unavailable, number),
+            34 => add(&mut totals.quantity, number),
             _ => other(field, number, bytes),
         }
     }
-    Some(totals)
+    Some(())
 }
 
-#[inline]
+#[inline(always)]
 fn amount_in(mut bytes: &[u8]) -> Option<Money> {
     let mut amount = v1::Amount::default();
     while !bytes.is_empty() {
@@ -179,12 +189,14 @@ fn next_field<'a>(message: &mut &'a [u8]) -> Option<(u64, u64, &'a [u8])> {
 #[inline(always)]
 fn varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
-    for shift in (0..64).step_by(7) {
+    let mut shift = 0;
+    while shift < 64 {
         let byte = *bytes.split_off_first()?;
         number |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {
             return Some(number);
         }
+        shift += 7;
     }
     None
 }
@@ -265,6 +277,11 @@ mod tests {
             write_totals(&totals, &mut written);
             assert_eq!(written, v1::RollupRow::from(&totals).encode_to_vec());
             assert_eq!(totals_in(&written), Some(totals));
+            let mut by_bytes = totals;
+            let mut by_values = totals;
+            add_totals(&written, &mut by_bytes).unwrap();
+            by_values += totals;
+            assert_eq!(by_bytes, by_values);
         }
 
         let all = [&Facet::ALL[..], &[Facet::Item]].concat();

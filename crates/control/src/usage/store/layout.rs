@@ -204,7 +204,16 @@ pub(super) fn batch(table: &impl Table, index: u64) -> io::Result<UsageBatch> {
 
 /// The value of a row of totals.
 pub(super) fn totals(value: &[u8]) -> io::Result<UsageTotals> {
-    tidegate_proto::totals_in(value).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a row of usage totals is damaged"))
+    tidegate_proto::totals_in(value).ok_or_else(damaged_row)
+}
+
+/// Adds the value of a row of totals to `sum`.
+pub(super) fn add_totals(value: &[u8], sum: &mut UsageTotals) -> io::Result<()> {
+    tidegate_proto::add_totals(value, sum).ok_or_else(damaged_row)
+}
+
+fn damaged_row() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "a row of usage totals is damaged")
 }
 
 pub(super) fn decode<M: Message + Default>(value: &[u8]) -> io::Result<M> {

@@ -5,6 +5,7 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use foldhash::HashMap;
+use memchr::memchr_iter;
 use tidegate_ledger::{Facet, Facets, Filter, Period, Row, UsageTotals};
 
 use super::layout::{self, END, Series, Snapshot, Table};
@@ -26,8 +27,9 @@ pub(super) struct Scan<'a> {
     ranges: Vec<RangeInclusive<Vec<u8>>>,
     /// For each name in a row's key, as far as any matters: the value that it must have, and whether rows are grouped by it.
     names: Vec<(Option<&'a str>, bool)>,
-    /// By the key of a row in which the names outside of `by` are empty.
-    groups: HashMap<Vec<u8>, UsageTotals>,
+    /// The position of each group in `sums`, by the key of a row in which the names outside of `by` are empty.
+    groups: HashMap<Vec<u8>, usize>,
+    sums: Vec<UsageTotals>,
     /// The key of the group that was added to last. A year has a million rows, so none of them allocates.
     group: Vec<u8>,
 }
@@ -40,7 +42,7 @@ impl Question {
         let wanted = |facet: &Facet| self.filter.names().find(|(own, _)| own == facet).map(|(_, name)| name);
         let mut names: Vec<_> = facets.iter().map(|facet| (wanted(facet), self.by.contains(facet))).collect();
         names.truncate(names.iter().rposition(|name| *name != (None, false)).map_or(0, |last| last + 1));
-        let mut scan = Scan { question: self, ranges: Vec::new(), names, groups: HashMap::default(), group: Vec::new() };
+        let mut scan = Scan { question: self, ranges: Vec::new(), names, groups: HashMap::default(), sums: Vec::new(), group: Vec::new() };
         let periods = self.periods(view, now_ms);
         if periods.is_empty() || !filter.names().all(|(facet, _)| facets.contains(&facet)) {
             return Ok(scan);
@@ -96,7 +98,7 @@ impl Scan<'_> {
         for range in std::mem::take(&mut self.ranges) {
             table.scan(&range, &mut |key, value| {
                 if let Some(group) = self.group_of(key) {
-                    *group += layout::totals(value)?;
+                    layout::add_totals(value, group)?;
                 }
                 Ok(self.groups.len() <= MOST_ROWS)
             })?;
@@ -106,11 +108,11 @@ impl Scan<'_> {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
         let Question { series, by_period, .. } = *self.question;
-        let row = |(key, totals): (&Vec<u8>, &UsageTotals)| {
+        let row = |(key, at): (&Vec<u8>, &usize)| {
             let (number, names) = series.parse(key);
             let mut facets = Facets::default();
             names.filter(|(_, name)| !name.is_empty()).for_each(|(facet, name)| *facets.get_mut(facet) = name.into());
-            Row { period: if by_period { series.period(number) } else { Period::Total }, facets, totals: *totals }
+            Row { period: if by_period { series.period(number) } else { Period::Total }, facets, totals: self.sums[*at] }
         };
         Ok(self.groups.iter().map(row).collect())
     }
@@ -129,7 +131,10 @@ impl Scan<'_> {
         let (head, names) = key.split_first_chunk::<5>()?;
         self.group.clear();
         self.group.extend_from_slice(if self.question.by_period { head } else { &[0; 5] });
-        for (name, (wanted, is_grouped)) in names.split(|byte| *byte == END).zip(&self.names) {
+        let mut start = 0;
+        for ((wanted, is_grouped), end) in self.names.iter().zip(memchr_iter(END, names).chain([names.len()])) {
+            let name = &names[start..end];
+            start = end + 1;
             if wanted.is_some_and(|wanted| wanted.as_bytes() != name) {
                 return None;
             }
@@ -138,10 +143,12 @@ impl Scan<'_> {
             }
             self.group.push(END);
         }
-        if !self.groups.contains_key(&self.group) {
-            self.groups.insert(self.group.clone(), UsageTotals::default());
-        }
-        self.groups.get_mut(&self.group)
+        let at = self.groups.get(&self.group).copied().unwrap_or_else(|| {
+            self.groups.insert(self.group.clone(), self.sums.len());
+            self.sums.push(UsageTotals::default());
+            self.sums.len() - 1
+        });
+        self.sums.get_mut(at)
     }
 }
 
