@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use foldhash::{HashMap, HashSet};
+use foldhash::{HashMap, HashMapExt, HashSet};
 use moka::sync::Cache;
 use tidegate_admin::Result;
 use tidegate_admin::read::{
@@ -215,7 +215,7 @@ impl Data {
                 })
             })
         };
-        let mut groups: HashMap<[Arc<str>; 3], UsageTotals> = HashMap::default();
+        let mut groups: HashMap<[Arc<str>; 3], UsageTotals> = HashMap::with_capacity(rows.len());
         rows.iter().for_each(|row| *groups.entry(names_of(row)).or_default() += row.totals);
         for row in &own {
             groups.entry(names_of(row)).and_modify(|totals| *totals = totals.beyond(&row.totals));

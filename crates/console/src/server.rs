@@ -18,6 +18,7 @@ use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, HOST};
 use http::{HeaderName, HeaderValue, StatusCode};
 use thiserror::Error;
 use tidegate_admin::{ServerLimits, Token};
+use tidegate_ledger::Period;
 use tidegate_runtime::listen::{self, BindError};
 use tidegate_runtime::mesh::{Accept, PlainListener};
 use tidegate_runtime::{Clock, Tasks};
@@ -26,7 +27,7 @@ use tokio_rustls::rustls::ServerConfig;
 
 use crate::app::App;
 use crate::config::{ConsoleConfig, PublicUrl};
-use crate::pages::rankings;
+use crate::pages::{rankings, usage};
 use crate::source::Source;
 use crate::ui::assets::POLICY;
 use crate::{failure_log, routes};
@@ -133,8 +134,11 @@ async fn warm_up(app: Arc<App>, tasks: Tasks) {
     let forever = async {
         loop {
             tokio::time::sleep(WARM_UP_EVERY).await;
+            let data = app.demo().unwrap_or(&app.recorded);
+            let today = Period::day_of(app.clock.unix_millis()).number();
             // A page that needs these totals reports the error.
-            let _ = rankings::warm_up(app.demo().unwrap_or(&app.recorded), app.clock.unix_millis()).await;
+            let _ = rankings::warm_up(data, today).await;
+            let _ = usage::warm_up(data, today).await;
         }
     };
     // Dropping either branch is safe: a cache entry is inserted whole or not at all.

@@ -89,7 +89,7 @@ fn get(address: SocketAddr, path: &str, cookie: &str) -> Result<(String, usize)>
     Ok((String::from_utf8_lossy(&response[..end]).into_owned(), response.len() - end - 4))
 }
 
-const PAGES: [&str; 23] = [
+const PAGES: [&str; 24] = [
     "/",
     "/health",
     "/health?range=90d",
@@ -102,6 +102,7 @@ const PAGES: [&str; 23] = [
     "/usage",
     "/usage?by=key",
     "/usage?days=365",
+    "/usage?days=365&by=key",
     "/usage?days=365&scope=organisation:org-1",
     "/statement",
     "/budgets",

@@ -92,11 +92,17 @@ impl<'a> View<'a> {
     }
 }
 
-/// Reads what the page reads by default, so that it is cached.
-pub(crate) async fn warm_up(data: &Data, now_ms: u64) -> Result<()> {
-    let today = Period::day_of(now_ms).number();
-    let slice = shelf::market_slice(Filter::default());
-    data.usage(&slice, &[breakdown::weeks(today, WEEKS), breakdown::windows(today, 7)].concat()).await.map(drop)
+/// Reads what each of the page's groupings reads by default, so that it is cached.
+pub(crate) async fn warm_up(data: &Data, today: u32) -> Result<()> {
+    let ranges = [breakdown::weeks(today, WEEKS), breakdown::windows(today, 7)].concat();
+    for slice in [shelf::market_slice(Filter::default()), app_slice(Filter::default())] {
+        data.usage(&slice, &ranges).await?;
+    }
+    Ok(())
+}
+
+fn app_slice(filter: Filter) -> Slice {
+    Slice::days(filter, &[Facet::Model, Facet::App]).of_clients()
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
@@ -111,7 +117,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let weeks = breakdown::weeks(cx.today(), WEEKS);
     let windows = breakdown::windows(cx.today(), view.days.value);
     let by_endpoint = shelf::market_slice(cx.scope.usage_filter());
-    let by_app = Slice::days(cx.scope.usage_filter(), &[Facet::Model, Facet::App]).of_clients();
+    let by_app = app_slice(cx.scope.usage_filter());
     let slice = if view.by.value == By::App { &by_app } else { &by_endpoint };
     let weekly = cx.data.usage(slice, &weeks).await?;
     let windowed = cx.data.usage(slice, &windows).await?;

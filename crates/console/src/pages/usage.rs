@@ -15,7 +15,7 @@ use super::spenders::{self, NOBODY, Spenders};
 use super::statement::Month;
 use crate::context::{Context, Format, Page, forbidden};
 use crate::csv;
-use crate::data::{Groups, Slice};
+use crate::data::{Data, Groups, Slice};
 use crate::params::{Choice, Link, choice};
 use crate::ui::charts::{self, Axis, Series};
 use crate::ui::{self, Paging, format};
@@ -65,6 +65,14 @@ const BY: [Choice<Option<Facet>>; 10] = [
 /// Days up to and including today.
 const RANGES: [Choice<u32>; 5] =
     [choice("1", "Today", 1), choice("7", "7 d", 7), choice("30", "30 d", 30), choice("90", "90 d", 90), choice("365", "1 y", 365)];
+
+/// Reads the whole weeks of the page's longest range, in its default grouping, so that they are cached.
+pub(crate) async fn warm_up(data: &Data, today: u32) -> Result<()> {
+    for facet in [Facet::Provider, Facet::Model] {
+        data.usage(&Slice::days(Filter::default(), &[facet]), &breakdown::weeks(today, 52)).await?;
+    }
+    Ok(())
+}
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let by = cx.query.choice("by", &BY)?.unwrap_or(BY[0]);
@@ -129,18 +137,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 
 /// The usage of each period with `by` as its first name, and the total of the response cache, which counts as a provider.
 async fn load(cx: &Context<'_>, filter: Filter, by: Option<Facet>, periods: &[Range<u32>]) -> Result<(Vec<Groups>, UsageTotals)> {
-    let read = async |facets: &[Facet]| cx.data.usage(&Slice::days(filter.clone(), facets), periods).await;
-    let of_cache = |used: &[Groups], provider: usize| {
-        breakdown::sum(used.iter().flat_map(|groups| groups.iter()).filter(|group| *group.names[provider] == *RESPONSE_CACHE))
+    let read = async |facet| cx.data.usage(&Slice::days(filter.clone(), &[facet]), periods).await;
+    let by_provider = read(Facet::Provider).await?;
+    let cached = breakdown::sum(by_provider.iter().flat_map(|groups| groups.iter()).filter(|group| *group.names[0] == *RESPONSE_CACHE));
+    let used = match by {
+        None | Some(Facet::Provider) => by_provider,
+        Some(facet) => read(facet).await?,
     };
-    // One pass gives both, except where each of many names uses every provider.
-    let facets = match by {
-        None | Some(Facet::Provider) => vec![Facet::Provider],
-        Some(few @ (Facet::Model | Facet::Region | Facet::Organisation)) => vec![few, Facet::Provider],
-        Some(many) => return Ok((read(&[many]).await?, of_cache(&read(&[Facet::Provider]).await?, 0))),
-    };
-    let used = read(&facets).await?;
-    let cached = of_cache(&used, facets.len() - 1);
     Ok((used, cached))
 }
 
