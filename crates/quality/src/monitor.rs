@@ -356,7 +356,7 @@ const MAX_WAIT: u32 = 200;
 /// Responses are assumed to be mostly valid, so that a gross fault is found without any history.
 const PRIOR: Counts = Counts { failed: 0.0, all: 6.0 };
 /// What the samples of the next shorter prompts are worth for a baseline.
-const LENT_SAMPLES: f64 = 10.0;
+const LENT_SAMPLES: f64 = 30.0;
 /// Responses of one conversation and kind of turn in a window. A long one has about 6.
 const MAX_WEIGHT: u8 = 8;
 /// A conversation gets its weight anew after 10 to 20 minutes.

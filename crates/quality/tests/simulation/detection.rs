@@ -268,16 +268,17 @@ fn a_new_leader_keeps_a_finding_until_the_recovery_and_then_has_an_incident() {
     assert_eq!(analysis.valid_responses().map(|(_, all)| (all.samples, all.valid)).collect::<Vec<_>>(), [(300, 100), (300, 300)]);
 }
 
-/// Whether the cheap endpoint is demoted after each conversation. Agents have 20 turns, sampled as an edge does, and their prompts double at turns 6
-/// and 12. The last 4 turns fail at the `broken` endpoints.
-fn with_late_faults(seed: u64, broken: &[u64]) -> impl Iterator<Item = bool> {
+/// Whether the cheap endpoint is demoted after each conversation. Agents have 20 turns at one endpoint, sampled as an edge does. Their prompts
+/// grow evenly, and reach a bound of [`TurnKind::length`] at `bound_turn`. The last 4 turns fail at the `broken` endpoints.
+fn with_late_faults(seed: u64, broken: &[u64], bound_turn: u32) -> impl Iterator<Item = bool> {
     let mut world = World { cheap_share: 0.96, ..World::new(seed, &[0.0]) };
     (0..300).map(move |_| {
         let conversation = world.rng.u32(..);
+        let endpoint = world.route("t0");
         for turn in 0..20 {
             if world.rng.u32(..=2 * turn) < 6 {
-                let endpoint = world.route("t0");
-                let kind = TurnKind { length: (turn / 6).min(2) as u8 + 2, follows_result: turn > 0 };
+                let length = (turn * 8 / bound_turn).checked_ilog2().map_or(0, |doubled| doubled as u8 + 1);
+                let kind = TurnKind { length, follows_result: turn > 0 };
                 let sample = world.sample("t0", endpoint, turn >= 16 && broken.contains(&endpoint));
                 world.observe(&Sample { conversation, kind, ..sample });
             }
@@ -288,13 +289,15 @@ fn with_late_faults(seed: u64, broken: &[u64]) -> impl Iterator<Item = bool> {
 
 #[test]
 fn a_fault_of_the_last_turns_is_found_although_the_peer_has_little_traffic() {
-    let needed = (0..200).map(|seed| with_late_faults(seed, &[CHEAP]).position(|is_demoted| is_demoted).unwrap_or(usize::MAX));
-    let (median, p95) = spread(needed.collect());
-    let everywhere: Vec<Vec<bool>> = (0..200).map(|seed| with_late_faults(seed, &[CHEAP, OTHER]).collect()).collect();
-    let ever = everywhere.iter().filter(|run| run.contains(&true)).count();
-    let lasting = everywhere.iter().filter(|run| run.ends_with(&[true])).count();
-    println!(
-        "the last 4 of 20 turns: demoted after {median} conversations, p95 {p95}; at all endpoints in {ever} of 200 runs, lasting in {lasting}"
-    );
-    assert!(p95 <= 120 && ever <= 20 && lasting <= 2);
+    // The earlier the bound, the more sound turns are of the same kind as the failing ones. At 9, those are of two kinds.
+    for bound_turn in [9, 10, 14] {
+        let runs = |broken: &'static [u64]| (0..200).map(move |seed| with_late_faults(seed, broken, bound_turn));
+        let (median, p95) = spread(runs(&[CHEAP]).map(|mut run| run.position(|is_demoted| is_demoted).unwrap_or(usize::MAX)).collect());
+        let everywhere: Vec<Vec<bool>> = runs(&[CHEAP, OTHER]).map(Iterator::collect).collect();
+        let ever = everywhere.iter().filter(|run| run.contains(&true)).count();
+        let lasting = everywhere.iter().filter(|run| run.ends_with(&[true])).count();
+        println!("bound at turn {bound_turn}: demoted after {median} conversations, p95 {p95}");
+        println!("  when all endpoints fail: in {ever} of 200 runs, lasting in {lasting}");
+        assert!(p95 <= 120 && ever <= 10 && lasting <= 3);
+    }
 }
