@@ -162,7 +162,7 @@ pub(crate) fn all(results: &Results) -> Vec<TargetResult> {
         judge(
             "G9",
             "CPU of a kept-alive request over TLS",
-            AtMost(1.25),
+            AtMost(1.2),
             Some(AtMost(1.0)),
             " nginx",
             results.ratio("tls/keep-alive", cpu, TIDEGATE, "nginx"),
@@ -204,7 +204,7 @@ pub(crate) fn all(results: &Results) -> Vec<TargetResult> {
     verdicts.push(judge(
         "G17",
         "CPU of an agent's request, Envoy = 1 (run with --with envoy)",
-        AtMost(0.65),
+        AtMost(0.62),
         Some(AtMost(0.5)),
         "",
         agent("envoy"),
@@ -217,8 +217,8 @@ pub(crate) fn all(results: &Results) -> Vec<TargetResult> {
     verdicts.push(judge(
         "G17",
         "the same with every policy on, nginx = 1 (run with --enterprise)",
-        None,
-        Some(AtMost(1.0)),
+        AtMost(0.95),
+        Some(AtMost(0.8)),
         "",
         enterprise,
     ));
