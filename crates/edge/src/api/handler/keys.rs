@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use http::StatusCode;
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 use tidegate_ledger::{Money, UnixMillis};
 use tidegate_proto::v1::{ManageOperation, ManageRequest};
 use tidegate_routing::Timestamp;
 
-use super::account::key::Used;
+use super::account::key::{KeyUsage, Used};
 use super::{Query, json_response};
 use crate::active_config::auth::{AuthFailure, key_of};
 use crate::error::EdgeError;
@@ -67,17 +68,16 @@ pub(super) async fn respond(
             retry_after: (reply.retry_after > 0).then(|| Duration::from_secs(reply.retry_after.into())),
         });
     }
-    let mut reply = match tidegate_json::from_slice::<Value>(&reply.body) {
-        Ok(mut response) => {
-            let keys: &mut [Value] = match response.get_mut("data") {
-                Some(Value::Array(keys)) => keys.as_mut_slice(),
-                Some(key) => std::slice::from_mut(key),
-                None => &mut [],
-            };
-            // Each may take a round trip to a control node.
-            try_join_all(keys.iter_mut().filter_map(Value::as_object_mut).map(|key| complete(key, shared))).await?;
-            json_response(&response)
-        }
+    let mut reply = match tidegate_json::from_slice::<Map<String, Value>>(&reply.body) {
+        Ok(mut rest) => match rest.shift_remove("data") {
+            Some(Value::Array(keys)) => {
+                // Each may take a round trip to a control node.
+                let data = try_join_all(keys.into_iter().map(|key| complete(key, shared))).await?;
+                json_response(&Response { data, rest })
+            }
+            Some(key) => json_response(&Response { data: complete(key, shared).await?, rest }),
+            None => json_response(&rest),
+        },
         // Perhaps the response is of a newer version of this protocol.
         Err(_) => Reply::json(reply.body),
     };
@@ -85,8 +85,26 @@ pub(super) async fn respond(
     Ok(reply)
 }
 
+#[derive(Serialize)]
+struct Response<T> {
+    data: T,
+    #[serde(flatten)]
+    rest: Map<String, Value>,
+}
+
+/// The amounts are outside of the `Map`, which would round them to doubles.
+#[derive(Serialize)]
+struct ManagedKey {
+    #[serde(flatten)]
+    fields: Map<String, Value>,
+    limit_remaining: Option<Money>,
+    #[serde(flatten)]
+    usage: KeyUsage,
+}
+
 /// Adds what a key has used, and writes moments as text.
-async fn complete(key: &mut Map<String, Value>, shared: &Shared) -> Result<(), EdgeError> {
+async fn complete(key: Value, shared: &Shared) -> Result<ManagedKey, EdgeError> {
+    let mut key = if let Value::Object(fields) = key { fields } else { Map::new() };
     let id = key.get("tidegate").and_then(|more| more["id"].as_str());
     let known = id.and_then(|id| shared.keys.load().by_id(id).cloned());
     let used = match known {
@@ -105,10 +123,6 @@ async fn complete(key: &mut Map<String, Value>, shared: &Shared) -> Result<(), E
     };
     let limit = key.get("limit").and_then(Value::as_number).and_then(|limit| Money::parse_usd(&limit.to_string()).ok());
     let left = limit.map(|limit| Money::from_picodollars((limit.picodollars() - spent.picodollars()).max(0)));
-    key.insert("limit_remaining".to_owned(), json!(left));
-    if let Value::Object(amounts) = json!(used.amounts()) {
-        key.extend(amounts);
-    }
     if let Some(more) = key.get_mut("tidegate").and_then(Value::as_object_mut) {
         more.insert("usage_scope".to_owned(), json!(used.scope));
     }
@@ -119,7 +133,7 @@ async fn complete(key: &mut Map<String, Value>, shared: &Shared) -> Result<(), E
             *moment = UnixMillis(seconds.saturating_mul(1_000)).to_string().into();
         }
     }
-    Ok(())
+    Ok(ManagedKey { fields: key, limit_remaining: left, usage: used.amounts() })
 }
 
 /// The body with `expires_at` as Unix seconds.
