@@ -94,13 +94,9 @@ impl Clock {
         self.epoch.checked_add(offset).unwrap_or(self.epoch + A_CENTURY)
     }
 
-    /// Seconds since the Unix epoch. May begin a second some milliseconds late, which makes it several times cheaper than the finer units:
-    /// a request asks for it half a dozen times.
+    /// Seconds since the Unix epoch.
     pub fn unix_seconds(&self) -> u64 {
-        match self.source {
-            Source::Machine => unix_seconds(),
-            Source::Ahead(_) | Source::Runtime { .. } => self.unix_now().as_secs(),
-        }
+        self.unix_now().as_secs()
     }
 
     /// Milliseconds since the Unix epoch.
@@ -117,17 +113,6 @@ impl Clock {
 fn unix_now() -> Duration {
     // A machine whose clock stands before 1970 gets zero rather than a panic.
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
-}
-
-/// As of the kernel's last tick, which it keeps ready to be read.
-#[cfg(target_os = "linux")]
-fn unix_seconds() -> u64 {
-    u64::try_from(rustix::time::clock_gettime(rustix::time::ClockId::RealtimeCoarse).tv_sec).unwrap_or(0)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn unix_seconds() -> u64 {
-    unix_now().as_secs()
 }
 
 fn saturating_micros(duration: Duration) -> u64 {
