@@ -122,7 +122,7 @@ struct Connection<'a, S> {
     ahead: Vec<u8>,
     /// There may be a whole head in `ahead`.
     unparsed: bool,
-    /// To be written, and how much of it was.
+    /// To be written, and how much of it was. Between responses and between chunks it has no memory; see [`scratch`].
     out: Vec<u8>,
     sent: usize,
     /// Follows `out`: too large to be copied there.
@@ -160,10 +160,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         }
     }
 
-    /// A response has been sent, and another request may come. Until then the connection keeps no buffer: the next response on this thread, whoever
-    /// it is for, is written into the same memory while it is still in the core's cache.
+    /// A response has been sent, and another request may come.
     fn rest(&mut self, draining: &Draining) {
-        self.out = Vec::new();
+        scratch::release(&mut self.out);
         self.idle_since = Instant::now();
         if draining.is_announced() {
             self.reuse_timer = Some(Box::pin(tokio::time::sleep(REUSE_WINDOW)));
@@ -294,6 +293,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     /// Sends a response to its end. After the last one no other request is read here, which the client is told.
     async fn send_reply(&mut self, reply: Reply, options: &ConnectionOptions, last: bool, now: u64) -> io::Result<()> {
         let frame = Frame::of(&reply, options);
+        scratch::take_for_writing(&mut self.out);
         response::write_head(&reply, frame, options, last, now, &mut self.out);
         match reply.body.kind {
             _ if options.head_only => {}
@@ -347,7 +347,6 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     ) -> Poll<io::Result<()>> {
         if std::mem::take(&mut relayed.waits) {
             prefetch(chunks);
-            prefetch(self.out.spare_capacity_mut());
             // Asked this early because it also fetches what the write will need: the socket's state and the TLS session.
             if self.has_left(context) {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
@@ -366,6 +365,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             match chunks.poll_next(context) {
                 Poll::Ready(Some(chunk)) => {
                     let last = chunks.has_said_all();
+                    scratch::take_for_writing(&mut self.out);
                     frame.begin_chunk(&chunk, &mut self.out);
                     if chunk.len() <= COPIED {
                         self.out.extend_from_slice(&chunk);
@@ -391,6 +391,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                 Poll::Pending if relayed.written == Written::All => return Poll::Pending,
                 Poll::Pending if self.has_left(context) => return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into())),
                 Poll::Pending => {
+                    scratch::release(&mut self.out);
                     relayed.waits = true;
                     return Poll::Pending;
                 }
