@@ -94,7 +94,8 @@ impl ChunkStream for Relay {
         let Phase::Relaying(Relaying { generation, body: Some(body), reader, out, .. }) = &mut self.phase else { return };
         body.prefetch();
         prefetch(&**generation);
-        prefetch(out.spare_capacity_mut());
+        let spare = out.spare_capacity_mut();
+        prefetch(spare.get(..USUAL_CHUNK).unwrap_or(spare));
         if let Some(timer) = &self.timer {
             prefetch(&**timer);
         }
@@ -501,5 +502,7 @@ fn error_event(generation: &mut Generation, error: &EdgeError) -> Bytes {
 
 /// Bytes that go out without looking for more: what a client's socket takes in one write.
 const BATCH: usize = 16 * 1024;
+/// Bytes of an event with one token. The buffer is as large as the largest burst so far, and prefetching all of it would stall the core.
+const USUAL_CHUNK: usize = 320;
 /// Time for the last bytes of a finished upstream to come in; after it the connection is closed instead of used again.
 const LINGER: Duration = Duration::from_millis(100);
