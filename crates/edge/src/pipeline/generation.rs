@@ -50,7 +50,7 @@ pub(crate) struct Generation {
     current: Option<Current>,
     /// While the request is hedged: of its two attempts, the one that is not `current`.
     other_attempt: Option<Box<Current>>,
-    attempts: SmallVec<[AttemptNote; 2]>,
+    attempts: SmallVec<[AttemptNote; 1]>,
     times: Times,
     /// Bodies that were sent upstream, for clients that debug their requests; empty unless asked for.
     echoes: Vec<Bytes>,
