@@ -15,7 +15,7 @@ fuzz_target!(|body: &[u8]| {
     };
     serde_json::from_slice::<IgnoredAny>(body).expect("a body that is accepted is JSON for everybody");
     read_everything(&call);
-    let call = Call::Chat(call);
+    let call = Call::Chat(Box::new(call));
     for dialect in Dialect::ALL {
         for provider in providers().iter().filter(|provider| provider.dialect == dialect) {
             for supported in [true, false] {

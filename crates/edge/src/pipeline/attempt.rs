@@ -130,7 +130,7 @@ pub(crate) async fn run(
             None => {
                 let fetch = |_: &_| {
                     generation.prefetch();
-                    prefetch(ask);
+                    prefetch(&*ask.call);
                 };
                 let outcome = match prefetching(before(Instant::now() + attempt.check_after, &mut exchange), fetch).await {
                     Some(outcome) => outcome,

@@ -67,14 +67,14 @@ impl ClientApi for Api {
 
     fn read_at(self, path: &InPath, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
         match self {
-            Self::Chat => ChatCall::read(body, limits).map(Call::Chat),
+            Self::Chat => ChatCall::read(body, limits).map(Box::new).map(Call::Chat),
             Self::Responses => NativeCall::read_responses(body, limits),
             Self::Messages if path.is_converse => NativeCall::read_converse(body, path, limits),
             Self::Messages => NativeCall::read_messages(body, limits),
             Self::Gemini => NativeCall::read_gemini(body, path, limits),
             Self::Completions => NativeCall::read_completions(body, limits),
-            Self::Embeddings => embeddings::read(body, limits).map(Call::Embeddings),
-            Self::Rerank => rerank::read(body, limits).map(Call::Rerank),
+            Self::Embeddings => embeddings::read(body, limits).map(Box::new).map(Call::Embeddings),
+            Self::Rerank => rerank::read(body, limits).map(Box::new).map(Call::Rerank),
             Self::Media(kind) => MediaCall::read(kind, "application/json", body, limits).map(|call| Call::Media(Box::new(call))),
             Self::Mcp => Err(RequestError::invalid("method", "MCP is served at `/mcp`, without a version")),
             Self::PassThrough | Self::Realtime => Err(RequestError::invalid("url", "requests of this API are only relayed")),

@@ -30,16 +30,18 @@ use crate::{
 };
 
 /// A request that was read and checked. It dereferences to the [`RequestFacts`] that all kinds share.
+///
+/// Every kind is boxed: it has most of a kilobyte, and a request is moved many times on its way to a provider.
 #[derive(Debug, Clone)]
 pub enum Call {
     /// A conversation in chat completions.
-    Chat(ChatCall),
+    Chat(Box<ChatCall>),
     /// A conversation in another API.
     Native(Box<NativeCall>),
     /// Texts to embed.
-    Embeddings(EmbeddingsCall),
+    Embeddings(Box<EmbeddingsCall>),
     /// Documents to rank by a query.
-    Rerank(RerankCall),
+    Rerank(Box<RerankCall>),
     /// Images, audio or a moderation.
     Media(Box<MediaCall>),
 }
@@ -119,13 +121,13 @@ impl Call {
     /// An embeddings request as several of at most `size` texts each; `None` if one request is enough.
     pub fn batches(&self, size: NonZeroUsize) -> Option<Vec<Self>> {
         let Self::Embeddings(call) = self else { return None };
-        Some(call.batches(size)?.into_iter().map(Self::Embeddings).collect())
+        Some(call.batches(size)?.into_iter().map(Box::new).map(Self::Embeddings).collect())
     }
 
     /// Merges a preset, given as a JSON object with the fields of chat completions. See [`ChatCall::with_preset`].
     pub fn with_preset(self, fields: &str) -> Result<Self, RequestError> {
         match self {
-            Self::Chat(call) => call.with_preset(fields).map(Self::Chat),
+            Self::Chat(call) => call.with_preset(fields).map(Box::new).map(Self::Chat),
             Self::Native(call) => call.change_translation(|chat| chat.with_preset(fields)).map(Self::Native),
             Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => Err(RequestFacts::no_presets()),
         }
@@ -147,7 +149,7 @@ impl Call {
             chat.with_body(body.into())
         };
         match self {
-            Self::Chat(call) => remove(&call).map(Self::Chat),
+            Self::Chat(call) => remove(&call).map(Box::new).map(Self::Chat),
             Self::Native(call) => call.change_translation(remove).map(Self::Native),
             Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => Ok(self),
         }

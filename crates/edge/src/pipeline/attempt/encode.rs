@@ -83,8 +83,8 @@ pub(super) fn encode_attempt(
     let corrected = shared.learned_quirks.corrected(target, || shared.clock.unix_seconds());
     let quirks = corrected.as_ref().unwrap_or(&target.quirks);
     let endpoint = state.endpoint(attempt.endpoint);
-    let for_fallback = ask.policy.for_fallback(endpoint.model(), &ask.call, state).map(Box::new);
-    let call = for_fallback.as_deref().unwrap_or(&ask.call);
+    let for_fallback = ask.policy.for_fallback(endpoint.model(), &ask.call, state);
+    let call = for_fallback.as_ref().unwrap_or(&ask.call);
     let dialect = target.dialect_with(quirks, call);
     let encoded = encode_for(ask, call, target, quirks, dialect, endpoint, adaptation)?;
     let form = ResponseForm {

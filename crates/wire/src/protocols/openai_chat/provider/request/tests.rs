@@ -609,7 +609,7 @@ fn custom_tools_are_functions_where_no_others_are_known() {
             user: None,
             stream: false,
         };
-        let request = crate::encode(&crate::Call::Chat(call(&body)), &target).unwrap();
+        let request = crate::encode(&crate::Call::Chat(Box::new(call(&body))), &target).unwrap();
         let changed: Vec<&str> = request.changed.iter().map(|change| change.field).collect();
         (tidegate_json::from_slice::<Value>(&request.contiguous_body()).unwrap(), changed.contains(&"tools"), request.response_fits)
     };
