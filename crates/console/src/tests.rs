@@ -232,6 +232,16 @@ async fn totals_are_exact_cached_until_they_change_and_say_which_regions_they_la
 }
 
 #[tokio::test]
+async fn usage_by_end_user_does_not_subtract_the_cache_hits_of_other_requests() {
+    let console = Harness::new();
+    let cookie = console.cookie_of("viewer");
+    let served =
+        async |by: &str| console.get(&cookie, &format!("/usage?by={by}&format=json")).await.json()["data"]["response_cache"].clone();
+    assert_eq!(served("model").await["requests"], 0);
+    assert_eq!(served("user").await, Value::Null);
+}
+
+#[tokio::test]
 async fn demo_history_is_labelled_can_be_hidden_and_is_off_beside_a_real_provider() {
     for (provider, query, is_demo) in
         [("kelpforge", "", true), ("kelpforge", "&demo=off", false), ("openai", "", false), ("openai", "&demo=on", false)]

@@ -28,9 +28,10 @@ struct Usage {
     to: String,
     #[serde(serialize_with = "exact")]
     total: UsageTotals,
-    /// The part of `total` that the response cache has served. The rest of the savings are those of prompt caching.
-    #[serde(serialize_with = "exact")]
-    response_cache: UsageTotals,
+    /// The part of `total` that the response cache has served. The rest of the savings are those of prompt caching. `None` by end user: those totals
+    /// cover only some requests, and do not say who served them.
+    #[serde(serialize_with = "exact_or_null")]
+    response_cache: Option<UsageTotals>,
     /// By what was charged, highest first. On a page: 50 of them. As JSON or CSV: all.
     rows: Vec<Row>,
     periods_ms: Vec<u64>,
@@ -136,15 +137,18 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 }
 
 /// The usage of each period with `by` as its first name, and the total of the response cache, which counts as a provider.
-async fn load(cx: &Context<'_>, filter: Filter, by: Option<Facet>, periods: &[Range<u32>]) -> Result<(Vec<Groups>, UsageTotals)> {
+async fn load(cx: &Context<'_>, filter: Filter, by: Option<Facet>, periods: &[Range<u32>]) -> Result<(Vec<Groups>, Option<UsageTotals>)> {
     let read = async |facet| cx.data.usage(&Slice::days(filter.clone(), &[facet]), periods).await;
+    if by == Some(Facet::User) {
+        return Ok((read(Facet::User).await?, None));
+    }
     let by_provider = read(Facet::Provider).await?;
     let cached = breakdown::sum(by_provider.iter().flat_map(|groups| groups.iter()).filter(|group| *group.names[0] == *RESPONSE_CACHE));
     let used = match by {
         None | Some(Facet::Provider) => by_provider,
         Some(facet) => read(facet).await?,
     };
-    Ok((used, cached))
+    Ok((used, Some(cached)))
 }
 
 fn months(cx: &Context<'_>, shown: &Range<u32>) -> Markup {
@@ -226,11 +230,15 @@ fn tiles(Usage { total, response_cache, .. }: &Usage, used: &[Groups]) -> Markup
     let trend = |value: fn(&UsageTotals) -> f64| subtotals.iter().map(|totals| Some(value(totals))).collect::<Vec<_>>();
     let tokens = |totals: &UsageTotals| totals.prompt_tokens as f64 + totals.completion_tokens as f64;
     let cached = format::or_dash(crate::market::ratio(total.cached_tokens as f64, total.prompt_tokens as f64), format::percent);
+    let (saved_by, saved) = match response_cache {
+        Some(response_cache) => ("Saved by prompt caching", total.cache_savings - response_cache.cache_savings),
+        None => ("Saved by caching", total.cache_savings),
+    };
     html! {
         div.tiles {
             (ui::tile("Charged", ui::money(total.charged), &format!("with {} of fees", format::money(total.fee)), &trend(|totals| format::usd(totals.charged))))
-            (ui::tile("Saved by prompt caching", ui::money(total.cache_savings - response_cache.cache_savings), &format!("{cached} of input tokens were cached"), &[]))
-            @if response_cache.requests > 0 {
+            (ui::tile(saved_by, ui::money(saved), &format!("{cached} of input tokens were cached"), &[]))
+            @if let Some(response_cache) = response_cache.filter(|served| served.requests > 0) {
                 (ui::tile("Saved by the response cache", ui::money(response_cache.cache_savings), &format::count(response_cache.requests as usize, "hit"), &[]))
             }
             (ui::tile("Tokens", format::compact(tokens(total)), &format!("{} of them output", format::compact(total.completion_tokens as f64)), &trend(tokens)))
@@ -308,6 +316,14 @@ fn exact<S: Serializer>(totals: &UsageTotals, serializer: S) -> std::result::Res
     let (counts, amounts) = columns(totals);
     let fields = COUNTS.into_iter().zip(counts.map(serde_json::Value::from)).chain(AMOUNTS.into_iter().zip(amounts.map(Into::into)));
     fields.collect::<BTreeMap<_, _>>().serialize(serializer)
+}
+
+#[expect(clippy::ref_option, reason = "serde passes the field by reference")]
+fn exact_or_null<S: Serializer>(totals: &Option<UsageTotals>, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+    match totals {
+        Some(totals) => exact(totals, serializer),
+        None => serializer.serialize_none(),
+    }
 }
 
 fn as_csv(data: &Usage) -> String {
