@@ -35,8 +35,8 @@ pub struct StreamFilter {
     unsigned: HashMap<u32, Vec<Open>>,
     /// That of the last event, unless a string other than its delta was edited.
     template: Option<EventTemplate>,
-    /// How many strings the last event has, if one delta is its only text.
-    strings: Option<usize>,
+    /// That of the last event; see [`Texts::shape`].
+    shape: Option<u64>,
 }
 
 struct Event {
@@ -81,7 +81,7 @@ impl StreamFilter {
     /// For a stream of this API. `read` is `ApiTexts::stream_texts`, which is passed in so that this crate depends on no dialect.
     pub fn new(api: Api, framing: Framing, read: ReadTexts) -> Self {
         let (waiting, channels, texts, unsigned) = Default::default();
-        Self { api, read, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None, strings: None }
+        Self { api, read, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None, shape: None }
     }
 
     /// An event may be about to come: see [`tidegate_wire_core::prefetch()`].
@@ -152,8 +152,8 @@ impl StreamFilter {
 
     fn take(&mut self, mut texts: Texts, scanner: &Scanner, redactor: &mut Redactor) {
         self.template = texts.template();
-        let strings = self.template.is_some().then(|| texts.iter().count());
-        let is_like_the_last = std::mem::replace(&mut self.strings, strings) == strings && strings.is_some();
+        let shape = texts.shape();
+        let is_like_the_last = std::mem::replace(&mut self.shape, shape) == shape && shape.is_some();
         let mut holds = 0;
         let number = self.first + self.waiting.len();
         let mut edits = Vec::new();

@@ -193,19 +193,42 @@ fn a_word_is_sent_when_the_next_chunk_arrives() {
 }
 
 #[test]
-fn later_text_stays_behind_an_image() {
+fn reasoning_in_two_fields_is_sent_when_the_next_chunk_arrives() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
-    let mut filter = StreamFilter::new(Api::Gemini, Framing::Events, Api::stream_texts);
+    let mut filter = StreamFilter::new(Api::Chat, Framing::Events, Api::stream_texts);
     let mut redactor = Redactor::new([1; 32]);
     let mut out = BytesMut::new();
-    let image = json!({"inlineData": {"mimeType": "image/png", "data": "AAAA"}});
-    for parts in [json!([{"text": "Here is one"}, image]), json!([{"text": " That was the cat"}])] {
-        let event = json!({"candidates": [{"content": {"parts": parts}}]});
+    for word in [" ebb", " flood"] {
+        let delta = json!({"reasoning": word, "reasoning_details": [{"type": "reasoning.text", "text": word, "index": 0}]});
+        let event = json!({"choices": [{"index": 0, "delta": delta}]});
         filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, &mut redactor, &mut out).unwrap();
     }
-    filter.finish(&scanner, &mut redactor, &mut out);
-    let out = str::from_utf8(&out).unwrap();
-    assert!(out.find("AAAA").unwrap() < out.find("That").unwrap(), "{out}");
+    assert_eq!(str::from_utf8(&out).unwrap().matches("ebb").count(), 2);
+}
+
+#[test]
+fn later_text_stays_behind_an_image() {
+    let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
+    let image = |data: &str| json!({"inlineData": {"mimeType": "image/png", "data": data}});
+    let first = json!({"text": "Here is one"});
+    let second = json!({"text": " That was the cat"});
+    for events in [
+        [json!([first, image("AAAA")]), json!([second])],
+        [json!([first]), json!([image("AAAA"), second])],
+        [json!([image("BBBB"), first]), json!([image("AAAA"), second])],
+        [json!([first, image("AAAA")]), json!([second, image("BBBB")])],
+    ] {
+        let mut filter = StreamFilter::new(Api::Gemini, Framing::Events, Api::stream_texts);
+        let mut redactor = Redactor::new([1; 32]);
+        let mut out = BytesMut::new();
+        for parts in events {
+            let event = json!({"candidates": [{"content": {"parts": parts}}]});
+            filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, &mut redactor, &mut out).unwrap();
+        }
+        filter.finish(&scanner, &mut redactor, &mut out);
+        let out = str::from_utf8(&out).unwrap();
+        assert!(out.find("AAAA").unwrap() < out.find("That").unwrap(), "{out}");
+    }
 }
 
 #[test]
