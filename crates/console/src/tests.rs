@@ -12,12 +12,14 @@ use axum::body::Body;
 use http::{HeaderMap, Request, request};
 use serde_json::Value;
 use tidegate_admin::{Role as AdminRole, Token};
+use tidegate_ledger::Period;
 use tidegate_runtime::Clock;
 use tidegate_runtime::clock::Forward;
 use tower_service::Service;
 
 use self::fixture::{Fixture, MARKUP};
 use crate::app::App;
+use crate::pages::{rankings, usage};
 use crate::session::{Identity, Purpose, Session, cookie_name};
 use crate::{Binding, ConsoleConfig, OidcConfig, PublicUrl, Role, server, sign_in_link};
 
@@ -229,6 +231,21 @@ async fn totals_are_exact_cached_until_they_change_and_say_which_regions_they_la
     assert_eq!(total(365).await["data"]["total"]["charged_usd"], "4380.00000000438");
     // Four keys, without probes and shadow traffic.
     assert_eq!(console.get(&cookie, "/rankings?format=json").await.json()["data"]["ranking"][0]["tokens"], 4 * 7 * 2_000);
+}
+
+#[tokio::test]
+async fn a_first_view_finds_the_weeks_that_were_read_ahead() {
+    let console = Harness::new();
+    let today = Period::day_of(console.app.clock.unix_millis()).number();
+    rankings::warm_up(&console.app.recorded, today).await.unwrap();
+    usage::warm_up(&console.app.recorded, today).await.unwrap();
+    for page in ["/usage?days=365", "/rankings", "/rankings?by=app"] {
+        console.source.reads.store(0, Ordering::Relaxed);
+        assert_eq!(console.get(&console.cookie_of("viewer"), page).await.status, 200);
+        let reads = console.source.reads.load(Ordering::Relaxed);
+        // Each of the 52 weeks would be a read. The Usage page still reads its first and last week, by provider and by model.
+        assert!(reads <= 4, "{page}: {reads}");
+    }
 }
 
 #[tokio::test]
