@@ -108,6 +108,20 @@ mod tests {
         assert!(twice.is_empty(), "{twice:?}");
     }
 
+    /// A validator checks `enum` and `type` apart, so both must allow `null`.
+    #[test]
+    fn a_nullable_enumeration_lists_null() {
+        let document = document();
+        let mut unvisited = vec![&document];
+        while let Some(value) = unvisited.pop() {
+            if let (Some(types), Some(values)) = (value["type"].as_array(), value["enum"].as_array()) {
+                assert_eq!(types.contains(&json!("null")), values.contains(&Value::Null), "{value}");
+            }
+            unvisited.extend(value.as_array().into_iter().flatten());
+            unvisited.extend(value.as_object().into_iter().flat_map(Map::values));
+        }
+    }
+
     #[test]
     fn operation_ids_are_unique() {
         let document = document();

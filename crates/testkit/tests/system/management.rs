@@ -6,6 +6,7 @@ use tidegate_proto::Kind;
 use tidegate_proto::v1::sync_client::SyncClient;
 use tidegate_proto::v1::{CreateKey, KeyRole, ManageOperation, ManageRequest, command};
 use tidegate_testkit::control::{Body, Following, FollowingEdge, key_of};
+use tidegate_testkit::wait::until;
 use tidegate_testkit::{TestClient, TestResponse, Topology, chat};
 
 const MANAGER: &str = "a-management-key-of-this-test";
@@ -45,6 +46,26 @@ async fn hashes(client: &TestClient, query: &str) -> Vec<String> {
     assert_eq!(response.status, 200, "{}", response.text());
     let keys = response.json()["data"].as_array().expect("a list").clone();
     keys.iter().map(|key| key["hash"].as_str().expect("a hash").to_owned()).collect()
+}
+
+#[tokio::test]
+async fn amounts_keep_more_digits_than_a_double_has() {
+    let following = Topology::new().provider("a", |p| p.price = "0.123457".into()).under_control();
+    let edge = following.ready_edge("e").await;
+    let manager = manager(&following, &edge, "manager", MANAGER, "").await;
+    let made = manager.post(KEYS, &json!({ "name": "ci", "limit": 100_000_000 })).await.json();
+    let user = edge.client().with_key(made["key"].as_str().expect("the key"));
+    assert_eq!(ask(&user).await, 200);
+
+    let path = format!("{KEYS}/{}", made["data"]["hash"].as_str().expect("a hash"));
+    let remaining = async || {
+        let text = manager.get(&path).await.text();
+        let (_, rest) = text.split_once(r#""limit_remaining":"#).expect("the field");
+        rest.split([',', '}']).next().expect("its value").to_owned()
+    };
+    until("the request is in the key's usage", async || remaining().await != "100000000").await;
+    let left = remaining().await;
+    assert!(left.starts_with("99999999.99") && left.len() > 18, "{left}");
 }
 
 #[tokio::test]
