@@ -114,6 +114,7 @@ async fn a_key_lives_from_its_creation_to_its_end() {
 
     let poor = patch(&manager, &hash, json!({ "limit": 0.000001 })).await;
     assert_eq!((&poor["limit"], &poor["limit_reset"], &poor["limit_remaining"]), (&json!(0.000001), &json!("daily"), &json!(0)));
+    assert!(manager.get(&format!("{KEYS}/{hash}")).await.text().contains(r#""limit":0.000001,"#), "no exponent");
     // What was spent before is told to the counter of a new limit a moment later.
     let mut status = ask(&user).await;
     for _ in 0..1_000 {

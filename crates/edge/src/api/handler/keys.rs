@@ -97,6 +97,9 @@ struct Response<T> {
 struct ManagedKey {
     #[serde(flatten)]
     fields: Map<String, Value>,
+    /// Without one, `fields` has its `null`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    limit: Option<Money>,
     limit_remaining: Option<Money>,
     #[serde(flatten)]
     usage: KeyUsage,
@@ -122,6 +125,9 @@ async fn complete(key: Value, shared: &Shared) -> Result<ManagedKey, EdgeError> 
         _ => used.total.charged,
     };
     let limit = key.get("limit").and_then(Value::as_number).and_then(|limit| Money::parse_usd(&limit.to_string()).ok());
+    if limit.is_some() {
+        key.shift_remove("limit");
+    }
     let left = limit.map(|limit| Money::from_picodollars((limit.picodollars() - spent.picodollars()).max(0)));
     if let Some(more) = key.get_mut("tidegate").and_then(Value::as_object_mut) {
         more.insert("usage_scope".to_owned(), json!(used.scope));
@@ -133,7 +139,7 @@ async fn complete(key: Value, shared: &Shared) -> Result<ManagedKey, EdgeError> 
             *moment = UnixMillis(seconds.saturating_mul(1_000)).to_string().into();
         }
     }
-    Ok(ManagedKey { fields: key, limit_remaining: left, usage: used.amounts() })
+    Ok(ManagedKey { fields: key, limit, limit_remaining: left, usage: used.amounts() })
 }
 
 /// The body with `expires_at` as Unix seconds.
