@@ -1,7 +1,7 @@
 //! Background calls to providers: tokens, the models and load of inference servers, and `tidegate check --probe`.
 
 mod engines;
-mod issuer_keys;
+pub(crate) mod issuer_keys;
 mod known_models;
 pub(crate) mod probe;
 pub(crate) mod renewal;

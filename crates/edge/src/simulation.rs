@@ -88,6 +88,7 @@ impl SimulatedEdge {
             workers: Workers::none(),
             ready: readiness.condition("configuration"),
             sound: readiness.condition("health"),
+            first_fetch: None,
             run_query: crate::EdgeSource::new(&shared, &readiness).for_control_nodes(),
         };
         let link = Link::start(place, control, services, Offload::Task);

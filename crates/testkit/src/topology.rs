@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidegate_edge::config::{
-    AccessLogConfig, CredentialConfig, Defaults, EdgeConfig, EndpointConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls,
-    MeshConfig, ModelConfig, OrganisationConfig, Policies, PresetConfig, ProviderConfig, ProxyChoice, QuotaConfig, RuntimeModel,
-    ServiceConfig, ServiceKind, StorageConfig, WorkerConfig, WorkspaceConfig,
+    AccessLogConfig, CredentialConfig, Defaults, EdgeConfig, EndpointConfig, IssuerConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig,
+    ListenerTls, MeshConfig, ModelConfig, OrganisationConfig, Policies, PresetConfig, ProviderConfig, ProxyChoice, QuotaConfig,
+    RuntimeModel, ServiceConfig, ServiceKind, StorageConfig, WorkerConfig, WorkspaceConfig,
 };
 use tidegate_edge::{Edge, Services, StartError};
 use tidegate_ledger::{PriceTable, Rate};
@@ -34,6 +34,8 @@ pub struct Topology {
     pub settings: Settings,
     /// Changeable before the start.
     pub presets: Vec<PresetConfig>,
+    /// Changeable before the start.
+    pub issuers: Vec<IssuerConfig>,
     /// The key that [`Mesh`] calls with; changeable before the start.
     pub key: KeyConfig,
     /// Further keys, with the text as clients send it.
@@ -119,6 +121,7 @@ impl Topology {
             defaults: Defaults::default(),
             settings: Settings::default(),
             presets: Vec::new(),
+            issuers: Vec::new(),
             key: key("test", KEY),
             more_keys: Vec::new(),
             organisations: Vec::new(),
@@ -221,7 +224,7 @@ impl Topology {
             keys_pepper: None,
             presets: self.presets,
             policies: self.policies,
-            issuers: Vec::new(),
+            issuers: self.issuers,
             role_bindings: Vec::new(),
             defaults: self.defaults,
             settings: self.settings,

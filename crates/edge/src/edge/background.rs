@@ -11,6 +11,7 @@ use crate::api::operations::EdgeSource;
 use crate::config::ControlLinkConfig;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload};
 use crate::mesh::{observing, probing, quality, quota_restore, shares, usage};
+use crate::providers::issuer_keys::FirstFetch;
 use crate::providers::{renewal, servers};
 use crate::shared::Shared;
 use crate::spend::ledger;
@@ -34,6 +35,7 @@ impl Background<'_> {
             workers: Arc::clone(workers),
             ready: readiness.condition("configuration"),
             sound: readiness.condition("health"),
+            first_fetch: Some(FirstFetch::new(readiness, tasks)),
             run_query: EdgeSource::new(shared, readiness).for_control_nodes(),
         };
         // Ends with the edge, after the journal's end was acknowledged.
@@ -61,7 +63,10 @@ impl Background<'_> {
 
     /// Starts token renewal, webhooks and model discovery. Waits briefly for the first discovery.
     pub(super) async fn contact_providers(&self) {
-        let Self { shared, tasks, .. } = *self;
+        let Self { shared, readiness, tasks, .. } = *self;
+        if shared.config.control.is_none() {
+            FirstFetch::new(readiness, tasks).start(shared, &shared.state.load());
+        }
         tasks.spawn("tokens", renewal::run(Arc::clone(shared), tasks.clone()));
         webhooks::start(Arc::clone(shared), tasks);
         tasks.spawn("spend-alerts", unusual_spend::run(Arc::clone(shared), tasks.shutdown().clone()));

@@ -6,18 +6,62 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use http::Request;
 use http::header::AUTHORIZATION;
 use tidegate_identity::Metadata;
+use tidegate_runtime::Tasks;
 use tidegate_runtime::http_client::{ClientLimits, HttpClient, Transport};
+use tidegate_runtime::ops::{Condition, Readiness};
 use tidegate_runtime::tls::TrustedRoots;
 
+use super::renewal::until_shutdown;
 use crate::active_config::issuers::SigningKeys;
+use crate::active_config::state::RoutingState;
 use crate::config::{IssuerConfig, KeySource};
 use crate::shared::Shared;
 
+/// Keeps a starting edge unready until it has tried to get the keys of its issuers. Otherwise its first clients with a token would get 503.
+///
+/// It is used once: an issuer that is added later must not make all edges unready together.
+pub(crate) struct FirstFetch {
+    ready: Condition,
+    tasks: Tasks,
+}
+
+impl FirstFetch {
+    pub(crate) fn new(readiness: &Readiness, tasks: &Tasks) -> Self {
+        let ready = readiness.condition("issuers");
+        ready.met();
+        Self { ready, tasks: tasks.clone() }
+    }
+
+    /// `state` is the edge's first configuration.
+    pub(crate) fn start(self, shared: &Arc<Shared>, state: &RoutingState) {
+        if state.issuers.is_none() {
+            return;
+        }
+        let mut fetches = join_all(due(shared, state));
+        self.ready.unmet("their signing keys are being fetched");
+        until_shutdown(&self.tasks, "issuer-keys", async move {
+            let is_late = tokio::time::timeout(FETCHED_AT_START, &mut fetches).await.is_err();
+            self.ready.met();
+            if is_late {
+                fetches.await;
+            }
+        });
+    }
+}
+
+/// The fetches that are due. They count as begun.
+pub(super) fn due(shared: &Arc<Shared>, state: &RoutingState) -> Vec<impl Future<Output = ()> + use<>> {
+    let now = shared.clock.unix_seconds();
+    let issuers = state.issuers.iter().flat_map(|issuers| &issuers.all).filter(|issuer| issuer.keys.begin_fetch(now));
+    issuers.map(|issuer| refresh(Arc::clone(shared), issuer.config.clone(), Arc::clone(&issuer.keys))).collect()
+}
+
 /// One fetch. After a failure the known keys stay.
-pub(super) async fn refresh(shared: Arc<Shared>, config: IssuerConfig, keys: Arc<SigningKeys>) {
+async fn refresh(shared: Arc<Shared>, config: IssuerConfig, keys: Arc<SigningKeys>) {
     let began = shared.clock.unix_seconds();
     let file = file_of(&shared, &config);
     if let Some(copy) = file.as_ref().filter(|_| keys.is_empty()).and_then(|file| std::fs::read(file).ok()) {
@@ -81,3 +125,5 @@ fn keep(file: &Path, set: &[u8]) -> std::io::Result<()> {
 
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(5), max_response_bytes: 1 << 20 };
+/// An issuer that hangs does not keep clients with API keys away for longer.
+const FETCHED_AT_START: Duration = Duration::from_secs(3);

@@ -26,8 +26,8 @@ fn start_due(shared: &Arc<Shared>, tasks: &Tasks) {
         let identity = Arc::clone(identity);
         until_shutdown(tasks, "token", async move { identity.renew(now).await });
     }
-    for issuer in state.issuers.iter().flat_map(|issuers| &issuers.all).filter(|issuer| issuer.keys.begin_fetch(now)) {
-        until_shutdown(tasks, "issuer-keys", issuer_keys::refresh(Arc::clone(shared), issuer.config.clone(), Arc::clone(&issuer.keys)));
+    for fetch in issuer_keys::due(shared, &state) {
+        until_shutdown(tasks, "issuer-keys", fetch);
     }
 }
 

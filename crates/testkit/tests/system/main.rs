@@ -16,6 +16,7 @@ mod health;
 mod hedge;
 mod http1;
 mod hygiene;
+mod issuers;
 mod ledger;
 mod listening;
 mod management;

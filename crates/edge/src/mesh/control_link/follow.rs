@@ -37,6 +37,7 @@ use super::validation::{Rejection, Stage};
 use crate::active_config::state::RoutingState;
 use crate::config::ControlLinkConfig;
 use crate::mesh::region::HealthLink;
+use crate::providers::issuer_keys::FirstFetch;
 use crate::shared::Shared;
 use crate::worker::Workers;
 
@@ -48,6 +49,8 @@ pub(crate) struct Attached {
     pub(crate) ready: Condition,
     /// Holds while the edge does not take itself for sick.
     pub(crate) sound: Condition,
+    /// Started with the first configuration.
+    pub(crate) first_fetch: Option<FirstFetch>,
     pub(crate) run_query: RunQuery,
 }
 

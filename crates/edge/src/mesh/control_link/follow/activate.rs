@@ -174,6 +174,9 @@ impl Link {
     pub(super) fn route_by(&mut self, state: Arc<RoutingState>, mesh: ResourceMap, index: u64) {
         let shared = Arc::clone(self.shared());
         let defaults = state.config.defaults.clone();
+        if let Some(first_fetch) = self.attached.first_fetch.take() {
+            first_fetch.start(&shared, &state);
+        }
         shared.route_by(state);
         self.replica.keys_mut().set_anonymous(&defaults);
         self.publish_keys();
