@@ -1,7 +1,7 @@
 //! Edits a stream in a client's API, event by event.
 //!
 //! No event is added or removed. An event whose text may end inside a value waits until the text goes on or ends; it then takes what has been
-//! settled meanwhile, and the next event waits in its place. So only the last word is late, and the filter needs to know no API's order of events.
+//! settled meanwhile, and the next event waits in its place. So text is one event late, and the filter needs to know no API's order of events.
 //!
 //! Signed reasoning must not change, and its signature comes last. So reasoning is held back from its first replacement on, until its choice gets a
 //! signature or goes on with something else.
