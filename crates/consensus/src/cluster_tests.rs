@@ -137,6 +137,11 @@ const TIMING: Timing = Timing {
 };
 const LONG: Duration = Duration::from_secs(45);
 
+/// No election or read times out within [`LONG`], so a slow machine changes no leader, and a test that depends on a timeout fails.
+fn without_timeouts(timing: Timing) -> Timing {
+    Timing { election_min: LONG * 2, election_max: LONG * 4, quorum_loss_probe: LONG * 8, ..timing }
+}
+
 /// Waits for something to become true.
 async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + LONG;
