@@ -153,6 +153,11 @@ async fn until(what: &str, mut condition: impl FnMut() -> bool) {
 
 fn as_they_are(_: &mut ConsensusConfig) {}
 
+/// For tests in which the leader must change only when it is told to.
+fn no_elections(config: &mut ConsensusConfig) {
+    config.timing = without_timeouts(TIMING);
+}
+
 /// A cluster of so many voters.
 async fn cluster(names: &[&str], tune: fn(&mut ConsensusConfig)) -> Vec<Host> {
     cluster_over(&Between::default(), names, tune).await
@@ -187,6 +192,17 @@ fn leader(hosts: &[Host]) -> Option<usize> {
     hosts.iter().position(|host| host.consensus.as_ref().is_some_and(Consensus::leads))
 }
 
+/// The same, as soon as there is one: on a slow machine a leader's lease can run out for a moment.
+async fn wait_for_leader(hosts: &[Host]) -> usize {
+    let mut found = None;
+    until("a node leads", || {
+        found = leader(hosts);
+        found.is_some()
+    })
+    .await;
+    found.unwrap()
+}
+
 /// Proposes at the present leader, until the entry is committed.
 async fn propose(hosts: &[Host], payload: &str) -> Committed {
     let deadline = Instant::now() + LONG;
@@ -204,10 +220,10 @@ async fn propose(hosts: &[Host], payload: &str) -> Committed {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_agree_and_any_of_them_reads_what_was_written() {
-    let hosts = cluster(&["a", "b", "c"], as_they_are).await;
+    let hosts = cluster(&["a", "b", "c"], no_elections).await;
     let committed = propose(&hosts, "one").await;
     assert_eq!(committed.response, "one");
-    let lead = leader(&hosts).unwrap();
+    let lead = wait_for_leader(&hosts).await;
     for (place, host) in hosts.iter().enumerate() {
         let barrier = host.up().read_barrier().await.unwrap();
         assert!(barrier >= committed.index && host.seen.has(b"one"), "node {}", host.id());
@@ -226,7 +242,7 @@ async fn three_nodes_agree_and_any_of_them_reads_what_was_written() {
 async fn a_killed_leader_is_replaced_and_comes_back_from_its_disk() {
     let mut hosts = cluster(&["a", "b", "c"], as_they_are).await;
     propose(&hosts, "before").await;
-    let killed = leader(&hosts).unwrap();
+    let killed = wait_for_leader(&hosts).await;
     let id = hosts[killed].id();
     hosts[killed].kill().await;
     let committed = propose(&hosts, "while it was away").await;
@@ -243,7 +259,7 @@ async fn a_whole_cluster_comes_back_from_its_disks() {
     for number in 0..50 {
         propose(&hosts, &format!("entry {number}")).await;
     }
-    let before = hosts[leader(&hosts).unwrap()].seen.kept.lock().clone();
+    let before = hosts[wait_for_leader(&hosts).await].seen.kept.lock().clone();
     for host in &mut hosts {
         host.kill().await;
     }
@@ -251,7 +267,7 @@ async fn a_whole_cluster_comes_back_from_its_disks() {
         host.start().await;
     }
     propose(&hosts, "after").await;
-    let lead = leader(&hosts).unwrap();
+    let lead = wait_for_leader(&hosts).await;
     let after = hosts[lead].seen.kept.lock().clone();
     assert!(before.commands.iter().all(|(index, command)| after.commands.get(index) == Some(command)));
 }
@@ -279,7 +295,7 @@ async fn an_empty_node_gets_the_state_as_a_snapshot() {
 async fn a_pod_with_an_empty_volume_takes_the_place_of_its_predecessor() {
     let mut hosts = cluster(&["a", "b", "c"], as_they_are).await;
     propose(&hosts, "one").await;
-    let lost = (leader(&hosts).unwrap() + 1) % 3;
+    let lost = (wait_for_leader(&hosts).await + 1) % 3;
     let old = hosts[lost].id();
     let name = hosts[lost].name.clone();
     hosts[lost].kill().await;
@@ -300,7 +316,7 @@ async fn a_pod_with_an_empty_volume_takes_the_place_of_its_predecessor() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn learners_stay_learners_until_they_are_promoted_and_voters_can_be_taken_out() {
-    let mut hosts = cluster(&["a", "b", "c"], as_they_are).await;
+    let mut hosts = cluster(&["a", "b", "c"], no_elections).await;
     let learner = Host::empty("d", |config| config.voter = false).await;
     let peers: Vec<String> = hosts.iter().map(|host| host.address.to_string()).collect();
     let id = learner.up().join_through(&peers).await.unwrap();
@@ -309,7 +325,7 @@ async fn learners_stay_learners_until_they_are_promoted_and_voters_can_be_taken_
     let committed = propose(&hosts, "one").await;
     let applied = hosts[3].up().applied();
     until("the learner follows", || *applied.borrow() >= committed.index).await;
-    let lead = leader(&hosts).unwrap();
+    let lead = wait_for_leader(&hosts).await;
     assert!(!voters(&hosts[lead]).contains(&id));
     let out = (0..3).find(|place| *place != lead).map(|place| hosts[place].id()).unwrap();
     hosts[lead].up().replace(out, id).await.unwrap();
@@ -330,14 +346,12 @@ async fn learners_stay_learners_until_they_are_promoted_and_voters_can_be_taken_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_is_handed_over_without_waiting_for_an_election_timeout() {
-    let hosts = cluster(&["a", "b", "c"], as_they_are).await;
+    let hosts = cluster(&["a", "b", "c"], no_elections).await;
     propose(&hosts, "one").await;
-    let first = leader(&hosts).unwrap();
-    let started = Instant::now();
+    let first = wait_for_leader(&hosts).await;
     let successor = hosts[first].up().transfer_leader(None).await.unwrap();
     assert_ne!(successor, hosts[first].id());
     propose(&hosts, "two").await;
-    println!("a planned change of the leader took {:?} of writes", started.elapsed());
     let next = hosts.iter().position(|host| host.id() == successor).unwrap();
     assert_eq!(hosts[next].up().transfer_leader(Some(hosts[first].id())).await.unwrap(), hosts[first].id());
     let rejected = hosts[next].up().transfer_leader(None).await.unwrap_err();
@@ -346,9 +360,9 @@ async fn leadership_is_handed_over_without_waiting_for_an_election_timeout() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_shut_down_hands_over_first() {
-    let mut hosts = cluster(&["a", "b", "c"], as_they_are).await;
+    let mut hosts = cluster(&["a", "b", "c"], no_elections).await;
     propose(&hosts, "one").await;
-    let first = leader(&hosts).unwrap();
+    let first = wait_for_leader(&hosts).await;
     let term = hosts[first].up().status().term;
     hosts[first].up().shutdown().await;
     let rejected = hosts[first].up().propose(Bytes::new()).await.unwrap_err();

@@ -8,7 +8,7 @@ async fn a_follower_that_hears_only_a_leader_without_a_quorum_does_not_count_as_
     let between = Between::default();
     let hosts = cluster_over(&between, &["a", "b", "c", "d", "e"], as_they_are).await;
     propose(&hosts, "one").await;
-    let first = leader(&hosts).unwrap();
+    let first = wait_for_leader(&hosts).await;
     let follower = (first + 1) % hosts.len();
     let age = || Duration::from_millis(hosts[follower].up().status().millis_since_leader.unwrap_or(u64::MAX));
     until("the follower hears of a quorum", || age() < TIMING.heartbeat * 3).await;

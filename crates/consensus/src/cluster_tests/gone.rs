@@ -10,7 +10,7 @@ const WATCHED: Duration = Duration::from_secs(2);
 async fn whoever_is_gone_is_tried_now_and_then_and_gets_everything_when_it_is_back() {
     let between = Between::default();
     let mut hosts = cluster_over(&between, &["a", "b", "c"], as_they_are).await;
-    let lead = leader(&hosts).unwrap();
+    let lead = wait_for_leader(&hosts).await;
     // One member that was never at its address and is only a learner, and one member that goes.
     let nowhere = SocketAddr::from(([127, 0, 0, 1], 1));
     let absent = Instance { uuid: Uuid([9; 16]), name: "d".to_owned(), address: nowhere.to_string(), ..Instance::default() };
@@ -33,7 +33,7 @@ async fn whoever_is_gone_is_tried_now_and_then_and_gets_everything_when_it_is_ba
 async fn a_node_that_was_removed_says_so_and_can_come_back() {
     let hosts = cluster(&["a", "b", "c"], as_they_are).await;
     propose(&hosts, "before").await;
-    let lead = leader(&hosts).unwrap();
+    let lead = wait_for_leader(&hosts).await;
     let out = (lead + 1) % 3;
     let id = hosts[out].id();
     hosts[lead].up().remove(id).await.unwrap();

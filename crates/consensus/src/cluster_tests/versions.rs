@@ -6,7 +6,7 @@ use super::*;
 async fn a_node_that_meets_a_newer_command_stops_and_goes_on_from_there_when_it_is_upgraded() {
     let mut hosts = cluster(&["a", "b", "c"], as_they_are).await;
     propose(&hosts, "known to all").await;
-    let old = (leader(&hosts).unwrap() + 1) % hosts.len();
+    let old = (wait_for_leader(&hosts).await + 1) % hosts.len();
     hosts[old].kill().await;
     hosts[old].old = true;
     hosts[old].start().await;
