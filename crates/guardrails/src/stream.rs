@@ -35,8 +35,8 @@ pub struct StreamFilter {
     unsigned: HashMap<u32, Vec<Open>>,
     /// That of the last event, unless a string other than its delta was edited.
     template: Option<EventTemplate>,
-    /// That of the last event; see [`Texts::shape`].
-    shape: Option<u64>,
+    /// That of the last event; see [`Texts::role_of_deltas`].
+    role: Option<TextRole>,
 }
 
 struct Event {
@@ -81,7 +81,7 @@ impl StreamFilter {
     /// For a stream of this API. `read` is `ApiTexts::stream_texts`, which is passed in so that this crate depends on no dialect.
     pub fn new(api: Api, framing: Framing, read: ReadTexts) -> Self {
         let (waiting, channels, texts, unsigned) = Default::default();
-        Self { api, read, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None, shape: None }
+        Self { api, read, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned, template: None, role: None }
     }
 
     /// An event may be about to come: see [`tidegate_wire_core::prefetch()`].
@@ -152,19 +152,23 @@ impl StreamFilter {
 
     fn take(&mut self, mut texts: Texts, scanner: &Scanner, redactor: &mut Redactor) {
         self.template = texts.template();
-        let shape = texts.shape();
-        let is_like_the_last = std::mem::replace(&mut self.shape, shape) == shape && shape.is_some();
+        let last_role = std::mem::replace(&mut self.role, texts.role_of_deltas());
+        let is_like_the_last = last_role.is_some() && last_role == self.role;
         let mut holds = 0;
         let number = self.first + self.waiting.len();
         let mut edits = Vec::new();
         let mut continued = Vec::new();
         let mut released = Vec::new();
-        let mut repeated = Vec::new();
+        let mut ended = Vec::new();
+        let mut interruptions = texts.interruptions().iter().peekable();
         let mut fields = Fields::default();
         for choice in texts.signed_items() {
             self.sign(*choice);
         }
         for text in texts.iter().filter(|text| !text.text.is_empty()) {
+            while let Some(interruption) = interruptions.next_if(|interruption| interruption.next_text <= text.index) {
+                self.interrupt(interruption.item, &mut ended);
+            }
             let TextInfo { role, form, item, block, is_editable, signing } = text.info;
             let id = (role, item, block);
             let field = fields.next(&text);
@@ -194,7 +198,7 @@ impl StreamFilter {
             self.waiting_bytes += open.channel.held_bytes();
             let must_wait = open.channel.held_bytes() > 0;
             if let Some(earlier) = open.last.take() {
-                // Text moves to the earlier event only if it overtakes nothing, such as an image.
+                // Text moves to the earlier event only if it overtakes nothing, such as reasoning.
                 let moves = must_wait && is_like_the_last && earlier.event + 1 == number;
                 released.push((earlier, if moves { std::mem::take(&mut edited) } else { String::new() }));
             }
@@ -202,18 +206,19 @@ impl StreamFilter {
                 open.last = Some(LastDelta { event: number, index: text.index, text: edited.clone() });
                 holds += 1;
             }
-            repeated.extend(alone.map(|open| (item, open)));
+            ended.extend(alone.map(|open| (item, open)));
             if edited != text.text {
                 edits.push((text.index, edited));
             }
         }
+        interruptions.for_each(|interruption| self.interrupt(interruption.item, &mut ended));
         for (index, edited) in edits {
             // Only editable texts were edited.
             let _ = texts.replace(index, &edited);
         }
         self.waiting.push_back(Event { bytes: texts.document_len(), content: Content::Parsed(Box::new(texts)), holds });
         released.into_iter().for_each(|(earlier, more)| self.complete(earlier, &more));
-        for (choice, open) in repeated {
+        for (choice, open) in ended {
             self.end(choice, open, scanner, redactor);
         }
         // A text has ended when its choice goes on with something else. The arguments of parallel calls may alternate.
@@ -230,6 +235,12 @@ impl StreamFilter {
                 self.put_back(open, |channel| channel.finish(scanner, redactor));
             }
         }
+    }
+
+    /// Takes the model's text of this choice out, so that its next delta begins a new one.
+    fn interrupt(&mut self, choice: u32, ended: &mut Vec<(u32, Open)>) {
+        let ids = self.texts.get_mut(&choice).into_iter().flat_map(|ids| ids.extract_if(.., |(role, ..)| *role == TextRole::Assistant));
+        ended.extend(ids.filter_map(|id| self.channels.remove(&id)).map(|open| (choice, *open)));
     }
 
     /// The reasoning of this choice so far is signed, and is sent as it came.

@@ -54,4 +54,4 @@ pub use rate_limit::{RateLimitScheme, RateLimits, rate_limits};
 pub use reasoning::Effort;
 pub use target::{ResponseForm, Target, UpstreamRequest};
 pub use tools::{ToolCalls, ToolVerdict, violates_schema};
-pub use visit::{EventTemplate, ReplaceError, Signing, TemplateMatch, TextForm, TextInfo, TextRef, TextRole, Texts};
+pub use visit::{EventTemplate, Interruption, ReplaceError, Signing, TemplateMatch, TextForm, TextInfo, TextRef, TextRole, Texts};

@@ -41,6 +41,7 @@ pub struct Texts {
     replacements: BTreeMap<usize, Box<[u8]>>,
     embedded: Vec<Embedded>,
     signed_items: Vec<u32>,
+    interruptions: Vec<Interruption>,
     /// The name of each tool that is called, with the index of the next text.
     tool_calls: Vec<(usize, Span)>,
     /// The first input that is given as token IDs.
@@ -54,6 +55,15 @@ struct Embedded {
     /// The arguments, or the file as a JSON string.
     json: Bytes,
     is_file: bool,
+}
+
+/// A part of a stream that ends the model's text, such as an image.
+#[derive(Debug, Clone, Copy)]
+pub struct Interruption {
+    /// The [`TextRef::index`] of the text that follows it.
+    pub next_text: usize,
+    /// Its choice.
+    pub item: u32,
 }
 
 /// One text of a document.
@@ -213,6 +223,18 @@ impl Texts {
         &self.signed_items
     }
 
+    /// In a stream: where a text ends although later deltas have its `role`, `item` and `block`.
+    pub fn interruptions(&self) -> &[Interruption] {
+        &self.interruptions
+    }
+
+    /// In a stream: the role of the texts, if there are some, all are editable deltas of that role, and nothing is signed. Other strings do not count.
+    pub fn role_of_deltas(&self) -> Option<TextRole> {
+        let role = self.content().next()?.info.role;
+        let is_delta = |info: TextInfo| matches!(info.form, TextForm::Delta | TextForm::JsonDelta) && info.is_editable && info.role == role;
+        (self.signed_items.is_empty() && self.content().all(|entry| is_delta(entry.info))).then_some(role)
+    }
+
     /// Outside a stream: the name in each tool call, as it is written, and the index of the text that follows it.
     pub fn tool_calls(&self) -> impl Iterator<Item = (usize, &str)> {
         self.tool_calls.iter().map(|(next, name)| (*next, name.unquoted().text(&self.document)))
@@ -260,6 +282,11 @@ impl Texts {
         let count = self.leaves(&entry).count();
         self.count += count;
         self.entries.extend((count > 0).then_some(entry));
+    }
+
+    /// The entries that are neither empty nor other strings.
+    fn content(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(|entry| entry.info.role != TextRole::Other && entry.span.of(self.json(entry)) != b"\"\"")
     }
 
     fn leaves(&self, entry: &Entry) -> Leaves<'_> {

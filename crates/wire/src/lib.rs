@@ -41,7 +41,7 @@ pub use model::{
     replay::without_usage,
     target::{ResponseForm, Target, UpstreamRequest},
     tools::{ToolCalls, ToolVerdict, violates_schema},
-    visit::{EventTemplate, ReplaceError, Signing, TemplateMatch, TextForm, TextInfo, TextRef, TextRole, Texts},
+    visit::{EventTemplate, Interruption, ReplaceError, Signing, TemplateMatch, TextForm, TextInfo, TextRef, TextRole, Texts},
 };
 pub use protocols::openai_chat::provider::text_completion::to_text_completion;
 pub use protocols::{

@@ -177,17 +177,23 @@ fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool,
 fn a_word_is_sent_when_the_next_chunk_arrives() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
     let words = [" ebb", " flood", " neap", " slack"];
-    // A field that changes makes every event be parsed.
-    for (api, counts) in [Api::Chat, Api::Messages, Api::Responses, Api::Gemini].into_iter().flat_map(|api| [(api, false), (api, true)]) {
+    // What differs from event to event: nothing, Anthropic's spaces, a count, and a string, as in logprobs.
+    let endings: [fn(usize) -> String; 4] = [
+        |_| String::new(),
+        |number| " ".repeat(number * 3 % 4),
+        |number| format!(r#","count":{number}"#),
+        |number| format!(r#","token":"{}""#, "ab".repeat(number * 600)),
+    ];
+    for (api, ending) in [Api::Chat, Api::Messages, Api::Responses, Api::Gemini].into_iter().flat_map(|api| endings.map(|end| (api, end))) {
         let mut filter = StreamFilter::new(api, Framing::Events, Api::stream_texts);
         let mut redactor = Redactor::new([1; 32]);
         let mut out = BytesMut::new();
         for (number, word) in words.iter().enumerate() {
-            let mut event = event(api, false, word).0;
-            event["count"] = if counts { number } else { 0 }.into();
+            let mut event = event(api, false, word).0.to_string();
+            event.insert_str(event.len() - 1, &ending(number));
             filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, &mut redactor, &mut out).unwrap();
             let sent = words.iter().filter(|word| str::from_utf8(&out).unwrap().contains(word.trim())).count();
-            assert_eq!(sent, number, "{api:?} {counts}");
+            assert_eq!(sent, number, "{api:?} {event:.200}");
         }
     }
 }
@@ -207,27 +213,32 @@ fn reasoning_in_two_fields_is_sent_when_the_next_chunk_arrives() {
 }
 
 #[test]
-fn later_text_stays_behind_an_image() {
+fn text_keeps_its_side_of_an_image_or_a_call_wherever_the_events_end() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
-    let image = |data: &str| json!({"inlineData": {"mimeType": "image/png", "data": data}});
-    let first = json!({"text": "Here is one"});
-    let second = json!({"text": " That was the cat"});
-    for events in [
-        [json!([first, image("AAAA")]), json!([second])],
-        [json!([first]), json!([image("AAAA"), second])],
-        [json!([image("BBBB"), first]), json!([image("AAAA"), second])],
-        [json!([first, image("AAAA")]), json!([second, image("BBBB")])],
+    let text = |text: &str| json!({"text": text});
+    for other in [
+        json!({"inlineData": {"mimeType": "image/png", "data": "AAAA"}}),
+        json!({"fileData": {"fileUri": "gs://images/1.png"}}),
+        json!({"functionCall": {"name": "next", "args": {}}}),
+        json!({"executableCode": {"code": "print(1)"}}),
     ] {
-        let mut filter = StreamFilter::new(Api::Gemini, Framing::Events, Api::stream_texts);
-        let mut redactor = Redactor::new([1; 32]);
-        let mut out = BytesMut::new();
-        for parts in events {
-            let event = json!({"candidates": [{"content": {"parts": parts}}]});
-            filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, &mut redactor, &mut out).unwrap();
+        let parts = [text("A cat."), other.clone(), text("A dog."), other.clone(), text("To ann@exa"), text("mple.org now"), other];
+        for ends in 0..1 << (parts.len() - 1) {
+            let mut filter = StreamFilter::new(Api::Gemini, Framing::Events, Api::stream_texts);
+            let mut redactor = Redactor::new([1; 32]);
+            let mut out = BytesMut::new();
+            let mut is_joined = (0..).map(|gap| ends & (1 << gap) == 0);
+            for parts in parts.chunk_by(|_, _| is_joined.next().unwrap()) {
+                let event = json!({"candidates": [{"content": {"parts": parts}}]});
+                filter.push(&Bytes::from(format!("data: {event}\n\n")), &scanner, &mut redactor, &mut out).unwrap();
+            }
+            let events = str::from_utf8(&out).unwrap().split_terminator("\n\n");
+            let events = events.map(|event| tidegate_json::from_str::<Value>(&event[6..]).unwrap());
+            let sent: Vec<Value> =
+                events.flat_map(|event| event["candidates"][0]["content"]["parts"].as_array().unwrap().clone()).collect();
+            let sent: String = sent.iter().map(|part| part["text"].as_str().unwrap_or("|")).collect();
+            assert!(sent.starts_with("A cat.|A dog.|To TG_EMAIL_") && sent.ends_with(" now|"), "{ends:b}: {sent}");
         }
-        filter.finish(&scanner, &mut redactor, &mut out);
-        let out = str::from_utf8(&out).unwrap();
-        assert!(out.find("AAAA").unwrap() < out.find("That").unwrap(), "{out}");
     }
 }
 

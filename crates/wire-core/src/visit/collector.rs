@@ -13,7 +13,7 @@ use tidegate_json::{
     scan::{self, Kind, ScanError, Span},
 };
 
-use super::{Embedded, Signing, TextForm, TextInfo, TextRole, Texts};
+use super::{Embedded, Interruption, Signing, TextForm, TextInfo, TextRole, Texts};
 use crate::call::{Body, JsonField};
 
 /// Collects the texts of one document.
@@ -128,6 +128,13 @@ impl Collector {
         }
     }
 
+    /// Notes an [`Interruption`]. Only an API that does not number the blocks of a stream needs this.
+    pub fn interruption(&mut self) {
+        if self.is_stream {
+            self.texts.interruptions.push(Interruption { next_text: self.texts.count, item: self.item });
+        }
+    }
+
     /// Adds an element of a prompt: a string, a token ID, or a list of token IDs.
     pub fn string_or_tokens(&mut self, node: Node<'_>, role: TextRole) {
         if node.elements().next().is_some_and(|first| first.kind == Kind::Number) {
@@ -228,6 +235,11 @@ impl<'a> Node<'a> {
     fn root(body: &'a Body) -> Result<Self, ScanError> {
         let mut cursor = body.cursor(0);
         Ok(Self { body, kind: cursor.kind()?, span: Span { start: cursor.position(), end: body.len() } })
+    }
+
+    /// False for `null`, which some hosts write for a field that is not set.
+    pub fn is_object(self) -> bool {
+        self.kind == Kind::Object
     }
 
     /// The fields.

@@ -1,13 +1,12 @@
 //! Finds the delta of an event without parsing it. Almost every event of a stream is the one before it, with another text in the same place.
 
 use std::borrow::Cow;
-use std::hash::{DefaultHasher, Hasher};
 
 use memchr::memmem;
 use smallvec::{SmallVec, smallvec};
 use tidegate_json::scan::{self, Span, StringToken};
 
-use super::{Entry, TextForm, TextInfo, TextRole, Texts};
+use super::{TextInfo, Texts};
 
 /// An event whose only text is one delta, and the places in which later events may differ from it.
 #[derive(Debug)]
@@ -40,52 +39,24 @@ enum Slot {
 impl Texts {
     /// For one short event with one delta, no signature, and otherwise only strings such as IDs.
     pub fn template(&self) -> Option<EventTemplate> {
-        let [delta] = self.deltas_alone()?[..] else { return None };
         let event = &self.document;
+        let mut deltas = self.content();
+        let delta = deltas.next()?;
+        let is_alone = deltas.next().is_none() && self.interruptions.is_empty() && self.roots.len() == 1;
+        if !is_alone || self.role_of_deltas().is_none() || event.len() > MAX_EVENT_BYTES {
+            return None;
+        }
         let mut slots: SmallVec<[_; 3]> = smallvec![(delta.span.unquoted(), Slot::Delta)];
-        slots.extend(self.padding().map(|span| (span, Slot::Padding)));
-        if let Some(start) = self.after(br#","sequence_number":"#) {
+        // These cannot be within a string, where quotes are escaped.
+        let after = |name: &[u8]| memmem::find(event, name).map(|at| at + name.len());
+        if let Some(start) = after(br#","obfuscation":""#) {
+            slots.push((Span { start, end: scan::string_end(event, start).ok()?.0 }, Slot::Padding));
+        }
+        if let Some(start) = after(br#","sequence_number":"#) {
             slots.push((Span { start, end: number_end(event, start)? }, Slot::SequenceNumber));
         }
         slots.sort_unstable_by_key(|(span, _)| span.start);
         Some(EventTemplate { event: event.as_ref().into(), slots, info: delta.info })
-    }
-
-    /// A hash of such an event without its delta, its padding and its numbers, which Gemini's token counts are. Chat completions have reasoning in two
-    /// fields, so there may be several deltas of one role.
-    pub fn shape(&self) -> Option<u64> {
-        let mut left_out: SmallVec<[Span; 3]> = self.deltas_alone()?.iter().map(|delta| delta.span).chain(self.padding()).collect();
-        left_out.sort_unstable_by_key(|span| span.start);
-        left_out.push(Span { start: self.document.len(), end: self.document.len() });
-        let mut hasher = DefaultHasher::new();
-        let mut start = 0;
-        for span in left_out {
-            self.document.get(start..span.start)?.split(u8::is_ascii_digit).for_each(|bytes| hasher.write(bytes));
-            start = span.end;
-        }
-        Some(hasher.finish())
-    }
-
-    /// The texts of a short, unsigned event, if it has some and all are editable deltas of one role.
-    fn deltas_alone(&self) -> Option<SmallVec<[&Entry; 2]>> {
-        if !self.signed_items.is_empty() || self.roots.len() != 1 || self.document.len() > MAX_EVENT_BYTES {
-            return None;
-        }
-        let is_text = |entry: &&Entry| entry.info.role != TextRole::Other && entry.span.of(self.json(entry)) != b"\"\"";
-        let texts: SmallVec<[&Entry; 2]> = self.entries.iter().filter(is_text).collect();
-        let role = texts.first()?.info.role;
-        let is_delta = |info: TextInfo| matches!(info.form, TextForm::Delta | TextForm::JsonDelta) && info.is_editable && info.role == role;
-        texts.iter().all(|text| is_delta(text.info)).then_some(texts)
-    }
-
-    fn padding(&self) -> Option<Span> {
-        let start = self.after(br#","obfuscation":""#)?;
-        Some(Span { start, end: scan::string_end(&self.document, start).ok()?.0 })
-    }
-
-    /// Where a field's value begins. `name` cannot be within a string, where quotes are escaped.
-    fn after(&self, name: &[u8]) -> Option<usize> {
-        memmem::find(&self.document, name).map(|at| at + name.len())
     }
 }
 

@@ -34,6 +34,9 @@ fn content(content: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Col
         texts.signature();
     }
     for part in content.objects("parts") {
+        if form == TextForm::Delta && !is_text(&part) {
+            texts.interruption();
+        }
         if part.is_true("thought") {
             texts.reasoning(&part, &["text"], if is_signed { Signed::Yes } else { Signed::NotYet(Signing::AnyTime) }, form);
         } else {
@@ -48,6 +51,12 @@ fn content(content: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Col
             part.objects(name).for_each(|object| object.all(field).for_each(|value| texts.values(value, role)));
         }
     }
+}
+
+/// True also for a part that has only a signature, which may stand in the middle of a text.
+fn is_text(part: &Object<'_>) -> bool {
+    let mut others = ["inline_data", "file_data"].into_iter().chain(VALUES.map(|(name, ..)| name));
+    others.all(|name| part.all(name).all(|value| !value.is_object()))
 }
 
 /// The kinds of parts that belong to tools, each with the field that holds its values.
