@@ -84,8 +84,17 @@ impl EventTemplate {
                 Slot::SequenceNumber => end = number_end(event, start)?,
             }
         }
-        (event[end..] == self.event[compared..]).then_some(found)
+        let rest = &event[end..];
+        let expected = &self.event[compared..];
+        (rest == expected || around_final_spaces(rest) == around_final_spaces(expected)).then_some(found)
     }
+}
+
+/// What stands before and after the spaces in front of the last brace. Anthropic pads its events there.
+fn around_final_spaces(rest: &[u8]) -> (&[u8], &[u8]) {
+    let (before, after) = rest.split_at(memchr::memrchr(b'}', rest).unwrap_or(0));
+    let spaces = before.iter().rev().take_while(|byte| **byte == b' ').count();
+    (&before[..before.len() - spaces], after)
 }
 
 /// The text that begins at `start`, and the position of its closing quote.
@@ -120,7 +129,7 @@ mod tests {
         let first = br#"data: {"id":"a","sequence_number":19,"index":1,"delta":"x\ny\u00e9","obfuscation":"Zq"}"#;
         let template = texts(first).unwrap().template().unwrap();
         let mut matched = 0;
-        let insertions: [&[u8]; 9] = [b"", b"0", b"7", b"\"", b"\\", b"\n", b"\xff", "é".as_bytes(), br#"","refusal":"b"#];
+        let insertions: [&[u8]; 11] = [b"", b" ", b"}", b"0", b"7", b"\"", b"\\", b"\n", b"\xff", "é".as_bytes(), br#"","refusal":"b"#];
         for (at, insertion) in (0..first.len()).flat_map(|at| insertions.map(|insertion| (at, insertion))) {
             for event in [at, at + 1].map(|rest| [&first[..at], insertion, &first[rest..]].concat()) {
                 let Some(found) = template.read(&event) else { continue };
@@ -131,6 +140,7 @@ mod tests {
             }
         }
         assert!(matched > 50, "{matched}");
+        assert!(template.read(&[&first[..first.len() - 1], b"   }"].concat()).is_some());
         assert!(texts(br#"data: {"delta":"x","refusal":"y"}"#).unwrap().template().is_none());
     }
 }
