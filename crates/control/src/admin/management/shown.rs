@@ -26,7 +26,10 @@ pub(super) fn shown(key: &Key) -> Value {
         "updated_at": null,
         "expires_at": (key.expires_at != 0).then_some(key.expires_at),
         "creator_user_id": null,
-        "workspace_id": (!key.workspace.is_empty()).then_some(&key.workspace),
+        "external_user": null,
+        "last_used_at": null,
+        // OpenRouter's SDK accepts no null here.
+        "workspace_id": key.workspace,
         "tidegate": { "id": key.public_id, "organisation": key.organisation, "creator": key.creator, "policy": policy },
     })
 }
