@@ -1,10 +1,11 @@
 """The file of `tidegate serve`."""
 
+import socket
 import subprocess
 
 import pytest
 
-from conftest import until
+from conftest import OPERATIONS, until
 
 
 def with_certificate(server, folder):
@@ -100,3 +101,12 @@ def test_the_console_shows_the_file_s_bindings_and_its_rejection(server, world):
     until(lambda: "nobody" in console.text("/"))
     server.write("server.yaml", content)
     until(lambda: "nobody" not in console.text("/"))
+
+
+def test_a_server_says_that_it_is_ready_only_after_the_wait_for_its_issuers(server):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+        issuer = {"issuer": url, "audiences": ["tidegate"], "mappings": [{}]}
+        server.start("--config", server.write("server.yaml", server.resources("alpha") | {"issuers": {"company": issuer}}))
+        until(lambda: "Tidegate is ready" in server.log())
+        assert server.client.get(f"{OPERATIONS}/readyz").status_code == 200

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use prometheus::Registry;
@@ -182,9 +182,12 @@ impl Server {
     /// Waits until the edge uses the current configuration, and lets commands find the server.
     pub(in crate::commands) async fn serve(&mut self) -> anyhow::Result<()> {
         // The server goes on, because its admin API and console are the way to repair this.
-        if let Err(reason) = self.node.admin().edge_is_current().await {
-            tracing::error!(reason, "the edge serves no requests");
-            self.problem = Some(format!("It serves no requests: {reason}"));
+        match self.node.admin().edge_is_current().await {
+            Ok(()) => self.wait_for_readiness().await,
+            Err(reason) => {
+                tracing::error!(reason, "the edge serves no requests");
+                self.problem = Some(format!("It serves no requests: {reason}"));
+            }
         }
         if let Some(problem) = empty_start::problem(&self.directory) {
             tracing::error!(problem, "data is missing");
@@ -281,6 +284,18 @@ impl Server {
         self.reloads.record(result, difference, &self.edge);
     }
 
+    /// The edge may still be fetching the signing keys of its issuers.
+    async fn wait_for_readiness(&mut self) {
+        let deadline = Instant::now() + READY_TIMEOUT;
+        while let Err(missing) = self.edge.readiness() {
+            if Instant::now() >= deadline {
+                self.problem.get_or_insert(format!("It is not ready: {}", missing.join("; ")));
+                return;
+            }
+            tokio::time::sleep(READY_POLL).await;
+        }
+    }
+
     /// The edge stops first, so that its last usage reaches the control node.
     pub(in crate::commands) async fn stop(self, stops: &mut StopSignals) -> ExitCode {
         self.console.store_failures().await;
@@ -291,6 +306,10 @@ impl Server {
         code
     }
 }
+
+/// Longer than an edge waits for its issuers.
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
+const READY_POLL: Duration = Duration::from_millis(20);
 
 /// Logs why the file is not applied.
 fn rejection(error: &anyhow::Error) -> FileDifference {
