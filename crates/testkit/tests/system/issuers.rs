@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tidegate_edge::config::IssuerConfig;
+use tidegate_testkit::Topology;
 use tidegate_testkit::raw::RawUpstream;
 use tidegate_testkit::wait::until;
-use tidegate_testkit::{Canned, Topology};
 
 fn trusting(url: &str) -> Topology {
     let issuer = json!({"issuer": url, "jwks": format!("{url}/keys"), "audiences": ["tidegate"], "mappings": [{}]});
@@ -15,12 +15,12 @@ fn trusting(url: &str) -> Topology {
 }
 
 #[tokio::test]
-async fn a_new_edge_of_a_mesh_asks_its_issuer_before_it_is_ready() {
-    let issuer = Canned::start("503 Service Unavailable", "").await;
-    let following = trusting(issuer.url()).under_control();
+async fn a_new_edge_of_a_mesh_waits_for_its_issuer_before_it_is_ready() {
+    let issuer = RawUpstream::bind().await;
+    let following = trusting(&issuer.url()).under_control();
     let began = Instant::now();
     let _edge = following.ready_edge("e").await;
-    assert!(issuer.hits() > 0 || began.elapsed() >= LONGEST_WAIT);
+    assert!(began.elapsed() >= LONGEST_WAIT);
 }
 
 #[tokio::test]
