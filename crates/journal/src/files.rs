@@ -231,7 +231,12 @@ pub(crate) fn waiting(directory: &Path) -> io::Result<(Vec<PathBuf>, u64)> {
     for entry in std::fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_name().to_str().is_some_and(|name| name.starts_with(PREFIX) && name.ends_with(SUFFIX)) {
-            bytes += entry.metadata()?.len();
+            bytes += match entry.metadata() {
+                Ok(metadata) => metadata.len(),
+                // Another thread has just sent and removed it.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                Err(error) => return Err(error),
+            };
             files.push(entry.path());
         }
     }
@@ -271,3 +276,23 @@ const LEVEL: i32 = 3;
 const AT_ONCE: usize = 4_096;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 const RETRY_EVERY: Duration = Duration::from_secs(2);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_that_are_removed_while_they_are_listed_are_no_error() {
+        let directory = tempfile::tempdir().unwrap();
+        for number in 0..2_000 {
+            std::fs::write(directory.path().join(format!("{PREFIX}{number}{SUFFIX}")), "x").unwrap();
+        }
+        let (files, bytes) = waiting(directory.path()).unwrap();
+        assert_eq!((files.len(), bytes), (2_000, 2_000));
+        let sender = std::thread::spawn(move || files.iter().try_for_each(std::fs::remove_file));
+        while !sender.is_finished() {
+            waiting(directory.path()).unwrap();
+        }
+        sender.join().unwrap().unwrap();
+    }
+}
