@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: control
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 data:
   control.yaml: "admin:\n  listen: 0.0.0.0:7203\ncluster:\n  founder: local-tidegate-control-0\n  id: tidegate\ndata_dir: /var/lib/tidegate\nidentity: /etc/tidegate/identity\n\

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: edge
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 data:
   tidegate.yaml: "access_log: stdout\ncontrol:\n  endpoints:\n  - https://tidegate-control-sync.tidegate.svc.cluster.local:7202\n  identity:\n    ca: /etc/tidegate/identity/ca.crt\n\

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: secrets
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 spec:
   schedule: 41 4 * * *
@@ -20,7 +20,7 @@ spec:
             app.kubernetes.io/name: tidegate
             app.kubernetes.io/instance: tidegate
             app.kubernetes.io/component: secrets
-            app.kubernetes.io/version: 0.4.0
+            app.kubernetes.io/version: 0.5.0
             app.kubernetes.io/part-of: tidegate
         spec:
           restartPolicy: OnFailure
@@ -37,7 +37,7 @@ spec:
               type: RuntimeDefault
           containers:
           - name: secrets
-            image: tidegate:0.4.0
+            image: tidegate:0.5.0
             imagePullPolicy: IfNotPresent
             args:
             - kubernetes

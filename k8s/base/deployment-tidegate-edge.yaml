@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: edge
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 2
@@ -29,7 +29,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: edge
-        app.kubernetes.io/version: 0.4.0
+        app.kubernetes.io/version: 0.5.0
         app.kubernetes.io/part-of: tidegate
       annotations:
         checksum/config: c33b5c0f22350a0571d1a7c40092bd4f46460ed024dab59ee64231a653292030
@@ -45,7 +45,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
-        image: tidegate:0.4.0
+        image: tidegate:0.5.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

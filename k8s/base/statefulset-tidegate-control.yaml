@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: control
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 3
@@ -39,7 +39,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: control
-        app.kubernetes.io/version: 0.4.0
+        app.kubernetes.io/version: 0.5.0
         app.kubernetes.io/part-of: tidegate
       annotations:
         checksum/config: 9d63cbc27667fb9cf31afe0469c13a602be284e1b2acf9bfd15cb068161509e4
@@ -74,7 +74,7 @@ spec:
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7201
         - name: TIDEGATE__SYNC__ADVERTISE
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
-        image: tidegate:0.4.0
+        image: tidegate:0.5.0
         imagePullPolicy: IfNotPresent
         lifecycle:
           preStop:

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 data:
   mesh.yaml: "endpoints:\n- context_length: 128000\n  model: tidal/harbor\n  prices:\n    completion: 8\n    prompt: 2\n  provider: brightwater\n  upstream_model:\

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: demo
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 1
@@ -22,7 +22,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: demo
-        app.kubernetes.io/version: 0.4.0
+        app.kubernetes.io/version: 0.5.0
         app.kubernetes.io/part-of: tidegate
     spec:
       automountServiceAccountToken: false
@@ -37,7 +37,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: providers
-        image: tidegate:0.4.0
+        image: tidegate:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - dev

@@ -11,7 +11,7 @@
               app.kubernetes.io/name: tidegate
               app.kubernetes.io/instance: tidegate
               app.kubernetes.io/component: secrets
-              app.kubernetes.io/version: 0.4.0
+              app.kubernetes.io/version: 0.5.0
               app.kubernetes.io/part-of: tidegate
           spec:
             restartPolicy: OnFailure
@@ -28,7 +28,7 @@
                 type: RuntimeDefault
             containers:
             - name: secrets
-              image: tidegate:0.4.0
+              image: tidegate:0.5.0
               imagePullPolicy: IfNotPresent
               args:
               - kubernetes

@@ -30,7 +30,7 @@
           app.kubernetes.io/name: tidegate
           app.kubernetes.io/instance: tidegate
           app.kubernetes.io/component: control
-          app.kubernetes.io/version: 0.4.0
+          app.kubernetes.io/version: 0.5.0
           app.kubernetes.io/part-of: tidegate
         annotations:
           checksum/config: 4a88feb34ab2ed124d535ac50b6beadd16267876127729ea45d640a39854a603
@@ -67,7 +67,7 @@
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
           - name: TIDEGATE_CONTROL_CONFIG
             value: /etc/tidegate/config/control.yaml
-          image: tidegate:0.4.0
+          image: tidegate:0.5.0
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: backup
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 spec:
   schedule: 17 3 * * *
@@ -21,7 +21,7 @@ spec:
             app.kubernetes.io/name: tidegate
             app.kubernetes.io/instance: tidegate
             app.kubernetes.io/component: backup
-            app.kubernetes.io/version: 0.4.0
+            app.kubernetes.io/version: 0.5.0
             app.kubernetes.io/part-of: tidegate
         spec:
           restartPolicy: OnFailure
@@ -38,7 +38,7 @@ spec:
               type: RuntimeDefault
           containers:
           - name: backup
-            image: tidegate:0.4.0
+            image: tidegate:0.5.0
             imagePullPolicy: IfNotPresent
             args:
             - control

@@ -22,7 +22,7 @@ patches:
 - path: remove-cronjob-tidegate-secrets.yaml
 - path: remove-deployment-tidegate-edge.yaml
 - path: remove-deployment-tidegate-redis.yaml
-- path: remove-job-tidegate-secrets-dcb4036d.yaml
+- path: remove-job-tidegate-secrets-9da72a09.yaml
 - path: remove-role-tidegate-secrets.yaml
 - path: remove-rolebinding-tidegate-secrets.yaml
 - path: remove-service-tidegate-redis.yaml

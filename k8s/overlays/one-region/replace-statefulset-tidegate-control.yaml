@@ -30,7 +30,7 @@
           app.kubernetes.io/name: tidegate
           app.kubernetes.io/instance: tidegate
           app.kubernetes.io/component: control
-          app.kubernetes.io/version: 0.4.0
+          app.kubernetes.io/version: 0.5.0
           app.kubernetes.io/part-of: tidegate
         annotations:
           checksum/config: bcb30b302b495cc93b1a642b3f06aaab484bc2caafa4055c39fdcf7e1ae5dc06
@@ -63,7 +63,7 @@
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7201
           - name: TIDEGATE__SYNC__ADVERTISE
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
-          image: tidegate:0.4.0
+          image: tidegate:0.5.0
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: edge
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 3
@@ -39,7 +39,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: edge
-        app.kubernetes.io/version: 0.4.0
+        app.kubernetes.io/version: 0.5.0
         app.kubernetes.io/part-of: tidegate
       annotations:
         checksum/config: e0dfadc1774bc50bb766e8de64012b41f431ef8fc35db109d2cb2040d5e3d002
@@ -66,7 +66,7 @@ spec:
               key: username
               name: tidegate-redis
               optional: true
-        image: tidegate:0.4.0
+        image: tidegate:0.5.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 1
@@ -25,7 +25,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: declare
-        app.kubernetes.io/version: 0.4.0
+        app.kubernetes.io/version: 0.5.0
         app.kubernetes.io/part-of: tidegate
         checksum/declared: 56080811753fffe6
     spec:
@@ -42,7 +42,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: declare
-        image: tidegate:0.4.0
+        image: tidegate:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - kubernetes

@@ -19,7 +19,7 @@
           app.kubernetes.io/name: tidegate
           app.kubernetes.io/instance: tidegate
           app.kubernetes.io/component: edge
-          app.kubernetes.io/version: 0.4.0
+          app.kubernetes.io/version: 0.5.0
           app.kubernetes.io/part-of: tidegate
         annotations:
           checksum/config: 8bf8dfbff535d5f7569a8808adacb020fb95c94074a8867c6645f92a4329658a
@@ -46,7 +46,7 @@
                 key: username
                 name: tidegate-redis
                 optional: true
-          image: tidegate:0.4.0
+          image: tidegate:0.5.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
             failureThreshold: 6

@@ -1,13 +1,13 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: tidegate-secrets-c49c8b88
+  name: tidegate-secrets-9da72a09
   namespace: tidegate
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: secrets
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/part-of: tidegate
 spec:
   backoffLimit: 10
@@ -17,7 +17,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: secrets
-        app.kubernetes.io/version: 0.4.0
+        app.kubernetes.io/version: 0.5.0
         app.kubernetes.io/part-of: tidegate
     spec:
       restartPolicy: OnFailure
@@ -34,7 +34,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: secrets
-        image: tidegate:0.4.0
+        image: tidegate:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - kubernetes
@@ -47,7 +47,6 @@ spec:
         - --edge-host=tidegate-edge.tidegate
         - --edge-host=tidegate-edge
         - --edge-host=localhost
-        - --console
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false

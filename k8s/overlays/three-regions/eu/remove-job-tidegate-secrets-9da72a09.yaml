@@ -1,6 +1,6 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: tidegate-secrets-dcb4036d
+  name: tidegate-secrets-9da72a09
   namespace: tidegate
 $patch: delete
