@@ -2,7 +2,7 @@
 
 /// Whether `text` matches `pattern`, where `*` stands for any number of characters. Case does not matter.
 pub(crate) fn matches(pattern: &str, text: &str) -> bool {
-    tidegate_quota::matches_pattern(&pattern.to_lowercase(), &text.to_lowercase())
+    tidegate_pattern::matches_pattern(&pattern.to_lowercase(), &text.to_lowercase())
 }
 
 #[cfg(test)]

@@ -7,7 +7,8 @@ use std::time::Duration;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use tidegate_admin::{Role as AdminRole, Token};
-use tidegate_identity::{PersonId, matches_pattern};
+use tidegate_identity::PersonId;
+use tidegate_pattern::matches_pattern;
 use tidegate_runtime::Clock;
 use tokio::sync::Semaphore;
 

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
-use tidegate_quota::matches_pattern;
+use tidegate_pattern::matches_pattern;
 
 use crate::token::TokenError;
 

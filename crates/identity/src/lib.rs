@@ -17,5 +17,4 @@ pub use client::{Authorization, Client, Pkce, SecretIn};
 pub use discovery::{Metadata, is_confidential};
 pub use jsonwebtoken::Algorithm;
 pub use person::PersonId;
-pub use tidegate_quota::matches_pattern;
 pub use token::{KeySet, TokenError, Unverified};

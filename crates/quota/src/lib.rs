@@ -64,7 +64,6 @@ pub use explain::{Bound, Topology, explain};
 pub use gate::{Gate, GateError, GateOptions, GateWorker};
 pub use limit::{Dimension, Funding, Limit, Scope, StoreDown, TokenKind, Window};
 pub use memory::MemoryStore;
-pub use pattern::matches_pattern;
 pub use period::{Period, TimeZone};
 pub use redis::{MOST_REDIS_ARGUMENTS, RedisAuth, RedisLink, RedisOptions, RedisStore, RedisTls, RedisTopology};
 pub use set::{CommonNames, ForModel, LimitError, LimitSet, Selection, Subject, User};

@@ -10,7 +10,7 @@ use std::collections::{HashMap, HashSet};
 
 pub(crate) use files::Files;
 pub(crate) use secrets::{is_placeholder, placeholder};
-use tidegate_quota::matches_pattern;
+use tidegate_pattern::matches_pattern;
 
 use crate::document::{Environment, Node, Place, Problem, Report, Source, read_structure, suggest};
 

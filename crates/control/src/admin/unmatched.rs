@@ -1,8 +1,8 @@
 //! Entries of a key's `allowed_models` that match no model. They are no error, because a key may be there before its models are.
 
 use serde_json::Value;
+use tidegate_pattern::matches_pattern;
 use tidegate_proto::Kind;
-use tidegate_quota::matches_pattern;
 
 use crate::state::State;
 

@@ -1,6 +1,6 @@
 //! What `rules.mcp_tools` allows.
 
-use tidegate_quota::matches_pattern;
+use tidegate_pattern::matches_pattern;
 
 /// The allow-lists of a client.
 #[derive(Clone, Copy)]

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tidegate_ledger::Money;
-use tidegate_quota::{Dimension, Limit, Scope, TokenKind, Window, matches_pattern};
+use tidegate_pattern::matches_pattern;
+use tidegate_quota::{Dimension, Limit, Scope, TokenKind, Window};
 
 use crate::document::Place;
 use crate::validator::{Names, Validator};

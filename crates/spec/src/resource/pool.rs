@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
 use tidegate_capacity::{Pool, PoolLimits, Preset, Priority};
-use tidegate_quota::matches_pattern;
+use tidegate_pattern::matches_pattern;
 use tidegate_wire_core::{Cloud, ProviderCatalog, ProviderInfo, RateLimitScheme};
 
 use super::{EndpointConfig, ProviderConfig, WorkspaceConfig};

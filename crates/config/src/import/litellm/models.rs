@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde_json::{Map, Number, Value, json};
-use tidegate_quota::matches_pattern;
+use tidegate_pattern::matches_pattern;
 
 use super::catalog::{Catalog, Offer};
 use super::endpoint::{Known, UNKNOWN};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidegate_quota::matches_pattern;
+use tidegate_pattern::matches_pattern;
 use tidegate_routing::{ModelIndex, Snapshot};
 
 /// Slugs, aliases, classes (`auto/NAME`) and patterns with `*`.
