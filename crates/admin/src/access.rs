@@ -1,50 +1,15 @@
 //! RBAC for the admin API: roles, and the client certificates and tokens that grant them.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::net::SocketAddr;
 
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use tidegate_runtime::mesh::{MeshName, Role as MeshRole};
+use tidegate_runtime::rbac::{Role, Token};
 
 use crate::browser_guard;
 use crate::error::AdminError;
-
-/// An RBAC role. Every role can read everything except secrets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Role {
-    /// Read-only access.
-    Viewer,
-    /// Applies and rolls back configuration, sets overrides, and changes the cluster.
-    Operator,
-    /// Manages API keys. With `operator`, also issuers.
-    KeyAdmin,
-    /// Sets provider credentials. With `operator`, also their destinations.
-    SecretAdmin,
-}
-
-impl Role {
-    /// Every role.
-    pub const ALL: [Role; 4] = [Role::Viewer, Role::Operator, Role::KeyAdmin, Role::SecretAdmin];
-
-    /// The name in configurations and responses.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Role::Viewer => "viewer",
-            Role::Operator => "operator",
-            Role::KeyAdmin => "key-admin",
-            Role::SecretAdmin => "secret-admin",
-        }
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.as_str())
-    }
-}
 
 /// What a route requires of its client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,17 +33,6 @@ pub struct Access {
     pub anyone: BTreeSet<Role>,
     /// The DNS name by which such clients may reach the listener, besides `localhost` and IP addresses.
     pub host: Option<String>,
-}
-
-/// A bearer token, known by its digest.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Token {
-    /// Shown in the audit log.
-    pub name: String,
-    /// BLAKE3 of the token's text.
-    pub digest: [u8; 32],
-    /// What it may do.
-    pub roles: BTreeSet<Role>,
 }
 
 /// The name in a certificate of role admin.
@@ -153,12 +107,6 @@ impl Principal {
         };
         let message = format!("`{}` lacks the role `{missing}`", self.name);
         Err(AdminError::new(StatusCode::FORBIDDEN, "forbidden", message))
-    }
-}
-
-impl fmt::Debug for Token {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Token").field("name", &self.name).field("roles", &self.roles).finish_non_exhaustive()
     }
 }
 

@@ -21,7 +21,7 @@ mod routes;
 mod server;
 pub mod words;
 
-pub use access::{Access, Certificate, Permission, Principal, Role, Token};
+pub use access::{Access, Certificate, Permission, Principal};
 pub use axum::extract::State;
 pub use error::AdminError;
 pub use extract::{Path, Query, flag, read_body};
@@ -30,6 +30,7 @@ pub use overrides::OverrideView;
 pub use response::{Created, Download, Json, Text};
 pub use routes::{Client, InProcess, Operation, Route, Routes};
 pub use server::{ServerLimits, serve};
+pub use tidegate_runtime::rbac::{Role, Token};
 
 /// The prefix of every path of the admin API.
 pub const PREFIX: &str = "/admin/v1";

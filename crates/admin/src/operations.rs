@@ -6,7 +6,7 @@
 mod region_label;
 
 use std::io::ErrorKind;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use aide::OperationOutput;
@@ -22,7 +22,7 @@ use serde::Serialize;
 use tidegate_runtime::Tasks;
 use tidegate_runtime::listen::{self, BindError};
 use tidegate_runtime::mesh::PlainListener;
-use tidegate_runtime::ops::Readiness;
+use tidegate_runtime::ops::{OpsAddress, Readiness};
 
 use crate::PREFIX;
 use crate::access::Access;
@@ -48,28 +48,6 @@ pub struct Operations {
     pub access: Access,
 }
 
-/// Where the operations port listens.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OpsAddress {
-    /// [`OpsAddress::DEFAULT`], or the next free port: every role has this default, and they may share a machine.
-    Default,
-    /// Exactly this address.
-    Set(SocketAddr),
-}
-
-impl OpsAddress {
-    /// The address that is tried first if none is set.
-    pub const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9090);
-
-    /// Panics outside of a tokio runtime.
-    pub fn bind(self) -> Result<OpsServer, BindError> {
-        match self {
-            Self::Default => OpsServer::bind_or_next(Self::DEFAULT),
-            Self::Set(address) => OpsServer::bind(address),
-        }
-    }
-}
-
 /// An operations port that is bound but not yet served.
 #[derive(Debug)]
 pub struct OpsServer {
@@ -83,6 +61,14 @@ impl OpsServer {
         let listener = PlainListener::new(listen::bind_tokio(address)?);
         let local_address = listener.local_addr().unwrap_or(address);
         Ok(Self { listener, local_address })
+    }
+
+    /// Binds the address of a configuration. Panics outside of a tokio runtime.
+    pub fn bind_configured(address: OpsAddress) -> Result<Self, BindError> {
+        match address {
+            OpsAddress::Default => Self::bind_or_next(OpsAddress::DEFAULT),
+            OpsAddress::Set(address) => Self::bind(address),
+        }
     }
 
     /// Takes the next free port, with a warning, if `wanted` is in use.

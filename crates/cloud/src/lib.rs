@@ -5,7 +5,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `config` | what the configuration says |
+//! | `config`, `bucket` | what the configuration says |
 //! | `identity` | the current token, and when it is renewed |
 //! | `aws`, `google`, `azure` | one token request per kind of identity |
 //! | `issuer` | the HTTP client, variables and files of those requests |
@@ -16,6 +16,7 @@
 
 mod aws;
 mod azure;
+mod bucket;
 mod config;
 mod google;
 mod identity;
@@ -23,6 +24,7 @@ mod issuer;
 mod sigv4;
 mod token;
 
+pub use bucket::{ObjectsConfig, ObjectsCredentials};
 pub use config::{AssumeRole, AwsSource, IdentityConfig, Secret};
 pub use identity::Identity;
 pub use sigv4::{AwsKeys, Unsigned};

@@ -24,7 +24,7 @@ pub use views::run as tell_edges;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tidegate_admin::operations::{Operations, OpsAddress, OpsServer};
+use tidegate_admin::operations::{Operations, OpsServer};
 use tidegate_consensus::{Consensus, StartError};
 use tidegate_proto::v1::MemberMeta;
 use tidegate_proto::v1::sync_server::SyncServer;
@@ -108,7 +108,7 @@ impl Node {
     ) -> Result<Node, NodeError> {
         let NodeServices { registry, validate, validate_policy, inspect, read_limits, build } = services;
         let Connections { clock, tasks, admin_tasks, raft, sync, admin: admin_listener, .. } = connections;
-        let operations_server = config.operations.map(OpsAddress::bind).transpose()?;
+        let operations_server = config.operations.map(OpsServer::bind_configured).transpose()?;
 
         let machine = Machine::new();
         let published = machine.published().clone();

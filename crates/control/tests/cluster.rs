@@ -15,7 +15,6 @@ use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use tidegate_admin::operations::OpsAddress;
 use tidegate_consensus::{ConsensusConfig, Timing};
 use tidegate_control::admin::{Access, Role, openapi_document};
 use tidegate_control::shares::Declared;
@@ -29,6 +28,7 @@ use tidegate_quota::{Dimension, Limit, LimitName, Period, Scope, ShareReport, Wi
 use tidegate_runtime::Clock;
 use tidegate_runtime::dev_ca::{LeafOptions, MeshCa};
 use tidegate_runtime::mesh::{self, MeshName};
+use tidegate_runtime::ops::OpsAddress;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;

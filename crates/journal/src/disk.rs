@@ -8,10 +8,10 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
+use tidegate_ledger::JournalConfig;
 use tidegate_runtime::file_errors::{is_full, named};
 
 use crate::checkpoint;
-use crate::config::JournalConfig;
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::{self, Directory, HEAD, Position};

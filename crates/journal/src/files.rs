@@ -11,13 +11,13 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use tidegate_ledger::ExportConfig;
 use tidegate_ledger::{Generation, Line};
 use tidegate_proto::v1::GenerationRecord;
 use tidegate_runtime::Clock;
 use tidegate_runtime::file_errors;
 use tokio::sync::mpsc::Sender;
 
-use crate::config::ExportConfig;
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::{self, Position};

@@ -12,7 +12,6 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod checkpoint;
-pub mod config;
 pub mod disk;
 pub mod entry;
 pub mod files;
@@ -25,5 +24,3 @@ pub mod region;
 pub mod segment;
 pub mod tail;
 pub mod usage;
-
-pub use config::{ExportConfig, JournalConfig, ObjectsConfig, ObjectsCredentials};

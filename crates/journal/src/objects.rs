@@ -20,13 +20,14 @@ use std::time::Duration;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::path::Path as ObjectPath;
 use object_store::{ObjectStoreExt, PutPayload, RetryConfig};
+use tidegate_cloud::ObjectsConfig;
+use tidegate_ledger::ExportConfig;
 use tidegate_ledger::UnixMillis;
 use tidegate_runtime::Clock;
 use tidegate_runtime::http_client::Transport;
 use tokio::sync::mpsc::{Receiver, channel};
 
 use self::connection::Connector;
-use crate::config::{ExportConfig, ObjectsConfig};
 use crate::files::{self, Purpose};
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};

@@ -22,6 +22,7 @@ pub mod mesh;
 pub mod ops;
 pub mod paths;
 pub mod proxy;
+pub mod rbac;
 pub mod sealing;
 pub mod signals;
 pub mod tasks;

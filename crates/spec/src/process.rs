@@ -27,4 +27,4 @@ pub use listener::{CertificateFiles, ListenerConfig, ListenerTls, Operations};
 pub use logging::{Log, Telemetry};
 pub use quota::{QuotaConfig, Redis, StoreConfig};
 pub use storage::StorageConfig;
-pub use tidegate_admin::operations::OpsAddress;
+pub use tidegate_runtime::ops::OpsAddress;

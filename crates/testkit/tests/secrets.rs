@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_edge::config::{AccessLogConfig, ContentConfig, CredentialConfig, KeyConfig, LedgerConfig, MeshConfig, PresetConfig};
-use tidegate_journal::ExportConfig;
+use tidegate_ledger::ExportConfig;
 use tidegate_testkit::raw::{RawUpstream, completion};
 use tidegate_testkit::{Event, Mesh, TestResponse, Topology, chat, key, stream};
 use tidegate_wire::{AuthScheme, Dialect};

@@ -114,5 +114,5 @@ async fn a_taken_default_port_moves_on_and_a_set_one_fails() {
     let first = OpsServer::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).unwrap();
     let taken = first.local_addr();
     assert!(OpsServer::bind_or_next(taken).unwrap().local_addr().port() > taken.port());
-    assert_eq!(OpsAddress::Set(taken).bind().unwrap_err().kind(), ErrorKind::AddrInUse);
+    assert_eq!(OpsServer::bind_configured(OpsAddress::Set(taken)).unwrap_err().kind(), ErrorKind::AddrInUse);
 }

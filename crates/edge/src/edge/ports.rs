@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use tidegate_admin::operations::{OpsAddress, OpsServer};
+use tidegate_admin::operations::OpsServer;
 use tidegate_runtime::tls::{CertificateFiles, CertificateStore, Reloader, ServerTlsOptions, TlsVersion, server_config};
 use tidegate_runtime::{Clock, Tasks, listen};
 
@@ -34,7 +34,7 @@ impl Ports {
         for listener in &config.listeners {
             listeners.push(bind(listener, config.workers.runtimes(), clock, background, &mut certificates)?);
         }
-        let operations = config.operations.map(OpsAddress::bind).transpose()?;
+        let operations = config.operations.map(OpsServer::bind_configured).transpose()?;
         Ok(Self { listeners, operations, certificates })
     }
 

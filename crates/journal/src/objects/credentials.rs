@@ -6,10 +6,9 @@ use async_trait::async_trait;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
 use object_store::{CredentialProvider, StaticCredentialProvider};
 use secrecy::{ExposeSecret, SecretString};
+use tidegate_cloud::ObjectsCredentials;
 use tidegate_cloud::{Credential, Identity};
 use tidegate_runtime::Clock;
-
-use crate::config::ObjectsCredentials;
 
 pub(super) fn provider(credentials: &ObjectsCredentials, setting: &str, clock: Clock) -> AwsCredentialProvider {
     match credentials {

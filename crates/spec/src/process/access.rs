@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tidegate_admin::{Role, Token};
+use tidegate_runtime::rbac::{Role, Token};
 
 use crate::document::Place;
 use crate::validator::Validator;

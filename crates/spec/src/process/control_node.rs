@@ -9,10 +9,10 @@ pub use file::{
     AdminListener, BAKE, Cluster, ControlFile, LEAVE_AFTER, Raft, RolloutSettings, Sealing, SyncListener, TimingName, UsageSettings,
 };
 use secrecy::SecretString;
-use tidegate_admin::Token;
-use tidegate_admin::operations::OpsAddress;
 use tidegate_proto::FeatureLevel;
 use tidegate_runtime::mesh::IdentityFiles;
+use tidegate_runtime::ops::OpsAddress;
+use tidegate_runtime::rbac::Token;
 use tidegate_runtime::sealing::PublicKeyring;
 
 use super::console::ConsoleConfig;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize};
 use smart_default::SmartDefault;
-use tidegate_admin::operations::OpsAddress;
+use tidegate_runtime::ops::OpsAddress;
 
 use super::control_link::ControlLinkConfig;
 use super::files::FilesConfig;
@@ -26,7 +26,7 @@ pub struct EdgeConfig {
     /// Address of the operations port (`/metrics`, `/livez`, `/readyz`); `None` switches it off.
     pub operations: Option<OpsAddress>,
     /// Who may call `/admin/v1` on the operations port.
-    pub admin_tokens: Vec<tidegate_admin::Token>,
+    pub admin_tokens: Vec<tidegate_runtime::rbac::Token>,
     /// How many threads serve requests, and how they share the work.
     pub workers: WorkerConfig,
     /// HTTP hygiene, sizes and timeouts.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
-use tidegate_journal::ObjectsConfig;
+use tidegate_cloud::ObjectsConfig;
 
 use super::ledger::objects::Objects;
 use super::storage::StorageConfig;

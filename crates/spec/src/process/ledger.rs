@@ -8,8 +8,9 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
-use tidegate_journal::{ExportConfig, JournalConfig, ObjectsConfig};
+use tidegate_cloud::ObjectsConfig;
 use tidegate_ledger::Retention;
+use tidegate_ledger::{ExportConfig, JournalConfig};
 
 use self::objects::{EXPORT_BYTES, Objects};
 use crate::document::Place;

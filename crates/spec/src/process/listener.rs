@@ -8,7 +8,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
-use tidegate_admin::operations::OpsAddress;
+use tidegate_runtime::ops::OpsAddress;
 
 use crate::document::Place;
 use crate::validator::Validator;

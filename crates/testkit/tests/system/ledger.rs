@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tidegate_edge::config::{ContentConfig, LedgerConfig, UpstreamHttp};
-use tidegate_journal::ExportConfig;
+use tidegate_ledger::ExportConfig;
 use tidegate_ledger::{Money, Rate};
 use tidegate_provider_sim::Script;
 use tidegate_testkit::{Mesh, Topology, chat, key, stream};

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde_json::Value;
+use tidegate_cloud::{ObjectsConfig, ObjectsCredentials};
 use tidegate_edge::config::LedgerConfig;
-use tidegate_journal::{ObjectsConfig, ObjectsCredentials};
 use tidegate_testkit::wait::until;
 use tidegate_testkit::{Mesh, Topology, chat, key};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

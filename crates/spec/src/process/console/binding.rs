@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tidegate_admin::Role as AdminRole;
+use tidegate_runtime::rbac::Role as AdminRole;
 
 use crate::document::Place;
 use crate::validator::{Validator, validate_body};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tidegate_journal::{ObjectsConfig, ObjectsCredentials};
+use tidegate_cloud::{ObjectsConfig, ObjectsCredentials};
 
 use crate::document::Place;
 use crate::resource::provider::cloud::identity::{Audience, Identity};
