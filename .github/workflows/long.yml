@@ -25,7 +25,6 @@ jobs:
           - cargo test --locked -p tidegate --test integration -- --ignored two_minutes_down_of_five
           - bash .ci/test builds --whole
           - cargo matrix
-          - cargo test --locked -p tidegate-consensus --features known-bugs known_bugs
     runs-on: ubuntu-latest
     timeout-minutes: 120
     env:

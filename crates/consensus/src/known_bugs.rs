@@ -1,6 +1,6 @@
 //! Switches that reintroduce known Raft bugs, to prove that the tests detect them.
 //!
-//! Without the feature `known-bugs`, every switch is the constant `false` and is compiled out.
+//! Outside of tests, every switch is the constant `false` and is compiled out.
 
 /// A mistake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,24 +17,24 @@ pub(crate) enum Bug {
 }
 
 /// Whether the mistake is to be made on this thread.
-#[cfg(not(feature = "known-bugs"))]
+#[cfg(not(test))]
 pub(crate) const fn on(_bug: Bug) -> bool {
     false
 }
 
 /// Whether the mistake is to be made on this thread.
-#[cfg(feature = "known-bugs")]
+#[cfg(test)]
 pub(crate) fn on(bug: Bug) -> bool {
     MADE.with(|made| made.get() == Some(bug))
 }
 
-#[cfg(feature = "known-bugs")]
+#[cfg(test)]
 thread_local! {
     static MADE: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
 }
 
 /// Makes the mistake on this thread while the guard lives.
-#[cfg(all(test, feature = "known-bugs"))]
+#[cfg(test)]
 pub(crate) fn make(bug: Bug) -> impl Drop {
     struct Unmake;
     impl Drop for Unmake {

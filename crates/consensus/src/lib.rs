@@ -19,7 +19,7 @@
 //!          (TIDEGATE_SIM_TRACE=1 and --nocapture say what happened to the simulated machines)
 //! ```
 //!
-//! `cargo test -p tidegate-consensus --features known-bugs known_bugs` makes known mistakes on purpose, and fails when one goes unnoticed.
+//! `cargo test -p tidegate-consensus known_bugs` makes known mistakes on purpose, and fails when one goes unnoticed.
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]

@@ -42,8 +42,7 @@ pub(crate) fn run(variable: &str, usual: u64, one: impl Fn(u64) -> Result<(), St
 fn replay_command(seed: u64) -> String {
     let thread = std::thread::current();
     let test = thread.name().expect("called on the thread of a test");
-    let features = if cfg!(feature = "known-bugs") { " --features known-bugs" } else { "" };
-    format!("TIDEGATE_SEED={seed} cargo test -p tidegate-consensus{features} --lib -- --exact {test}")
+    format!("TIDEGATE_SEED={seed} cargo test -p tidegate-consensus --lib -- --exact {test}")
 }
 
 /// A number from the environment, which only tests read.

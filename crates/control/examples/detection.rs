@@ -1,15 +1,17 @@
 //! Prints how long a provider fault goes unnoticed by an edge alone, in its region and elsewhere, and draws it:
 //! `cargo run --release -p tidegate-control --example detection -- [SEEDS] [FILE.svg]`.
 
-#[path = "../tests/health/detection.rs"]
+#[path = "../src/health_simulation/detection.rs"]
 mod detection;
-#[path = "../tests/health/world.rs"]
+#[path = "../src/health_simulation/world.rs"]
 mod world;
 
 use std::fmt::Write as _;
 use std::io::Write as _;
 
 use detection::{Found, ROWS, at, measure};
+// The two modules above name these through `crate`.
+use tidegate_control::{fleet, health_batch, state};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);

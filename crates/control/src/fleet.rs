@@ -78,14 +78,14 @@ pub struct Fleet {
     digest_seq: u64,
     /// Guests' edges, by the node that they follow.
     hosted: BTreeMap<u64, guests::Hosted>,
-    #[cfg(feature = "known-bugs")]
+    #[cfg(test)]
     bug: Option<KnownBug>,
 }
 
 /// A bug put back on purpose, to prove that a test catches it.
-#[cfg(feature = "known-bugs")]
+#[cfg(test)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KnownBug {
+pub(crate) enum KnownBug {
     /// The newest report replaces what others reported instead of being added to it.
     HealthByLastWriter,
     /// One failing edge is enough for a verdict, and no edge's weight is capped.
@@ -207,14 +207,14 @@ impl Fleet {
             minutes: digest::Minutes::default(),
             digest_seq: 0,
             hosted: BTreeMap::new(),
-            #[cfg(feature = "known-bugs")]
+            #[cfg(test)]
             bug: None,
         }
     }
 
     /// Puts a bug back.
-    #[cfg(feature = "known-bugs")]
-    pub fn reintroduce(&mut self, bug: KnownBug) {
+    #[cfg(test)]
+    pub(crate) fn reintroduce(&mut self, bug: KnownBug) {
         self.bug = Some(bug);
         if bug == KnownBug::VerdictBySingleEdge {
             let rules = self.judges.rules;
@@ -325,7 +325,7 @@ impl Fleet {
             // distributions.
             let Some(reported) = Reported::of(cell, now) else { continue };
             let state = self.endpoints.entry(id).or_default();
-            #[cfg(feature = "known-bugs")]
+            #[cfg(test)]
             if self.bug == Some(KnownBug::HealthByLastWriter) {
                 state.forget_reporters();
             }

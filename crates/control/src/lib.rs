@@ -13,6 +13,8 @@ pub mod discovered;
 mod edges;
 pub mod fleet;
 pub mod health_batch;
+#[cfg(test)]
+mod health_simulation;
 pub mod leader;
 mod machine;
 pub mod node;

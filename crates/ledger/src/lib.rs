@@ -32,7 +32,7 @@ mod price;
 mod retention_clock;
 mod rollup;
 pub mod tags;
-#[cfg(feature = "testing")]
+#[doc(hidden)]
 pub mod testing;
 mod usage;
 

@@ -1,4 +1,4 @@
-//! Helpers that the tests of other crates need too: only with the feature `testing`, and never shipped.
+//! A sample for the tests of other crates. Behind a feature, it would make Cargo compile every crate above this one again for the tests.
 
 use crate::{ApiType, AttemptRecord, Billable, Ending, Generation, Invoice, Money, PriceOptions, PriceTable, Rate, Usage};
 

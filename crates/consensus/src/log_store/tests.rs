@@ -264,7 +264,6 @@ async fn who_the_node_is_survives_a_restart() {
     assert_eq!(log.identity(), Some(identity));
 }
 
-#[cfg(feature = "known-bugs")]
 mod known_bugs {
     use super::*;
     use crate::known_bugs::{Bug, make};

@@ -158,7 +158,6 @@ fn a_planned_change_of_the_leader_costs_less_than_an_election() {
     });
 }
 
-#[cfg(feature = "known-bugs")]
 mod known_bugs {
     use super::*;
     use crate::known_bugs::{Bug, make};

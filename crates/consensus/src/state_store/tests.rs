@@ -140,7 +140,6 @@ async fn one_instance_gets_one_number() {
     assert_eq!(store.allocated(&Uuid([3; 16])), None);
 }
 
-#[cfg(feature = "known-bugs")]
 mod known_bugs {
     use super::*;
     use crate::known_bugs::{Bug, make};

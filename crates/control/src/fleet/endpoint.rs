@@ -143,7 +143,7 @@ impl EndpointState {
         may_change
     }
 
-    #[cfg(feature = "known-bugs")]
+    #[cfg(test)]
     pub(super) fn forget_reporters(&mut self) {
         self.reporters.clear();
     }

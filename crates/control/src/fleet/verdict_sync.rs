@@ -75,7 +75,7 @@ impl Fleet {
 
     /// Continues from another node's courses where those are further.
     pub(super) fn take_courses(&mut self, exchange: &FleetExchange, now: Timestamp) {
-        #[cfg(feature = "known-bugs")]
+        #[cfg(test)]
         if self.bug == Some(super::KnownBug::VerdictsNotShared) {
             return;
         }

@@ -5,7 +5,6 @@
 
 mod detection;
 mod faults;
-#[cfg(feature = "known-bugs")]
 mod known_bugs;
 mod neighbours;
 mod quality;

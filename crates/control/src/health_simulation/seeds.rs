@@ -8,7 +8,6 @@ pub(crate) fn seeds(usual: u64) -> u64 {
 }
 
 /// Runs a test over its seeds, or over the one that `TIDEGATE_SEED` names.
-#[expect(clippy::print_stderr, reason = "a seed that failed says how it is run again")]
 pub(crate) fn each_seed(usual: u64, mut run: impl FnMut(u64)) {
     let range = match number("TIDEGATE_SEED") {
         Some(seed) => seed..seed + 1,
@@ -19,7 +18,7 @@ pub(crate) fn each_seed(usual: u64, mut run: impl FnMut(u64)) {
             // The test harness names a test's thread after the test.
             let thread = std::thread::current();
             let test = thread.name().expect("called on the thread of a test");
-            eprintln!("replay: TIDEGATE_SEED={seed} cargo test --workspace --test health -- --exact {test}");
+            eprintln!("replay: TIDEGATE_SEED={seed} cargo test -p tidegate-control --lib -- --exact {test}");
             resume_unwind(panic);
         }
     }

@@ -1,11 +1,11 @@
 //! A region's simulated control nodes. They compute verdicts, send them to peers, edges and the leader, and can start and stop.
 
-use tidegate_control::fleet::{ConfiguredEndpoint, ConfiguredFleet, Fleet, HealthRow, ViewCursor};
-use tidegate_control::state::Health as Agreed;
 use tidegate_proto::v1::{FleetExchange, HealthReport};
 use tidegate_routing::RegionVerdict;
 
 use super::{Event, Region, STEP_MS, Shape, UNIX_MS, World, at};
+use crate::fleet::{ConfiguredEndpoint, ConfiguredFleet, Fleet, HealthRow, ViewCursor};
+use crate::state::Health as Agreed;
 
 /// News are judged so long after the first of them.
 const LOOK_AFTER_MS: u64 = 20;

@@ -15,14 +15,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_consensus::Room;
-use tidegate_control::health_batch::HealthBatcher;
-use tidegate_control::state::Health as Agreed;
 use tidegate_proto::v1::{FleetExchange, HealthBatch, HealthReport, HealthView, RegionDigest};
 use tidegate_routing::Gate;
 use tidegate_routing::{
     AttemptEnd, AttemptOutcome, AttemptPlan, BreakerState, CredentialSpec, Decision, EndpointId, EndpointIndex, EndpointSpec, Intent,
     ModelSpec, Next, Plan, Preferences, Price, ProviderSpec, RemoteVerdict, Settings, Snapshot, SnapshotSpec, Timestamp,
 };
+
+use crate::health_batch::HealthBatcher;
+use crate::state::Health as Agreed;
 
 pub(crate) use edge::{Edge, Lie};
 pub(crate) use node::Node;

@@ -1,10 +1,9 @@
 //! Reintroduces known bugs, to prove that the checks detect them.
 
-use tidegate_control::fleet::KnownBug;
-
 use super::neighbours::one_starts_around_a_fault;
 use super::seeds::each_seed;
 use super::world::{Fault, Lie, Shape, World};
+use crate::fleet::KnownBug;
 
 /// What `faulty_reporters_of_less_than_a_third_never_eject_a_healthy_endpoint` checks, once.
 fn one_liar_ejects(bug: Option<KnownBug>, seed: u64) -> bool {

@@ -66,7 +66,7 @@ impl Watch {
 
 /// Two nodes, and edges that send so much that breakers open at once. The fault comes within a few seconds of the start of one of them: too
 /// soon for it to conclude anything.
-pub(crate) fn one_starts_around_a_fault(seed: u64, #[cfg(feature = "known-bugs")] bug: Option<tidegate_control::fleet::KnownBug>) -> Seen {
+pub(crate) fn one_starts_around_a_fault(seed: u64, bug: Option<crate::fleet::KnownBug>) -> Seen {
     let mut rng = fastrand::Rng::with_seed(seed);
     let shape = Shape { nodes: 2, edges: rng.usize(4..12), rate: 20.0, ..Shape::default() };
     let mut world = World::new(shape, seed);
@@ -81,7 +81,6 @@ pub(crate) fn one_starts_around_a_fault(seed: u64, #[cfg(feature = "known-bugs")
     world.run_until(starts_ms, |_| false);
     world.stop(0, late);
     world.start(0, late);
-    #[cfg(feature = "known-bugs")]
     bug.into_iter().for_each(|bug| world.regions[0].nodes.iter_mut().for_each(|node| node.fleet.reintroduce(bug)));
     let mut watch = Watch::new(fault_ms);
     world.run_until(fault_ms + 60_000, |world| watch.look(world));
@@ -93,11 +92,7 @@ fn a_node_that_starts_around_a_fault_agrees_with_its_neighbour() {
     let mut disagreed = Vec::new();
     let mut back = Vec::new();
     each_seed(24, |seed| {
-        let seen = one_starts_around_a_fault(
-            seed,
-            #[cfg(feature = "known-bugs")]
-            None,
-        );
+        let seen = one_starts_around_a_fault(seed, None);
         // A repetition, and the tick that follows.
         assert!(seen.disagreed_ms <= 1_250, "{seen:?}");
         assert!(!seen.was_let_in && seen.agreed_back == 1, "{seen:?}");

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tidegate_quality::{Action, Analysis, Check, Defect, Inspected, Report, Sample};
 use tidegate_routing::{AttemptEnd, AttemptOutcome, EndpointIndex, Intent, Next, Plan, PoorQuality};
 
-use crate::seeds::each_seed;
-use crate::world::{MODEL, Shape, UNIX_MS, World, at};
+use super::seeds::each_seed;
+use super::world::{MODEL, Shape, UNIX_MS, World, at};
 
 /// The step of an edge, its report and the tick of its control node, of 250 ms each, and the way to the leader.
 const TO_LEADER_MS: u64 = 800;
