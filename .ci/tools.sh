@@ -110,6 +110,20 @@ linters() {
     PATH="$tools/node_modules/.bin:$tools/bin:$PATH"
 }
 
+# wheel_tools: what packs and installs a wheel, from the lock file beside `.ci/wheel/run`.
+wheel_tools() {
+    local tools=$target/ci/wheel-tools python lock
+    lock=$(cksum <.ci/wheel/requirements.txt)
+    if [ "$(cat "$tools/installed-from" 2>/dev/null)" != "$lock" ]; then
+        python=$(python_with_venv) || { install_python && python=$(python_with_venv); } || fail 'Python 3.11 or newer with the venv module is needed'
+        echo "    installing wheel, uv and pipx into $tools"
+        quietly wheel-venv "$python" -m venv --clear "$tools"
+        quietly wheel-pip "$tools/bin/python" -m pip install --disable-pip-version-check --require-hashes -r .ci/wheel/requirements.txt
+        echo "$lock" >"$tools/installed-from"
+    fi
+    PATH="$tools/bin:$PATH"
+}
+
 # server COMMAND MISSING: a server that tests start, from the package of the same name: found, installed by the system's package manager when we
 # may, or named as missing.
 server() {

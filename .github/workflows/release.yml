@@ -63,7 +63,7 @@ jobs:
           merge-multiple: true
       # From version 4 on it installs cosign 3, which `bash .ci/release test` signs with.
       - uses: sigstore/cosign-installer@v4.1.2
-      - name: Images, chart, checksums, contents, signatures
+      - name: Images, wheels, chart, checksums, contents, signatures
         env:
           GITHUB_TOKEN: ${{ github.token }}
           OWNER: ${{ github.repository_owner }}
@@ -76,3 +76,24 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes release/*
+      - uses: actions/upload-artifact@v4
+        with:
+          name: wheels
+          path: release/*.whl
+
+  # CONTRIBUTING.md says how to turn this on.
+  pypi:
+    if: vars.PUBLISH_TO_PYPI == 'true'
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: pypi
+    permissions:
+      # PyPI trusts this workflow, so there is no token.
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: wheels
+          path: dist
+      - uses: pypa/gh-action-pypi-publish@release/v1
