@@ -3,13 +3,13 @@
 #   docker build --build-arg COMMIT="$(git describe --always --dirty --abbrev=12)" --tag tidegate .
 #   docker run --rm --publish 8080:8080 tidegate dev --http 0.0.0.0:8080
 #
-# The binary is profile-guided (PGO): it is the one that docs/internals/performance.md measures. `--build-arg PROFILE=dist` builds it without PGO, in
-# about half the time; that binary needs more CPU per request.
+# For high traffic, add `--build-arg PROFILE=pgo`. That takes more than twice as long, and gives the profile-guided binary of a release, which needs
+# less CPU per request. docs/internals/performance.md compares the builds.
 #
 # `bash .ci/image` makes the last stage from a binary that exists, and proves that it runs.
 
 FROM docker.io/library/rust:1.95-bookworm AS build
-ARG PROFILE=pgo
+ARG PROFILE=dist
 # llvm-profdata, which merges the profile, must match the compiler.
 RUN if [ "$PROFILE" = pgo ]; then rustup component add llvm-tools; fi
 ARG COMMIT

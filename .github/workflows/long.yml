@@ -61,13 +61,17 @@ jobs:
           path: target/ci/*.log
 
   image:
+    strategy:
+      fail-fast: false
+      matrix:
+        profile: [dist, pgo]
     runs-on: ubuntu-latest
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
-      - name: The default image
+      - name: The image
         run: |
-          docker build --build-arg COMMIT="$GITHUB_SHA" --tag tidegate .
+          docker build --build-arg COMMIT="$GITHUB_SHA" --build-arg PROFILE=${{ matrix.profile }} --tag tidegate .
           docker cp "$(docker create tidegate):/tidegate" "$RUNNER_TEMP/tidegate"
       # It installs Docker Compose for `.ci/image check`.
       - uses: mamba-org/setup-micromamba@v2
