@@ -23,7 +23,9 @@ mod health;
 pub mod matrix;
 pub mod network;
 pub mod poison;
+mod ports;
 mod process;
+#[cfg(target_os = "linux")]
 pub mod processes;
 pub mod raw;
 mod redis;
@@ -31,13 +33,16 @@ pub mod simulated;
 mod small_disk;
 mod topology;
 pub mod wait;
+#[cfg(target_os = "linux")]
 mod wan;
 
 pub use canned::Canned;
 pub use certs::{TestCa, leaf};
 pub use client::{Event, Stream, TestClient, TestResponse};
+pub use ports::Ports;
 pub use process::Process;
 pub use redis::Redis;
 pub use small_disk::SmallDisk;
 pub use topology::{KEY, Mesh, ProviderDraft, Topology, chat, key, stream};
+#[cfg(target_os = "linux")]
 pub use wan::{Path, Unavailable, Wan};

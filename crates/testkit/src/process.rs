@@ -6,6 +6,7 @@ use std::process::{Child, ChildStderr, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rustix::process::{Pid, Signal, kill_process};
 
 /// A process that is killed when it is dropped.
 pub struct Process {
@@ -67,9 +68,15 @@ impl Process {
         self.signal("TERM").code().expect("an exit code")
     }
 
-    /// Sends a signal such as `TERM`, and waits for the process to exit.
+    /// Sends `TERM`, `INT` or `KILL`, and waits for the process to exit.
     pub fn signal(&mut self, name: &str) -> ExitStatus {
-        assert!(Command::new("kill").args(["-s", name, &self.id().to_string()]).status().is_ok_and(|status| status.success()));
+        let signal = match name {
+            "TERM" => Signal::TERM,
+            "INT" => Signal::INT,
+            "KILL" => Signal::KILL,
+            _ => panic!("unknown signal {name}"),
+        };
+        kill_process(Pid::from_child(&self.child), signal).expect("a child of this process");
         self.child.wait().expect("a child of this process")
     }
 

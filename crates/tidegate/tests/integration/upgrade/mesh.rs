@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
@@ -11,9 +11,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
-use tidegate_testkit::Process;
 use tidegate_testkit::processes::MODEL;
 use tidegate_testkit::wait::blocking::until;
+use tidegate_testkit::{Ports, Process};
 
 /// The edge that counts in Redis, and the one that counts in its own journal.
 pub(crate) const EDGES: [&str; 2] = ["edge-1", "edge-2"];
@@ -30,8 +30,7 @@ pub(crate) fn current() -> &'static Path {
 pub(crate) struct Mesh {
     running: Mutex<BTreeMap<String, Running>>,
     directory: tempfile::TempDir,
-    /// Reserves the ports above its own, which stay the same when a process restarts.
-    ports: TcpListener,
+    ports: Ports,
     sim: SimHandle,
     _runtime: tokio::runtime::Runtime,
 }
@@ -46,10 +45,7 @@ impl Mesh {
     pub(crate) fn prepare(nodes: u16) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let sim = runtime.block_on(async { Sim::start(SimSpec::default()).unwrap() });
-        // Below the ports that the kernel gives to outgoing connections.
-        let free = |first: u16| (first + 1..first + PORTS).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
-        let mut blocks = (0..200).map(|_| 20_000 + fastrand::u16(..150) * PORTS);
-        let ports = blocks.find_map(|first| TcpListener::bind(("127.0.0.1", first)).ok().filter(|_| free(first))).unwrap();
+        let ports = Ports::reserve();
         let mesh = Self { running: Mutex::default(), directory: tempfile::tempdir().unwrap(), ports, sim, _runtime: runtime };
         mesh.write_configurations(nodes);
         mesh
@@ -283,7 +279,7 @@ impl Mesh {
     pub(crate) fn address(&self, name: &str, offset: u16) -> String {
         let (role, number) = name.split_once('-').unwrap();
         let role = ["control", "edge", "redis", "serve"].iter().position(|known| *known == role).unwrap() as u16;
-        format!("127.0.0.1:{}", self.ports.local_addr().unwrap().port() + role * 16 + number.parse::<u16>().unwrap() * 4 + offset)
+        self.ports.address(role * 16 + number.parse::<u16>().unwrap() * 4 + offset).to_string()
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -329,6 +325,3 @@ pub(crate) fn exchange(address: &str, request: &str, key: &str, body: &str) -> (
     let json = response.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok());
     (response.get(9..12).and_then(|status| status.parse().ok()).unwrap_or(0), json.unwrap_or_default())
 }
-
-/// Ports of one mesh.
-const PORTS: u16 = 64;
