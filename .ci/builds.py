@@ -23,8 +23,8 @@ COMMAND = re.compile(r"\bcargo (?:\+\S+ )?(build|run|install|test|bench|nextest 
 OPTIONS = {"-p": "--package", "-F": "--features"} | {name: name for name in ("--package", "--features", "--bin", "--example", "--test")}
 FLAGS = {"--workspace", "--all-features", "--no-default-features"}
 TARGETS = ("--bin", "--example", "--test")
-# What `docker build` needs besides the files that the compiler reads: for Cargo, for build scripts and for the Dockerfile's commands.
-OTHER_INPUTS = ["Cargo.lock", "*Cargo.toml", "proto", "Dockerfile", ".ci/image", ".ci/*.sh", ".ci/static-rustc", ":!crates/fuzz"]
+# What `docker build` needs besides the files that the compiler reads: for Cargo and for the Dockerfile's commands.
+OTHER_INPUTS = ["Cargo.lock", "*Cargo.toml", "Dockerfile", ".ci/image", ".ci/*.sh", ".ci/static-rustc", ":!crates/fuzz"]
 
 Selection = tuple[str, ...]
 

@@ -5,6 +5,8 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+#[cfg(test)]
+mod codegen;
 mod feature_level;
 mod health;
 mod ledger;
@@ -27,5 +29,5 @@ pub use shares::{LimitRefError, limit_name, limit_ref};
 /// Messages and services of `proto/tidegate/v1`.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic, reason = "generated")]
 pub mod v1 {
-    tonic::include_proto!("tidegate.v1");
+    include!("generated/tidegate.v1.rs");
 }

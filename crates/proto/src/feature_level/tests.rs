@@ -1,7 +1,6 @@
 //! Tests the feature gate against the schema: every stored field has a level, and no command carries a field above the cluster's level.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use prost::Message;
 use protox::prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
@@ -30,9 +29,7 @@ const STORED: [&str; 17] = [
 ];
 
 fn schema() -> DescriptorPool {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");
-    let files = std::fs::read_dir(root.join("tidegate/v1")).unwrap().map(|entry| entry.unwrap().path());
-    DescriptorPool::from_file_descriptor_set(protox::compile(files, [&root]).unwrap()).unwrap()
+    DescriptorPool::from_file_descriptor_set(crate::codegen::descriptors()).unwrap()
 }
 
 /// `Message.field` or `Enum.VALUE`, with its level.
