@@ -27,6 +27,7 @@ TARGETS = ("--bin", "--example", "--test")
 OTHER_INPUTS = ["Cargo.lock", "*Cargo.toml", "Dockerfile", ".ci/image", ".ci/*.sh", ".ci/static-rustc", ":!crates/fuzz"]
 
 Selection = tuple[str, ...]
+TIDEGATE: Selection = ("--package", "tidegate")
 
 
 def main() -> None:
@@ -41,7 +42,7 @@ def main() -> None:
         if whole or is_program(selection):
             for part in each_alone(selection):
                 selections.setdefault(part, place)
-    if () not in selections:
+    if TIDEGATE not in selections:
         sys.exit("no command that builds `tidegate` was found")
     problems += [problem for selection, place in sorted(selections.items()) for problem in check(selection, place)]
     if problems:
@@ -97,7 +98,7 @@ def options_of(verb: str) -> set[str]:
 
 
 def selection_of(verb: str, arguments: list[str]) -> Selection:
-    """The arguments with which `cargo check` compiles the same code. Without any, Cargo selects `tidegate`, as `cargo install` does."""
+    """The arguments with which `cargo check` compiles the same code."""
     selection = [word for word in arguments if word in FLAGS]
     for option, value in itertools.pairwise(arguments):
         if option in OPTIONS:
@@ -108,10 +109,12 @@ def selection_of(verb: str, arguments: list[str]) -> Selection:
 
 
 def each_alone(selection: Selection) -> list[Selection]:
-    """Splits a list of packages. Together they only get more features."""
+    """Splits a list of packages. Together they only get more features, as the default members do."""
+    if not selection:
+        return [TIDEGATE]
     if set(selection[::2]) != {"--package"}:
         return [selection]
-    return [() if name == "tidegate" else ("--package", name) for name in selection[1::2]]
+    return [("--package", name) for name in selection[1::2]]
 
 
 def is_program(selection: Selection) -> bool:

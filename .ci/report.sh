@@ -5,10 +5,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-auto}
 target=${CARGO_TARGET_DIR:-target}
-# Incremental compilation does not help a first build, and makes it a fifth longer.
-if [ ! -d "$target/debug" ] || [ -n "${CI:-}" ]; then export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}; fi
-# Cargo builds tests with the profile `test`, which is incremental. The profile `dev` must agree, or both compile the workspace.
-export CARGO_PROFILE_DEV_INCREMENTAL=true
 mkdir -p "$target/ci"
 target=$(cd "$target" && pwd)
 began=$SECONDS

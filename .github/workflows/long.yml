@@ -17,7 +17,7 @@ jobs:
       matrix:
         command:
           - bash .ci/test upgrade
-          - cargo build --release --locked && TIDEGATE_BIN=$PWD/target/release/tidegate bash .ci/test soak
+          - cargo build --release --locked --package tidegate && TIDEGATE_BIN=$PWD/target/release/tidegate bash .ci/test soak
           - bash .ci/test phoenix
           - bash .ci/test rust api --whole
           - bash .ci/test mcp batches models console --whole
