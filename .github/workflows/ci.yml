@@ -22,8 +22,17 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The second is what `cargo install` does.
-        command: [bash .ci/run, cargo build --release --locked, bash .ci/test fuzz]
+        command:
+          # Together these are `bash .ci/run --all`.
+          - bash .ci/test && bash .ci/test rust
+          - bash .ci/test lint builds
+          - bash .ci/test sdk api agents mcp clouds clients models presidio
+          - bash .ci/test batches recordings histories operations
+          - bash .ci/test console catalog manual
+          - bash .ci/test chart image cluster
+          # What `cargo install` does.
+          - cargo build --release --locked --package tidegate
+          - bash .ci/test fuzz
     runs-on: ubuntu-latest
     timeout-minutes: 90
     env:
@@ -44,7 +53,6 @@ jobs:
           rustup default "$version"
       # It installs llama.cpp, Docker Compose and the language model of Presidio.
       - uses: mamba-org/setup-micromamba@v2
-        if: matrix.command == 'bash .ci/run'
       - uses: actions/cache@v4
         with:
           path: |
@@ -53,8 +61,10 @@ jobs:
           key: target-${{ strategy.job-index }}-${{ runner.os }}-${{ hashFiles('Cargo.toml', 'Cargo.lock') }}
           restore-keys: target-${{ strategy.job-index }}-${{ runner.os }}-
       - name: ${{ matrix.command }}
+        env:
+          COMMAND: ${{ matrix.command }}
         # Tests of meshes and full disks need root.
-        run: sudo --preserve-env env "PATH=$PATH" ${{ matrix.command }}
+        run: sudo --preserve-env env "PATH=$PATH" bash -c "$COMMAND"
       - name: Logs of what failed
         if: failure()
         uses: actions/upload-artifact@v4

@@ -253,19 +253,44 @@ fn nothing_unexpected_lies_at_the_top() -> TestResult {
 }
 
 #[test]
-fn every_test_suite_is_run_by_ci_or_a_workflow() -> TestResult {
-    let mut scripts = fs::read_to_string(root().join(".ci/run"))?;
-    for workflow in fs::read_dir(root().join(".github/workflows"))? {
-        scripts += &fs::read_to_string(workflow?.path())?;
-    }
-    let commands = scripts.lines().filter(|line| !line.trim_start().starts_with('#')).filter_map(|line| line.split_once("bash .ci/test "));
-    let run: BTreeSet<&str> = commands.flat_map(|(_, arguments)| arguments.split([' ', ',', ']'])).collect();
+fn every_test_suite_is_run_by_ci_and_its_workflow_or_is_a_long_one() -> TestResult {
+    let words_after = |file: &str, starts: &[&str]| -> std::io::Result<BTreeSet<String>> {
+        let text = fs::read_to_string(root().join(file))?;
+        let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+        let lists = lines.filter_map(|line| starts.iter().find_map(|start| line.rsplit_once(start)));
+        Ok(lists.flat_map(|(_, list)| list.trim_end_matches(')').split(' ')).map(str::to_owned).collect())
+    };
+    let mut local = words_after(".ci/run", &["main=(", "others=("])?;
+    local.insert("fuzz".to_owned());
+    assert_eq!(local, words_after(".github/workflows/ci.yml", &["bash .ci/test "])?, "`.ci/run --whole` and the workflow differ");
+
+    let long = words_after(".github/workflows/long.yml", &["bash .ci/test "])?;
     let help = fs::read_to_string(root().join(".ci/test"))?;
     let suites: Vec<&str> = help.lines().filter_map(|line| Some(line.strip_prefix("#   ")?.split_once("  ")?.0)).collect();
     assert!(suites.contains(&"soak"), "the suites were not found: {suites:?}");
     // `screenshots` writes files and tests nothing.
-    let never_run: Vec<_> = suites.iter().filter(|suite| !["", "screenshots"].contains(suite) && !run.contains(*suite)).collect();
-    assert!(never_run.is_empty(), "add these to .ci/run or to .github/workflows/long.yml: {never_run:?}");
+    let is_run = |suite: &str| ["", "screenshots"].contains(&suite) || local.contains(suite) || long.contains(suite);
+    let never_run: Vec<_> = suites.into_iter().filter(|suite| !is_run(suite)).collect();
+    assert!(never_run.is_empty(), "add these to .ci/run and .github/workflows/ci.yml: {never_run:?}");
+    Ok(())
+}
+
+/// Otherwise Cargo compiles the dependency twice, and every crate above it.
+#[test]
+fn the_tests_use_every_dependency_with_the_features_of_cargo_run() -> TestResult {
+    let packages = |selection: &[&str]| {
+        let tree = cargo(&[&["tree", "--offline", "--prefix=none", "--format={p} [{f}]"], selection].concat());
+        tree.map(|tree| tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect::<BTreeSet<_>>())
+    };
+    // A package can be compiled for the program and for macros, with other features for each.
+    for (of_run, of_tests) in [("normal,no-proc-macro", "normal,dev,no-proc-macro"), ("normal,build", "normal,build,dev")] {
+        let of_tests = packages(&["--workspace", "--edges", of_tests])?;
+        for package in packages(&["--edges", of_run])?.difference(&of_tests) {
+            let name = package.split_inclusive('[').next().unwrap_or_default();
+            let wanted: Vec<_> = of_tests.iter().filter(|other| other.starts_with(name)).collect();
+            assert!(wanted.is_empty(), "`cargo run` has {package}, the tests {wanted:?}: add the features to crates/dev-features");
+        }
+    }
     Ok(())
 }
 

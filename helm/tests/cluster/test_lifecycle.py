@@ -41,6 +41,7 @@ def under_load(release, *, writes):
         yield
 
 
+@pytest.mark.brief
 def test_the_commands_of_the_notes_and_the_manual_work(release):
     notes = release.namespace.run("helm", "get", "notes", "tidegate")
     assert '"choices"' in paste(release.namespace, *re.findall(r"(?m)^  (.+)$", notes))
@@ -49,6 +50,7 @@ def test_the_commands_of_the_notes_and_the_manual_work(release):
     assert (release.namespace.folder / "admin/tls.key").stat().st_mode & 0o077 == 0
 
 
+@pytest.mark.brief
 def test_a_rolling_update_fails_no_request_and_no_command(release):
     before = release.containers("edge") | release.containers("control")
     with under_load(release, writes=True):
@@ -142,6 +144,7 @@ def test_edges_serve_while_all_control_volumes_are_lost_and_restored(release):
     release.client(release.admin("keys", "create", "--name=after-restore").strip()).wait_until_served()
 
 
+@pytest.mark.brief
 def test_the_clean_up_of_the_manual_leaves_nothing(release):
     namespace = release.namespace
     namespace.run("helm", "uninstall", "tidegate")

@@ -13,8 +13,11 @@ fn folder() -> PathBuf {
 
 /// Runs `promtool`, which comes with Prometheus.
 fn promtool(arguments: &[&str], files: &[PathBuf]) {
-    let output =
-        Command::new("promtool").args(arguments).args(files).output().expect("this test needs Prometheus, which `bash .ci/test` installs");
+    let output = Command::new("promtool")
+        .args(arguments)
+        .args(files)
+        .output()
+        .expect("this test needs Prometheus, which `bash .ci/test rust` installs");
     let said = [output.stdout, output.stderr].concat();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
 }

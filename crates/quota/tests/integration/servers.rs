@@ -165,6 +165,9 @@ fn spawn(port: u16, folder: &Path, arguments: &[String]) -> Child {
 fn program() -> String {
     let program = std::env::var("TIDEGATE_REDIS_SERVER").unwrap_or_else(|_| "redis-server".to_owned());
     let found = Command::new(&program).arg("--version").output().is_ok();
-    assert!(found, "these tests need {program}, 7 or newer: `apt-get install redis-server`, or run `bash .ci/test`, which installs it");
+    assert!(
+        found,
+        "these tests need {program}, 7 or newer: `apt-get install redis-server`, or run `bash .ci/test rust`, which installs it"
+    );
     program
 }

@@ -85,7 +85,7 @@ fn command(folder: &Path, port: u16, arguments: &[&str]) -> String {
 
 #[test]
 fn a_provider_that_fails_raises_its_alert_and_every_panel_has_data() {
-    Command::new("prometheus").arg("--version").output().expect("this test needs Prometheus, which `bash .ci/test` installs");
+    Command::new("prometheus").arg("--version").output().expect("this test needs Prometheus, which `bash .ci/test rust` installs");
     let folder = tempfile::tempdir().unwrap();
     let port = free_ports();
     let mut mesh = Dev::mesh(folder.path(), port);

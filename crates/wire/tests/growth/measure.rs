@@ -64,7 +64,7 @@ fn profile(cases: &[Case]) -> Costs {
         .args(["--exact", thread::current().name().unwrap(), "--nocapture"])
         .env(FOLDER, folder.path())
         .output()
-        .expect("this test needs valgrind, which `bash .ci/test` installs");
+        .expect("this test needs valgrind, which `bash .ci/test rust` installs");
     assert!(child.status.success(), "{}", String::from_utf8_lossy(&child.stderr));
 
     // `fn=NAME` is followed by lines of numbers: a source line, its instructions, and other events.

@@ -1,0 +1,36 @@
+# The README's tests. Sourced after `report.sh`. They use only Cargo, and share every compiled crate with `cargo run`.
+
+# The pure crates on the request path, whose unit tests run.
+quick_crates=(capacity guardrails http inspection json ledger pattern quality routing wire wire-core)
+# Their integration tests, without simulations and valgrind, and the journeys against the binary.
+quick_targets=(dialects guardrails journeys)
+# With these packages in a command, Cargo gives each dependency the features of `cargo run`.
+same_features=(--package=tidegate --package=tidegate-dev-features)
+
+quick_tests() {
+    local command=(cargo test --locked "${same_features[@]}" "${quick_crates[@]/#/--package=tidegate-}" --lib "${quick_targets[@]/#/--test=}")
+    command -v cargo >/dev/null || fail 'Rust is needed: https://rustup.rs'
+    section 'Build'
+    "${command[@]}" --no-run
+    section 'Pure crates and journeys'
+    "${command[@]}" --no-fail-fast -- --format terse | tee "$target/ci/quick.log" ||
+        fail 'the failed tests are listed above'
+    close_section
+    cat <<TEXT
+
+$(awk '/^test result:/ { passed += $4 } END { print passed }' "$target/ci/quick.log") tests passed in $(spent "$began"). Left out:
+
+    bash .ci/test rust    the other Rust tests: the edge, the control plane, Redis, simulations, growth under valgrind
+    bash .ci/run          what a change must pass: also linters, official SDKs, the Helm chart, a browser and Kubernetes
+    bash .ci/run --all    also coding agents, MCP, clouds, batches, real models and the image
+
+These install the programs that they need, and some of their tests need root. \`bash .ci/test --help\` lists every suite.
+TEXT
+}
+
+# Prints the same tests as a filter of cargo-nextest.
+quick_filter() {
+    printf '(package(=tidegate-%s) and kind(lib)) or ' "${quick_crates[@]}"
+    printf 'binary(=%s) or ' "${quick_targets[@]}"
+    echo 'none()'
+}
