@@ -354,8 +354,11 @@ impl<'de> de::Deserializer<'de> for &'de Node {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, ReadError> {
+        // The constant test keeps the compiler from generating this reader for most other structs.
+        if const { size_of::<V::Value>() == size_of::<std::time::Duration>() } && name == "Duration" {
+            return self.duration(visitor);
+        }
         match &self.value {
-            _ if name == "Duration" => self.duration(visitor),
             Value::Mapping(_) => {
                 visitor.visit_map(Entries { fields: Some(fields), ..Entries::of(self) }).map_err(|error| error.about(self))
             }

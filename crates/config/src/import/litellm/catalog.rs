@@ -2,14 +2,16 @@
 
 use std::collections::HashMap;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidegate_catalog::import::litellm::shipped_model;
 use tidegate_catalog::{Listing, Listings};
 
 use super::providers::Account;
 use tidegate_spec::File;
 use tidegate_spec::catalog::{Selection, model_of};
+use tidegate_spec::resource::ProviderConfig;
 use tidegate_spec::resource::provider::cloud::{AZURE, BEDROCK, FOUNDRY};
+use tidegate_spec::value::Named;
 
 /// The endpoints of the vendors and regions that were asked for so far.
 #[derive(Default)]
@@ -81,8 +83,8 @@ fn load(vendor: &str, region: Option<&str>) -> Vec<Offer> {
     if [AZURE, FOUNDRY].contains(&vendor) {
         return Listings::shipped().lines.iter().filter(|line| line.provider == vendor).map(Offer::of).collect();
     }
-    let file = json!({ "providers": { vendor: { "region": region, "global_profiles": vendor == BEDROCK } } });
-    let file: File = serde_json::from_value(file).unwrap_or_default();
+    let provider = ProviderConfig { region: region.map(str::to_owned), global_profiles: vendor == BEDROCK, ..ProviderConfig::default() };
+    let file = File { providers: Named(vec![(vendor.to_owned(), provider)]), ..File::default() };
     let Selection { models, endpoints, .. } = Selection::of(&file, &[vendor], None, false);
     let standard = endpoints.into_iter().filter(|endpoint| endpoint["tier"].as_str().is_none_or(|tier| tier == "default"));
     let offers = standard.map(|mut endpoint| {
