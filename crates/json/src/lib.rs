@@ -17,7 +17,7 @@ mod text;
 mod write;
 
 pub use canonical::canonical;
-pub use read::{from_slice, from_str, tree};
+pub use read::{from_chunk, from_slice, from_str, tree};
 pub use splice::Edits;
 pub use text::{JsonStr, StringOr, Text};
 pub use write::{Buffer, Json, escape, is_plain, on_one_line, quoted};

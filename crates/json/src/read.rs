@@ -10,7 +10,7 @@ mod metered;
 use std::cell::Cell;
 
 use serde::{Deserialize, de::Error as _};
-use serde_json::{Deserializer, Error, Value};
+use serde_json::{Deserializer, Error, Value, de::Read};
 
 use self::metered::Metered;
 use crate::scan::Cursor;
@@ -18,15 +18,20 @@ use crate::scan::Cursor;
 /// Reads like `serde_json`, but fails if the lists and maps of `T` would take more than 3 times the text plus 2 MiB.
 ///
 /// A text of up to 8 KiB never fails for its size. For a longer one, do not take an error to mean that a field is absent.
-#[inline]
 pub fn from_str<'a, T: Deserialize<'a>>(json: &'a str) -> Result<T, Error> {
-    if json.len() <= SHORT { serde_json::from_str(json) } else { metered(json.as_bytes()) }
+    metered(Deserializer::from_str(json), json.len())
 }
 
 /// [`from_str`] for bytes.
-#[inline]
+#[inline(never)]
 pub fn from_slice<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, Error> {
-    if json.len() <= SHORT { serde_json::from_slice(json) } else { metered(json) }
+    metered(Deserializer::from_slice(json), json.len())
+}
+
+/// [`from_slice`] for the chunks of a stream. A short one is read without counting, for which the reader of `T` is compiled a second time.
+#[inline]
+pub fn from_chunk<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, Error> {
+    if json.len() <= SHORT { serde_json::from_slice(json) } else { from_slice(json) }
 }
 
 /// Builds a tree of at most `max_values` values and field names, which are counted first. Each takes up to 400 bytes.
@@ -44,15 +49,13 @@ pub fn tree(json: &[u8], max_values: usize) -> Result<Value, Error> {
     serde_json::from_slice(json)
 }
 
-#[inline(never)]
-fn metered<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, Error> {
-    let budget = Cell::new(json.len().saturating_mul(BYTES_PER_BYTE).saturating_add(BASE_BUDGET));
-    let mut deserializer = Deserializer::from_slice(json);
+fn metered<'a, T: Deserialize<'a>>(mut deserializer: Deserializer<impl Read<'a>>, length: usize) -> Result<T, Error> {
+    let budget = Cell::new(if length <= SHORT { usize::MAX } else { length.saturating_mul(BYTES_PER_BYTE).saturating_add(BASE_BUDGET) });
     let value = T::deserialize(Metered::new(&mut deserializer, &budget))?;
     deserializer.end().map(|()| value)
 }
 
-/// Texts up to this size are not metered. They cannot take much more than the budget, and stream chunks pay one comparison.
+/// Texts up to this size have no budget. They cannot take much more than [`BASE_BUDGET`].
 const SHORT: usize = 8 << 10;
 /// While a list grows, its old buffer adds half of this.
 const BYTES_PER_BYTE: usize = 3;
@@ -75,6 +78,7 @@ mod tests {
         for element in ["0", "[0]", r#"{"a":0}"#, r#""""#] {
             let json = format!(r#"{{"a":{}}}"#, list(element, 100_000));
             assert!(from_str::<Value>(&json).unwrap_err().to_string().contains("too many"), "{element}");
+            assert!(from_slice::<Value>(json.as_bytes()).is_err() && from_chunk::<Value>(json.as_bytes()).is_err(), "{element}");
             assert!(from_str::<Result<Value, ()>>(&format!(r#"{{"Ok":{json}}}"#)).is_err(), "{element}");
             assert_eq!(from_str::<BTreeMap<&str, &RawValue>>(&json).unwrap()["a"].get().len(), json.len() - 6);
         }

@@ -26,8 +26,10 @@ impl<'b, T> Metered<'b, T> {
 
     /// Charges for the capacity of a container, which doubles when it is full.
     fn charge<E: Error>(&mut self, bytes: usize) -> Result<(), E> {
+        if self.is_struct {
+            return Ok(());
+        }
         let growth = match self.length {
-            _ if self.is_struct => 0,
             0 => FIRST_CAPACITY,
             length if length >= FIRST_CAPACITY && length.is_power_of_two() => length,
             _ => 0,

@@ -12,7 +12,7 @@ use tidegate_json::{
 /// Parses `json`. `reduced` is the buffer for the second pass, and `known` lists the types whose fields the reader needs.
 #[inline]
 pub(crate) fn parse<'a, T: Deserialize<'a>>(json: &'a [u8], reduced: &'a mut Vec<u8>, known: &[&str]) -> Option<T> {
-    if let Ok(parsed) = tidegate_json::from_slice(json) {
+    if let Ok(parsed) = tidegate_json::from_chunk(json) {
         return Some(parsed);
     }
     *reduced = reduce(json, known)?;
