@@ -178,7 +178,7 @@ impl Consensus {
             let text = format!("this node belongs to cluster `{}`; a backup is restored on an empty one", running.own.cluster_id);
             return Err(BackupError::NotEmpty(text));
         }
-        let old = tokio::task::spawn_blocking(move || Snapshot::decode(&backup)).await;
+        let old = tidegate_runtime::spawn_blocking(move || Snapshot::decode(&backup)).await;
         let old = old.map_err(|error| BackupError::Damaged(error.to_string()))?;
         let old = old.map_err(|error| BackupError::Damaged(error_text(&error)))?;
         if cluster_id.is_empty() || cluster_id == old.cluster_id {
@@ -209,7 +209,7 @@ impl Consensus {
         self.node.state.set_cluster_id(cluster_id);
         let seeding = async move {
             let state = node.state.clone();
-            tokio::task::spawn_blocking(move || state.seed(seed)).await.map_err(std::io::Error::other)??;
+            tidegate_runtime::spawn_blocking(move || state.seed(seed)).await.map_err(std::io::Error::other)??;
             let mut log = node.log.clone();
             log.save_vote(&Vote { leader_id: LeaderId::new(term + 1, BOOTSTRAP_NODE), committed: false }).await?;
             log.purge(last).await

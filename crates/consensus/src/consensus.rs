@@ -295,7 +295,7 @@ impl Consensus {
         let state = self.node.state.clone();
         let export = async move {
             let snapshot = state.export().await?;
-            tokio::task::spawn_blocking(move || snapshot.encode().map_err(io::Error::from)).await.map_err(io::Error::other)?
+            tidegate_runtime::spawn_blocking(move || snapshot.encode().map_err(io::Error::from)).await.map_err(io::Error::other)?
         };
         export.await.map_err(|error| BackupError::Stopped(error.to_string()))
     }

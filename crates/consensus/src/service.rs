@@ -277,7 +277,7 @@ async fn receive(
     let data: SnapshotFile = partial.finish()?;
     drop(partial);
     let damaged = |error: file::SnapshotError| Status::data_loss(error_text(&error));
-    let head = tokio::task::spawn_blocking({
+    let head = tidegate_runtime::spawn_blocking({
         let data = data.clone();
         move || file::Snapshot::decode(&data)
     });

@@ -129,7 +129,7 @@ impl<C: Types> StateStore<C> {
             Offload::Inline => work(&self.shared),
             Offload::Threads => {
                 let shared = Arc::clone(&self.shared);
-                tokio::task::spawn_blocking(move || work(&shared)).await.map_err(io::Error::other)?
+                tidegate_runtime::spawn_blocking(move || work(&shared)).await.map_err(io::Error::other)?
             }
         }
     }

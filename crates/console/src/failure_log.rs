@@ -47,7 +47,7 @@ impl FailureLog {
     /// One page, as an edge would give it.
     pub(crate) async fn requests(self: &Arc<Self>, query: RequestQuery) -> RequestList {
         let log = Arc::clone(self);
-        tokio::task::spawn_blocking(move || requests::list(&log.files, &query)).await.unwrap_or_default()
+        tidegate_runtime::spawn_blocking(move || requests::list(&log.files, &query)).await.unwrap_or_default()
     }
 
     pub(crate) fn request(&self, id: &str) -> Option<Explanation> {
@@ -95,7 +95,7 @@ async fn store(app: &App, log: &Arc<FailureLog>, within_ms: u64, with_detours: b
         log.files.trim(now_ms);
         result
     };
-    tokio::task::spawn_blocking(write).await?
+    tidegate_runtime::spawn_blocking(write).await?
 }
 
 const ROUND: Duration = Duration::from_secs(3);

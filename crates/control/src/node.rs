@@ -120,7 +120,7 @@ impl Node {
         let dial = Arc::clone(&connections.dial);
         let for_consensus = registry.clone();
         // Reads the data directory.
-        let started = tokio::task::spawn_blocking(move || Consensus::start(raft_config, application, dial, &for_consensus)).await;
+        let started = tidegate_runtime::spawn_blocking(move || Consensus::start(raft_config, application, dial, &for_consensus)).await;
         let consensus = started.map_err(|error| StartError::Core(error.to_string()))??;
         let agreement = Agreement::Raft(consensus.clone());
         let peers = Arc::new(Peers::new(Arc::clone(&connections.dial)));

@@ -158,7 +158,7 @@ impl Edge {
         self.stop.request();
         let threads = self.threads;
         let shared = Arc::clone(&self.shared);
-        let joined = tokio::task::spawn_blocking(move || {
+        let joined = tidegate_runtime::spawn_blocking(move || {
             threads.join();
             shared.access_log.close();
             shared.content.close();

@@ -40,7 +40,7 @@ impl Listener {
             let shared = Arc::clone(shared);
             let workers = Arc::clone(workers);
             let here = Accepting { worker, socket, meta, shared, workers };
-            accepting.spawn_on(runtime, "listener", here.run(accepting.shutdown().clone()));
+            accepting.spawn_unboxed(runtime, "listener", here.run(accepting.shutdown().clone()));
         }
         Ok(())
     }

@@ -64,11 +64,11 @@ impl Worker {
         // Ends with the connection: closed by either side, by a timeout, or by draining.
         // Two kinds of task, so that each is one block of memory and no larger than it needs to be.
         match arrival.listener.tls.clone() {
-            None => self.connections.spawn_on(runtime, "connection", async move {
+            None => self.connections.spawn_unboxed(runtime, "connection", async move {
                 let _count = OpenCount(&worker.open);
                 connection::serve_plain(&worker, arrival).await;
             }),
-            Some(tls) => self.connections.spawn_on(runtime, "connection", async move {
+            Some(tls) => self.connections.spawn_unboxed(runtime, "connection", async move {
                 let _count = OpenCount(&worker.open);
                 connection::serve_tls(&worker, arrival, tls).await;
             }),

@@ -18,7 +18,7 @@ pub async fn offload<T: Send + 'static>(bytes: usize, work: impl FnOnce(Arc<Atom
     let permit = QUEUES[usize::from(bytes >= LARGE_DOCUMENT)].acquire().await;
     let waiting = Waiting(Arc::default());
     let is_abandoned = Arc::clone(&waiting.0);
-    let running = tokio::task::spawn_blocking(move || {
+    let running = tidegate_runtime::spawn_blocking(move || {
         let _permit = permit;
         work(is_abandoned)
     });

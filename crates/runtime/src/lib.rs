@@ -33,4 +33,4 @@ pub mod timestamps;
 pub mod tls;
 
 pub use clock::Clock;
-pub use tasks::{Shutdown, Tasks};
+pub use tasks::{BoxFuture, Shutdown, Tasks, spawn_blocking};

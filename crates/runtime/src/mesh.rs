@@ -17,14 +17,13 @@ mod verdict;
 mod verify;
 
 use std::fmt;
-use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use crate::tasks::BoxFuture;
 pub use byte_count::Carried;
 pub use grpc::{ChannelOptions, Incoming, MeshIo, channel, dial_error, incoming, server};
 pub use identity::{Identity, IdentityFiles};
@@ -35,9 +34,6 @@ pub use plain::{PlainDialer, PlainListener};
 pub use rejection::MeshMetrics;
 pub use security::{Security, SecurityError};
 pub use verify::Admit;
-
-/// A future that owns what it needs for `'a`.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// What a connection can do: implemented by everything that can.
 pub trait AsyncReadWrite: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -4,6 +4,7 @@
 //! through [`Tasks`] under a name, a panic is logged with that name (never with its payload), and [`Tasks::close`] waits for all of
 //! them. One set may span several tokio runtimes: the per-core layout gives each worker thread its own.
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::future::Future;
 use std::pin::Pin;
@@ -16,8 +17,11 @@ use parking_lot::Mutex;
 use pin_project_lite::pin_project;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio::task::{AbortHandle, JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
+
+/// A future of any type. The body of an `async fn` is compiled in every crate that awaits it; behind this, only in its own.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A request to stop, seen by everyone who holds a clone. It cannot be taken back.
 #[derive(Debug, Clone, Default)]
@@ -76,33 +80,25 @@ impl Tasks {
     }
 
     /// Starts a task on the current runtime. Panics outside of a tokio runtime.
-    pub fn spawn<F>(&self, name: &'static str, task: F)
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
-        self.spawn_on(&Handle::current(), name, task);
+    pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(&Handle::current(), name, Box::pin(task));
     }
 
     /// Starts a task on the given runtime.
-    pub fn spawn_on<F>(&self, runtime: &Handle, name: &'static str, task: F)
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    pub fn spawn_on(&self, runtime: &Handle, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(runtime, name, Box::pin(task));
+    }
+
+    /// For the request path: saves an allocation, and a pointer at every poll. Tokio's code for tasks is compiled again for each caller.
+    pub fn spawn_unboxed(&self, runtime: &Handle, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let membership = TaskSet::join(&self.set, name);
         let id = membership.id;
         let started = runtime.spawn(Running { task, membership });
         self.set.started(id, &started);
     }
 
-    /// Starts a task that stays on this thread. Panics outside of a `LocalSet`.
-    pub fn spawn_local<F>(&self, name: &'static str, task: F)
-    where
-        F: Future<Output = ()> + 'static,
-    {
-        let membership = TaskSet::join(&self.set, name);
-        let id = membership.id;
-        let started = tokio::task::spawn_local(Running { task, membership });
-        self.set.started(id, &started);
+    fn spawn_boxed(&self, runtime: &Handle, name: &'static str, task: BoxFuture<'static, ()>) {
+        self.spawn_unboxed(runtime, name, task);
     }
 
     /// How many tasks run.
@@ -152,6 +148,15 @@ impl Tasks {
         }
         Err(Unfinished { tasks: left })
     }
+}
+
+/// Like `tokio::task::spawn_blocking`, whose code is compiled again for each closure. The work begins at once, and goes on if the future is dropped.
+pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> impl Future<Output = Result<T, JoinError>> + Send {
+    fn spawn(work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>) -> JoinHandle<Box<dyn Any + Send>> {
+        tokio::task::spawn_blocking(work)
+    }
+    let running = spawn(Box::new(|| Box::new(work())));
+    async { Ok(*running.await?.downcast().expect("the work returns a `T`")) }
 }
 
 /// Tasks that had to be aborted.

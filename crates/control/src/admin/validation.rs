@@ -152,7 +152,7 @@ impl Admin {
     async fn problems(&self, proposal: Proposal) -> Result<Vec<Problem>> {
         let validate = Validate::clone(&self.parts.validate);
         // A large mesh takes a while to compile.
-        tokio::task::spawn_blocking(move || validate(&proposal).err().unwrap_or_default()).await.map_err(|error| {
+        tidegate_runtime::spawn_blocking(move || validate(&proposal).err().unwrap_or_default()).await.map_err(|error| {
             tracing::error!(%error, "the rules failed on a set of resources");
             let message = "the rules failed on this set of resources; nothing was changed. Please report this";
             AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)

@@ -32,7 +32,7 @@ pub(super) async fn run(directory: PathBuf, published: Published, shutdown: Shut
         let state = states.borrow_and_update().clone();
         let known = last;
         let file = path.clone();
-        let written = tokio::task::spawn_blocking(move || {
+        let written = tidegate_runtime::spawn_blocking(move || {
             let mut last = known.map_or_else(|| newest(&file), Ok)?;
             let outcome = append(&file, &state, &mut last);
             Ok((last, outcome))

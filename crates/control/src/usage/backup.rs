@@ -52,7 +52,7 @@ impl MeshUsage {
     /// Checks a dump and puts it in place, before the cluster exists: so no edge sees the new cluster without its usage, even after a crash.
     pub(crate) async fn stage_restore(&self, dump: Bytes) -> io::Result<StagedRestore> {
         let usage = self.clone();
-        tokio::task::spawn_blocking(move || usage.0.store.stage(&dump, usage.region())).await.map_err(io::Error::other)??;
+        tidegate_runtime::spawn_blocking(move || usage.0.store.stage(&dump, usage.region())).await.map_err(io::Error::other)??;
         Ok(StagedRestore(Some(self.clone())))
     }
 }

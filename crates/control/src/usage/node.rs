@@ -247,7 +247,7 @@ impl MeshUsage {
     ) -> Result<T, UsageError> {
         self.require_level()?;
         let inner = Arc::clone(&self.0);
-        Ok(tokio::task::spawn_blocking(move || work(&inner.store)).await.map_err(io::Error::other)??)
+        Ok(tidegate_runtime::spawn_blocking(move || work(&inner.store)).await.map_err(io::Error::other)??)
     }
 
     /// Commits what has arrived, in groups.

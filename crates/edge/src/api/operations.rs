@@ -149,7 +149,7 @@ impl ReadSource for EdgeSource {
 
     async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
         let shared = Arc::clone(&self.shared);
-        let listed = tokio::task::spawn_blocking(move || requests::list(&shared, &query)).await;
+        let listed = tidegate_runtime::spawn_blocking(move || requests::list(&shared, &query)).await;
         listed.map_err(|error| AdminError::unavailable("internal", format!("the requests could not be listed: {error}")))
     }
 

@@ -68,7 +68,7 @@ impl Accounting {
             let config = config.ledger.clone();
             let directory = directory.clone();
             let gate = Arc::clone(&gate);
-            tokio::task::spawn_blocking(move || Ledger::start(&config, threads, directory, clock, ledger_metrics, gate, reporting))
+            tidegate_runtime::spawn_blocking(move || Ledger::start(&config, threads, directory, clock, ledger_metrics, gate, reporting))
                 .await
                 .map_err(|error| std::io::Error::other(format!("reading the journal: {error}")))??
         };

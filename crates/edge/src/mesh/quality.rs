@@ -27,7 +27,7 @@ pub(crate) async fn inspect(mut queue: Receiver<Inspection>, stop: Shutdown) {
             count = queue.recv_many(&mut batch, 64) => if count == 0 { return },
             () = stop.requested() => return,
         }
-        if let Err(error) = tokio::task::spawn_blocking(move || batch.into_iter().for_each(|inspection| inspection())).await {
+        if let Err(error) = tidegate_runtime::spawn_blocking(move || batch.into_iter().for_each(|inspection| inspection())).await {
             tracing::error!(%error, "the inspection of responses failed");
         }
     }
@@ -77,7 +77,7 @@ pub(crate) async fn analyze(shared: Arc<Shared>, stop: Shutdown) {
             own.records()
         };
         let records: BTreeMap<_, _> = records.into_iter().map(|one| (one.key, String::from_utf8(one.value).unwrap_or_default())).collect();
-        let written = tokio::task::spawn_blocking(move || save(&path, &records)).await.unwrap_or_else(|error| Err(error.into()));
+        let written = tidegate_runtime::spawn_blocking(move || save(&path, &records)).await.unwrap_or_else(|error| Err(error.into()));
         if let (Err(error), false) = (&written, std::mem::replace(&mut is_failing, written.is_err())) {
             tracing::warn!(%error, "findings and experiments cannot be saved in `ledger.directory`, and would not survive a restart");
         }
@@ -92,7 +92,8 @@ async fn keep_directives(shared: &Shared, kept: &mut Option<Directives>) {
         return;
     }
     *kept = Some(steering.directives.clone());
-    let written = tokio::task::spawn_blocking(move || save(&path, &steering.directives)).await.unwrap_or_else(|error| Err(error.into()));
+    let written =
+        tidegate_runtime::spawn_blocking(move || save(&path, &steering.directives)).await.unwrap_or_else(|error| Err(error.into()));
     if let Err(error) = written {
         tracing::warn!(%error, "findings and splits cannot be saved, and would not survive a restart without the control plane");
     }

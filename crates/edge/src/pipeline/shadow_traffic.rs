@@ -122,7 +122,7 @@ impl ShadowRequest {
             let [one, other] = responses.map(|one| one.bounded(RESPONSE_BYTES));
             Some([question(&conversation, &one, &other)?, question(&conversation, &other, &one)?])
         };
-        let [first, second] = tokio::task::spawn_blocking(prepare).await.ok()??;
+        let [first, second] = tidegate_runtime::spawn_blocking(prepare).await.ok()??;
         let defaults = state.default_parameters(|| Some(&state.model(judge).slug));
         let with_defaults = |call: Call| if let Some(defaults) = defaults { call.with_preset(defaults).ok() } else { Some(call) };
         let choice = async |call| {

@@ -18,7 +18,7 @@ struct Known {
 
 pub(super) async fn load(shared: &Shared, provider: &Provider) -> Option<Vec<ServedModel>> {
     let path = path(shared, provider)?;
-    let text = tokio::task::spawn_blocking(move || std::fs::read(path)).await.ok()?.ok()?;
+    let text = tidegate_runtime::spawn_blocking(move || std::fs::read(path)).await.ok()?.ok()?;
     let known: Known = tidegate_json::from_slice(&text).ok()?;
     (known.address == address(provider)).then_some(known.models)
 }
@@ -31,7 +31,7 @@ pub(super) async fn store(shared: &Shared, provider: &Provider, models: Vec<Serv
         std::fs::write(&unfinished, serde_json::to_vec(&known)?)?;
         std::fs::rename(unfinished, path)
     };
-    if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
+    if let Ok(Err(error)) = tidegate_runtime::spawn_blocking(write).await {
         tracing::warn!(provider = provider.info.slug, %error, "the discovered models are not kept over a restart");
     }
 }

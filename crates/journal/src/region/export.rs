@@ -353,7 +353,7 @@ fn summed_until(place: &str) -> Position {
 
 /// Reads the disk where that may take its time.
 async fn blocking<T: Send + 'static>(read: impl FnOnce() -> std::io::Result<T> + Send + 'static) -> Result<T, StoreError> {
-    let read = tokio::task::spawn_blocking(read).await.map_err(|error| unreadable(error.to_string()))?;
+    let read = tidegate_runtime::spawn_blocking(read).await.map_err(|error| unreadable(error.to_string()))?;
     read.map_err(|error| unreadable(error.to_string()))
 }
 

@@ -18,6 +18,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use tidegate_runtime::Tasks;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::runtime::Handle;
 
 use super::segments::SegmentBody;
 
@@ -56,7 +57,7 @@ impl Connection {
         let driver = Arc::new(Mutex::new(driver));
         let asked = Arc::downgrade(&driver);
         // Ends when the provider closes, or when the connection and all of its streams are dropped.
-        tasks.spawn("upstream-http2", async move {
+        tasks.spawn_unboxed(&Handle::current(), "upstream-http2", async move {
             if let Err(error) = poll_fn(|context| Pin::new(&mut *driver.lock()).poll(context)).await {
                 tracing::debug!(%error, "upstream connection ended");
             }

@@ -138,7 +138,7 @@ impl Identity {
                 }
                 let looking = Arc::clone(&identity);
                 // Files may lie on a slow mount; the runtime must not wait for it.
-                let looked = tokio::task::spawn_blocking(move || looking.reload_now(clock.unix_seconds())).await;
+                let looked = crate::spawn_blocking(move || looking.reload_now(clock.unix_seconds())).await;
                 if let Err(error) = looked {
                     tracing::error!(%error, "the reload of the identity did not finish");
                 }

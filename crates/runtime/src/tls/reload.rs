@@ -51,7 +51,7 @@ impl Reloader {
                 }
                 let looking = reloader.clone();
                 // Files may lie on a slow mount; the runtime must not wait for it.
-                let looked = tokio::task::spawn_blocking(move || looking.reload_now()).await;
+                let looked = crate::spawn_blocking(move || looking.reload_now()).await;
                 if let Err(error) = looked {
                     tracing::error!(%error, "the certificate reload did not finish");
                 }

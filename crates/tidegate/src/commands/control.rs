@@ -235,7 +235,7 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
             }
         }
     };
-    if !failed && tokio::task::spawn_blocking(stops_for_good).await.unwrap_or(false) {
+    if !failed && tidegate_runtime::spawn_blocking(stops_for_good).await.unwrap_or(false) {
         node.leave(LEAVE).await;
     }
     node.shutdown(STOP).await;

@@ -427,7 +427,7 @@ impl Run<'_> {
         let state = Arc::clone(&job.access.as_ref().ok_or_else(not_configured)?.state);
         let destination = job.destination.clone();
         let shared = Arc::clone(&self.worker.shared);
-        let agreed = tokio::task::spawn_blocking(move || destination.agreed(state, &shared)).await.map_err(unavailable)?;
+        let agreed = tidegate_runtime::spawn_blocking(move || destination.agreed(state, &shared)).await.map_err(unavailable)?;
         let agreed = &agreed.ok_or_else(not_configured)?;
         let mut pending = self.originals(job).await?;
         let served = vendor.results(path).await?.try_filter_map(|line| {

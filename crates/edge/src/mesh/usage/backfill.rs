@@ -44,7 +44,7 @@ async fn resend(totals: &MeshTotals) -> BackfillResult {
     // The outbox is read only when a control node responds.
     stored(totals, Vec::new()).await?;
     let unsent = Arc::clone(totals.unsent());
-    let mut batches = tokio::task::spawn_blocking(move || unsent.kept()).await??;
+    let mut batches = tidegate_runtime::spawn_blocking(move || unsent.kept()).await??;
     let ids: BTreeSet<_> = batches.iter().map(|batch| batch.source.clone()).collect();
     let sources = stored(totals, ids.into_iter().collect()).await?;
     let stored: HashMap<_, _> = sources.into_iter().filter_map(|source| Some((source.id, source.stored?))).collect();

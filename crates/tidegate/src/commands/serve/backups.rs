@@ -105,7 +105,7 @@ async fn make(admin: InProcess, directory: PathBuf, keep: usize) -> anyhow::Resu
         }
         Ok(path)
     };
-    tokio::task::spawn_blocking(write).await?
+    tidegate_runtime::spawn_blocking(write).await?
 }
 
 /// The scheduled backups, oldest first. Other files in the directory are left alone.

@@ -62,7 +62,7 @@ impl ConfigFile {
         let Some(mut resources) = self.resources.take() else { return Ok(false) };
         let plane = plane.clone();
         let path = self.watch.config().display().to_string();
-        let applying = tokio::task::spawn_blocking(move || {
+        let applying = tidegate_runtime::spawn_blocking(move || {
             let client = AdminClient::new(&plane)?;
             let mut body = apply::change_request(&mut resources, &client, &mut Output::of_process(Colour::Never, true))?;
             body["reason"] = format!("tidegate serve --config {path}").into();
