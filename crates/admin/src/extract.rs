@@ -13,6 +13,7 @@ use http::request::Parts;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
+use tidegate_runtime::BoxFuture;
 
 use crate::error::AdminError;
 
@@ -82,16 +83,18 @@ pub fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error
 }
 
 /// Reads a whole request body of at most `limit` bytes.
-pub async fn read_body(body: Body, limit: usize) -> Result<Bytes, AdminError> {
-    match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
-        Ok(Ok(collected)) => Ok(collected.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => {
-            let message = format!("the body is larger than {limit} bytes: send it in parts");
-            Err(AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message))
+pub fn read_body(body: Body, limit: usize) -> BoxFuture<'static, Result<Bytes, AdminError>> {
+    Box::pin(async move {
+        match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
+            Ok(Ok(collected)) => Ok(collected.to_bytes()),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => {
+                let message = format!("the body is larger than {limit} bytes: send it in parts");
+                Err(AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message))
+            }
+            Ok(Err(error)) => Err(AdminError::bad_request(format!("the body could not be read: {error}"))),
+            Err(_elapsed) => Err(AdminError::new(StatusCode::REQUEST_TIMEOUT, "too_slow", "the body took too long")),
         }
-        Ok(Err(error)) => Err(AdminError::bad_request(format!("the body could not be read: {error}"))),
-        Err(_elapsed) => Err(AdminError::new(StatusCode::REQUEST_TIMEOUT, "too_slow", "the body took too long")),
-    }
+    })
 }
 
 /// Long enough to upload a backup.

@@ -16,6 +16,7 @@ use http::header::{ALLOW, CACHE_CONTROL};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri};
 use serde_json::Value;
+use tidegate_runtime::BoxFuture;
 use tidegate_runtime::mesh::Peer;
 use tower_service::Service;
 
@@ -177,17 +178,19 @@ pub struct InProcess(Router);
 
 impl InProcess {
     /// Runs a request as `principal`. Returns the body of a successful response.
-    pub async fn call(&self, principal: Principal, request: http::Request<Bytes>) -> Result<Bytes, AdminError> {
-        let mut request = request.map(Body::from);
-        let client = Client { principal, path: request.uri().path().to_owned(), reason: Arc::default() };
-        request.extensions_mut().insert(Authentication(Ok(client)));
-        // A router is always ready.
-        let Ok(mut response) = self.0.clone().call(request).await;
-        match response.extensions_mut().remove::<AdminError>() {
-            Some(error) => Err(error),
-            None if !response.status().is_success() => Err(AdminError::not_found("there is no such resource")),
-            None => read_body(response.into_body(), usize::MAX).await,
-        }
+    pub fn call(&self, principal: Principal, request: http::Request<Bytes>) -> BoxFuture<'_, Result<Bytes, AdminError>> {
+        Box::pin(async move {
+            let mut request = request.map(Body::from);
+            let client = Client { principal, path: request.uri().path().to_owned(), reason: Arc::default() };
+            request.extensions_mut().insert(Authentication(Ok(client)));
+            // A router is always ready.
+            let Ok(mut response) = self.0.clone().call(request).await;
+            match response.extensions_mut().remove::<AdminError>() {
+                Some(error) => Err(error),
+                None if !response.status().is_success() => Err(AdminError::not_found("there is no such resource")),
+                None => read_body(response.into_body(), usize::MAX).await,
+            }
+        })
     }
 }
 

@@ -14,8 +14,8 @@ use hyper::rt::Executor;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use tidegate_runtime::Tasks;
 use tidegate_runtime::mesh::{Accept, Io, Peer};
+use tidegate_runtime::{BoxFuture, Tasks};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use tower_service::Service;
@@ -67,35 +67,37 @@ impl ServerLimits {
 }
 
 /// Accepts until `tasks` is asked to stop or the listener is closed. The listener must stop with the same request.
-pub async fn serve(router: Router, listener: Arc<dyn Accept>, limits: ServerLimits, tasks: Tasks) {
-    let permits = Arc::new(Semaphore::new(limits.connections));
-    let start = |accepted| {
-        let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { return };
-        let connection = connection(router.clone(), accepted, limits, tasks.clone());
-        tasks.spawn(limits.name, async move {
-            connection.await;
-            drop(permit);
-        });
-    };
-    loop {
-        // Both branches are cancel-safe: accepting loses no connection, and a stop is a state that lasts.
-        let accepted = tokio::select! {
-            biased;
-            () = tasks.shutdown().requested() => break,
-            accepted = listener.accept() => accepted,
+pub fn serve(router: Router, listener: Arc<dyn Accept>, limits: ServerLimits, tasks: Tasks) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let permits = Arc::new(Semaphore::new(limits.connections));
+        let start = |accepted| {
+            let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { return };
+            let connection = connection(router.clone(), accepted, limits, tasks.clone());
+            tasks.spawn(limits.name, async move {
+                connection.await;
+                drop(permit);
+            });
         };
-        match accepted {
-            Ok(accepted) => start(accepted),
-            Err(error) if error.kind() == std::io::ErrorKind::NotConnected => return,
-            Err(error) => {
-                tracing::warn!(%error, kind = limits.name, "cannot accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+        loop {
+            // Both branches are cancel-safe: accepting loses no connection, and a stop is a state that lasts.
+            let accepted = tokio::select! {
+                biased;
+                () = tasks.shutdown().requested() => break,
+                accepted = listener.accept() => accepted,
+            };
+            match accepted {
+                Ok(accepted) => start(accepted),
+                Err(error) if error.kind() == std::io::ErrorKind::NotConnected => return,
+                Err(error) => {
+                    tracing::warn!(%error, kind = limits.name, "cannot accept a connection");
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
             }
         }
-    }
-    while let Some(accepted) = listener.drain().await {
-        start(accepted);
-    }
+        while let Some(accepted) = listener.drain().await {
+            start(accepted);
+        }
+    })
 }
 
 /// Ends with the connection, or after the current response once the stop is requested.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use tidegate_runtime::BoxFuture;
 use tokio::sync::Semaphore;
 
 use crate::config::IdentityConfig;
@@ -119,18 +120,20 @@ impl Identity {
         self.state.store(Arc::new(after));
     }
 
-    async fn request(&self, now: u64) -> Result<Token, String> {
-        match &self.config {
-            IdentityConfig::Aws { source, assume_role, region, service } => {
-                aws::token(source, assume_role.as_ref(), region, service, now).await
+    fn request(&self, now: u64) -> BoxFuture<'_, Result<Token, String>> {
+        Box::pin(async move {
+            match &self.config {
+                IdentityConfig::Aws { source, assume_role, region, service } => {
+                    aws::token(source, assume_role.as_ref(), region, service, now).await
+                }
+                IdentityConfig::GoogleServiceAccount(key) => google::ServiceAccount::parse(key)?.token(now).await,
+                IdentityConfig::GoogleMetadata => google::metadata_token(now).await,
+                IdentityConfig::GoogleFederation => google::federated_token(now).await,
+                IdentityConfig::Azure { tenant_id, client_id, client_secret, scope } => {
+                    azure::token(tenant_id.as_deref(), client_id.as_deref(), client_secret.as_ref(), scope, now).await
+                }
             }
-            IdentityConfig::GoogleServiceAccount(key) => google::ServiceAccount::parse(key)?.token(now).await,
-            IdentityConfig::GoogleMetadata => google::metadata_token(now).await,
-            IdentityConfig::GoogleFederation => google::federated_token(now).await,
-            IdentityConfig::Azure { tenant_id, client_id, client_secret, scope } => {
-                azure::token(tenant_id.as_deref(), client_id.as_deref(), client_secret.as_ref(), scope, now).await
-            }
-        }
+        })
     }
 }
 

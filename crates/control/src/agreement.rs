@@ -4,6 +4,7 @@ mod in_memory;
 
 use bytes::Bytes;
 use tidegate_consensus::{Committed, Consensus, ProposeError, ReadError, Room, Status};
+use tidegate_runtime::BoxFuture;
 use tokio::sync::watch;
 
 pub use in_memory::Alone;
@@ -22,27 +23,31 @@ impl Agreement {
     ///
     /// # Errors
     /// See [`ProposeError`]: only `Unknown` leaves the outcome open.
-    pub async fn propose(&self, payload: Bytes) -> Result<Committed, ProposeError> {
-        match self {
-            Agreement::Raft(consensus) => consensus.propose(payload).await,
-            #[cfg(test)]
-            Agreement::Alone(alone) if alone.lose_next_response(false) => {
-                alone.propose(payload);
-                Err(ProposeError::Unknown)
+    pub fn propose(&self, payload: Bytes) -> BoxFuture<'_, Result<Committed, ProposeError>> {
+        Box::pin(async move {
+            match self {
+                Agreement::Raft(consensus) => consensus.propose(payload).await,
+                #[cfg(test)]
+                Agreement::Alone(alone) if alone.lose_next_response(false) => {
+                    alone.propose(payload);
+                    Err(ProposeError::Unknown)
+                }
+                Agreement::Alone(alone) => Ok(alone.propose(payload)),
             }
-            Agreement::Alone(alone) => Ok(alone.propose(payload)),
-        }
+        })
     }
 
     /// Makes the reads that follow linearizable. Returns an index that this node has applied.
     ///
     /// # Errors
     /// When no leader could be confirmed, or this node lags behind.
-    pub async fn read_barrier(&self) -> Result<u64, ReadError> {
-        match self {
-            Agreement::Raft(consensus) => consensus.read_barrier().await,
-            Agreement::Alone(alone) => Ok(alone.status().applied),
-        }
+    pub fn read_barrier(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
+        Box::pin(async move {
+            match self {
+                Agreement::Raft(consensus) => consensus.read_barrier().await,
+                Agreement::Alone(alone) => Ok(alone.status().applied),
+            }
+        })
     }
 
     /// The status of this node.

@@ -31,7 +31,7 @@ use tidegate_proto::v1::sync_server::SyncServer;
 use tidegate_runtime::mesh::{Dial, Identity};
 use tidegate_runtime::ops::{Readiness, register_disk_metrics};
 use tidegate_runtime::tls::register_certificate_metrics;
-use tidegate_runtime::{Clock, Shutdown, Tasks};
+use tidegate_runtime::{BoxFuture, Clock, Shutdown, Tasks};
 use tokio::sync::watch;
 
 use crate::admin::{self, Admin, AdminParts, Embedded};
@@ -100,7 +100,16 @@ impl Node {
         Self::start_on(connections, config, services, None).await
     }
 
-    async fn start_on(
+    fn start_on(
+        connections: Connections,
+        config: ControlConfig,
+        services: NodeServices,
+        embedded: Option<Embedded>,
+    ) -> BoxFuture<'static, Result<Node, NodeError>> {
+        Box::pin(Self::assemble(connections, config, services, embedded))
+    }
+
+    async fn assemble(
         connections: Connections,
         config: ControlConfig,
         services: NodeServices,
@@ -310,32 +319,36 @@ impl Node {
 
     /// Leaves the cluster before a permanent stop, so that the other nodes do not wait for this one. A log message says whether it has left in time.
     /// Call [`Self::shutdown`] afterwards.
-    pub async fn leave(&self, timeout: Duration) {
-        leave::leave(&self.consensus, &self.peers, timeout).await;
+    pub fn leave(&self, timeout: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            leave::leave(&self.consensus, &self.peers, timeout).await;
+        })
     }
 
     /// Sends edges elsewhere, drains the admin API and hands leadership over. Tasks that still run get `deadline` to end.
-    pub async fn shutdown(self, deadline: Duration) {
-        self.followers.send_away(&tidegate_proto::v1::GoAway {
-            retry_after_ms: 0,
-            reason: "this control node stops".to_owned(),
-            ..Default::default()
-        });
-        self.admin_tasks.shutdown().request();
-        // Requests that take longer fail when consensus stops, and still get their response.
-        let drained = tokio::time::timeout(ADMIN_DRAIN.min(deadline), self.admin_tasks.wait());
-        let flushed = tokio::time::timeout(ADMIN_DRAIN.min(deadline), async {
-            if let Some(fleet) = self.fleet.get() {
-                fleet.flush_quality().await;
+    pub fn shutdown(self, deadline: Duration) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.followers.send_away(&tidegate_proto::v1::GoAway {
+                retry_after_ms: 0,
+                reason: "this control node stops".to_owned(),
+                ..Default::default()
+            });
+            self.admin_tasks.shutdown().request();
+            // Requests that take longer fail when consensus stops, and still get their response.
+            let drained = tokio::time::timeout(ADMIN_DRAIN.min(deadline), self.admin_tasks.wait());
+            let flushed = tokio::time::timeout(ADMIN_DRAIN.min(deadline), async {
+                if let Some(fleet) = self.fleet.get() {
+                    fleet.flush_quality().await;
+                }
+            });
+            let _ = tokio::join!(drained, flushed);
+            self.consensus.shutdown().await;
+            let closed = tokio::join!(self.tasks.close(deadline), self.admin_tasks.close(deadline));
+            for unfinished in [closed.0, closed.1].into_iter().filter_map(Result::err) {
+                tracing::warn!(%unfinished, "some tasks had to be cut off");
             }
-        });
-        let _ = tokio::join!(drained, flushed);
-        self.consensus.shutdown().await;
-        let closed = tokio::join!(self.tasks.close(deadline), self.admin_tasks.close(deadline));
-        for unfinished in [closed.0, closed.1].into_iter().filter_map(Result::err) {
-            tracing::warn!(%unfinished, "some tasks had to be cut off");
-        }
-        // The result does not matter: these tasks only respond to probes.
-        let _ = self.operations.close(Duration::from_secs(1)).await;
+            // The result does not matter: these tasks only respond to probes.
+            let _ = self.operations.close(Duration::from_secs(1)).await;
+        })
     }
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tidegate_journal::progress::Destination;
 use tidegate_runtime::ops::{Condition, Readiness};
 use tidegate_runtime::tls::Reloader;
-use tidegate_runtime::{Shutdown, Tasks};
+use tidegate_runtime::{BoxFuture, Shutdown, Tasks};
 
 use crate::active_config::auth::Keys;
 use crate::active_config::problems::FileDifference;
@@ -141,45 +141,47 @@ impl Edge {
     }
 
     /// Stops in order: unready, no new connections, running requests to their end or the drain limit, then everything.
-    pub async fn shutdown(self) -> Stopped {
-        let limits = &self.shared.config.limits;
-        self.draining.announce();
-        self.ready.unmet("draining");
-        tokio::time::sleep(limits.unready_before_drain).await;
-        if let Err(unfinished) = self.accepting.close(CLOSE_LISTENERS).await {
-            tracing::warn!(%unfinished, "listeners did not close in time");
-        }
-        self.draining.begin(limits.drain);
-        // A little early, so that requests which end with an error still count as cut off.
-        wait_until(limits.drain.saturating_sub(2 * DRAIN_POLL), || self.workers.open() == 0).await;
-        let cut = self.workers.open();
-        wait_until(LAST_ERRORS, || self.workers.open() == 0).await;
-        wait_until(LAST_REPORT, || !self.shared.quality.owes_report()).await;
-        self.stop.request();
-        let threads = self.threads;
-        let shared = Arc::clone(&self.shared);
-        let joined = tidegate_runtime::spawn_blocking(move || {
-            threads.join();
-            shared.access_log.close();
-            shared.content.close();
-            shared.storage.close();
-            shared.ledger.close();
-        });
-        if let Err(error) = joined.await {
-            tracing::error!(%error, "the workers did not end");
-        }
-        if let Err(unfinished) = self.writers.passing_on.close(LAST_RECORDS).await {
-            tracing::debug!(%unfinished, "the last records were not passed on in time");
-        }
-        let unsaved = self.shared.ledger.unsaved(self.shared.totals.region().is_some());
-        if let Err(unfinished) = self.writers.settling.close(LAST_SETTLEMENTS).await {
-            tracing::warn!(%unfinished, "the last settlements did not reach the quota store; the next start repeats them");
-        }
-        drop(self.writers.directory);
-        if let Err(unfinished) = self.background.close(CLOSE_LISTENERS).await {
-            tracing::debug!(%unfinished, "operations connections were cut off");
-        }
-        Stopped { cut, unsaved }
+    pub fn shutdown(self) -> BoxFuture<'static, Stopped> {
+        Box::pin(async move {
+            let limits = &self.shared.config.limits;
+            self.draining.announce();
+            self.ready.unmet("draining");
+            tokio::time::sleep(limits.unready_before_drain).await;
+            if let Err(unfinished) = self.accepting.close(CLOSE_LISTENERS).await {
+                tracing::warn!(%unfinished, "listeners did not close in time");
+            }
+            self.draining.begin(limits.drain);
+            // A little early, so that requests which end with an error still count as cut off.
+            wait_until(limits.drain.saturating_sub(2 * DRAIN_POLL), || self.workers.open() == 0).await;
+            let cut = self.workers.open();
+            wait_until(LAST_ERRORS, || self.workers.open() == 0).await;
+            wait_until(LAST_REPORT, || !self.shared.quality.owes_report()).await;
+            self.stop.request();
+            let threads = self.threads;
+            let shared = Arc::clone(&self.shared);
+            let joined = tidegate_runtime::spawn_blocking(move || {
+                threads.join();
+                shared.access_log.close();
+                shared.content.close();
+                shared.storage.close();
+                shared.ledger.close();
+            });
+            if let Err(error) = joined.await {
+                tracing::error!(%error, "the workers did not end");
+            }
+            if let Err(unfinished) = self.writers.passing_on.close(LAST_RECORDS).await {
+                tracing::debug!(%unfinished, "the last records were not passed on in time");
+            }
+            let unsaved = self.shared.ledger.unsaved(self.shared.totals.region().is_some());
+            if let Err(unfinished) = self.writers.settling.close(LAST_SETTLEMENTS).await {
+                tracing::warn!(%unfinished, "the last settlements did not reach the quota store; the next start repeats them");
+            }
+            drop(self.writers.directory);
+            if let Err(unfinished) = self.background.close(CLOSE_LISTENERS).await {
+                tracing::debug!(%unfinished, "operations connections were cut off");
+            }
+            Stopped { cut, unsaved }
+        })
     }
 }
 

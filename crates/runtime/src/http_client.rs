@@ -16,6 +16,7 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper_util::client::legacy::Client;
 
+use crate::BoxFuture;
 use crate::Tasks;
 use crate::mesh::DialError;
 pub use connector::Transport;
@@ -76,26 +77,28 @@ impl HttpClient {
     }
 
     /// Sends a request with an absolute URI and reads the whole response. Any status code is a success here.
-    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpClientError> {
-        let server = connector::address(request.uri());
-        let ClientLimits { timeout, max_response_bytes } = self.limits;
-        let exchange = async {
-            let (head, body) = self.client.request(request.map(Full::new)).await?.into_parts();
-            let body = Limited::new(body, max_response_bytes).collect().await?.to_bytes();
-            Ok::<_, Box<dyn Error + Send + Sync>>(Response::from_parts(head, body))
-        };
-        let error = match tokio::time::timeout(timeout, exchange).await {
-            Ok(Ok(response)) => return Ok(response),
-            Ok(Err(error)) => error,
-            Err(_) => return Err(HttpClientError::Timeout { server, after: timeout }),
-        };
-        if error.is::<LengthLimitError>() {
-            return Err(HttpClientError::TooLarge { server, limit: max_response_bytes });
-        }
-        if let Some(dial) = error.source().and_then(|source| source.downcast_ref::<DialError>()) {
-            return Err(HttpClientError::Connect(dial.to_string()));
-        }
-        Err(HttpClientError::Failed { server, reason: causes(&*error) })
+    pub fn send(&self, request: Request<Bytes>) -> BoxFuture<'_, Result<Response<Bytes>, HttpClientError>> {
+        Box::pin(async move {
+            let server = connector::address(request.uri());
+            let ClientLimits { timeout, max_response_bytes } = self.limits;
+            let exchange = async {
+                let (head, body) = self.client.request(request.map(Full::new)).await?.into_parts();
+                let body = Limited::new(body, max_response_bytes).collect().await?.to_bytes();
+                Ok::<_, Box<dyn Error + Send + Sync>>(Response::from_parts(head, body))
+            };
+            let error = match tokio::time::timeout(timeout, exchange).await {
+                Ok(Ok(response)) => return Ok(response),
+                Ok(Err(error)) => error,
+                Err(_) => return Err(HttpClientError::Timeout { server, after: timeout }),
+            };
+            if error.is::<LengthLimitError>() {
+                return Err(HttpClientError::TooLarge { server, limit: max_response_bytes });
+            }
+            if let Some(dial) = error.source().and_then(|source| source.downcast_ref::<DialError>()) {
+                return Err(HttpClientError::Connect(dial.to_string()));
+            }
+            Err(HttpClientError::Failed { server, reason: causes(&*error) })
+        })
     }
 }
 

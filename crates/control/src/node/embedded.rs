@@ -13,7 +13,7 @@ use tidegate_ledger::Retention;
 use tidegate_proto::FeatureLevel;
 use tidegate_runtime::mesh::{Dial, PlainListener};
 use tidegate_runtime::sealing::PublicKeyring;
-use tidegate_runtime::{Clock, Tasks};
+use tidegate_runtime::{BoxFuture, Clock, Tasks};
 use tokio::net::TcpListener;
 
 use super::connections::{Connections, Listener};
@@ -109,18 +109,20 @@ impl EmbeddedNode {
     ///
     /// # Errors
     /// If the node cannot write to its disk.
-    pub async fn lead(&self, new_id: &str) -> Result<(), InitError> {
-        let consensus = self.node.consensus();
-        let failed = |error: &dyn std::error::Error| InitError::Rejected(error.to_string());
-        let own_id = consensus.status().cluster_id;
-        // For a cluster that exists, this only completes a bootstrap that a crash has interrupted.
-        consensus.init(if own_id.is_empty() { new_id } else { &own_id }).await?;
-        consensus.read_barrier().await.map_err(|error| failed(&error))?;
-        let state = self.node.published().load();
-        if state.revision() == 0 && state.feature_level() < FeatureLevel::NEWEST {
-            self.node.admin().upgrades().raise(FeatureLevel::NEWEST, "a new cluster").await.map_err(|error| failed(&error))?;
-        }
-        Ok(())
+    pub fn lead<'a>(&'a self, new_id: &'a str) -> BoxFuture<'a, Result<(), InitError>> {
+        Box::pin(async move {
+            let consensus = self.node.consensus();
+            let failed = |error: &dyn std::error::Error| InitError::Rejected(error.to_string());
+            let own_id = consensus.status().cluster_id;
+            // For a cluster that exists, this only completes a bootstrap that a crash has interrupted.
+            consensus.init(if own_id.is_empty() { new_id } else { &own_id }).await?;
+            consensus.read_barrier().await.map_err(|error| failed(&error))?;
+            let state = self.node.published().load();
+            if state.revision() == 0 && state.feature_level() < FeatureLevel::NEWEST {
+                self.node.admin().upgrades().raise(FeatureLevel::NEWEST, "a new cluster").await.map_err(|error| failed(&error))?;
+            }
+            Ok(())
+        })
     }
 }
 

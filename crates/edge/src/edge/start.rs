@@ -11,7 +11,7 @@ use tidegate_runtime::ops::{BuildInfo, Readiness};
 use tidegate_runtime::proxy::ProxyVariables;
 use tidegate_runtime::telemetry::Telemetry;
 use tidegate_runtime::tls::Watched;
-use tidegate_runtime::{Clock, Shutdown, Tasks};
+use tidegate_runtime::{BoxFuture, Clock, Shutdown, Tasks};
 use tokio::sync::Notify;
 
 use super::accounting::Accounting;
@@ -94,7 +94,11 @@ impl Edge {
     ///
     /// # Errors
     /// See [`StartError`]; nothing keeps running after an error.
-    pub async fn start(config: EdgeConfig, mesh: MeshConfig, services: Services) -> Result<Self, StartError> {
+    pub fn start(config: EdgeConfig, mesh: MeshConfig, services: Services) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::assemble(config, mesh, services))
+    }
+
+    async fn assemble(config: EdgeConfig, mesh: MeshConfig, services: Services) -> Result<Self, StartError> {
         let Services { registry, telemetry, routes, clock, control, identity, protects_reports } = services;
         let following = config.control.clone().zip(control);
         let metrics = Metrics::register(&registry)?;

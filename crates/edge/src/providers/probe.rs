@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use tidegate_routing::AttemptEnd;
-use tidegate_runtime::Tasks;
+use tidegate_runtime::{BoxFuture, Tasks};
 use tidegate_wire::{Dialect, classify};
 
 use crate::active_config::state::Provider;
@@ -15,30 +15,39 @@ use crate::provider_client::ProviderClient;
 ///
 /// # Errors
 /// What is wrong: the name, the proxy, the connection, TLS, the identity or the credential.
-pub async fn probe(config: &ProviderConfig, credential: &CredentialConfig, now: u64) -> Result<Option<Vec<String>>, String> {
-    let provider = Provider::of(config, None)?;
-    let pool = ConnectionPool::new(Tasks::new());
-    let vendor = config.info.inherits.as_deref().unwrap_or(&config.info.slug);
-    // The clouds list other things than deployments and inference profiles, and listing needs rights that calling does not.
-    let is_cloud = ["amazon-bedrock", "azure", "google-vertex"].iter().any(|cloud| vendor.starts_with(cloud));
-    let path = match config.info.dialect {
-        Dialect::AnthropicMessages if !is_cloud => "/v1/models?limit=1000",
-        Dialect::Gemini if !is_cloud => "/models?pageSize=1000",
-        _ => "/models",
-    };
-    let origin = &provider.origin;
-    let (head, body) =
-        ProviderClient::new(&pool, &provider, credential, now)?.send(origin, &format!("{}{path}", origin.base_path), None).await?;
-    if head.status.is_success() {
-        return Ok(tidegate_json::tree(&body, crate::provider_client::MAX_VALUES).ok().and_then(|list| names(&list)).filter(|_| !is_cloud));
-    }
-    match end_of(&classify(head.status.as_u16(), &*head.fields, &body, now)) {
-        end if end != AttemptEnd::RateLimited && end.blocks_account().is_some() => {
-            Err(format!("the credential is rejected with {} ({})", head.status, end.label()))
+pub fn probe<'a>(
+    config: &'a ProviderConfig,
+    credential: &'a CredentialConfig,
+    now: u64,
+) -> BoxFuture<'a, Result<Option<Vec<String>>, String>> {
+    Box::pin(async move {
+        let provider = Provider::of(config, None)?;
+        let pool = ConnectionPool::new(Tasks::new());
+        let vendor = config.info.inherits.as_deref().unwrap_or(&config.info.slug);
+        // The clouds list other things than deployments and inference profiles, and listing needs rights that calling does not.
+        let is_cloud = ["amazon-bedrock", "azure", "google-vertex"].iter().any(|cloud| vendor.starts_with(cloud));
+        let path = match config.info.dialect {
+            Dialect::AnthropicMessages if !is_cloud => "/v1/models?limit=1000",
+            Dialect::Gemini if !is_cloud => "/models?pageSize=1000",
+            _ => "/models",
+        };
+        let origin = &provider.origin;
+        let (head, body) =
+            ProviderClient::new(&pool, &provider, credential, now)?.send(origin, &format!("{}{path}", origin.base_path), None).await?;
+        if head.status.is_success() {
+            return Ok(tidegate_json::tree(&body, crate::provider_client::MAX_VALUES)
+                .ok()
+                .and_then(|list| names(&list))
+                .filter(|_| !is_cloud));
         }
-        _ if head.status.is_server_error() => Err(format!("it responds with {}", head.status)),
-        _ => Ok(None),
-    }
+        match end_of(&classify(head.status.as_u16(), &*head.fields, &body, now)) {
+            end if end != AttemptEnd::RateLimited && end.blocks_account().is_some() => {
+                Err(format!("the credential is rejected with {} ({})", head.status, end.label()))
+            }
+            _ if head.status.is_server_error() => Err(format!("it responds with {}", head.status)),
+            _ => Ok(None),
+        }
+    })
 }
 
 /// In OpenAI's and Anthropic's format, in Gemini's, or as a plain list.

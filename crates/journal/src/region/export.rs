@@ -17,7 +17,7 @@ use redis::cmd;
 use tidegate_ledger::{Facets, Generation, Period, Retention, Row, UsageTotals};
 use tidegate_proto::v1::GenerationRecord;
 use tidegate_quota::{Gate, MOST_REDIS_ARGUMENTS, StoreError};
-use tidegate_runtime::{Clock, Shutdown};
+use tidegate_runtime::{BoxFuture, Clock, Shutdown};
 
 use super::passed::Passed;
 use super::{RegionLedger, Series, bytes_of, owner_of, parsed, row};
@@ -88,78 +88,80 @@ struct Batch {
 
 impl Export {
     /// Runs until a stop is requested and everything that is written was passed on, or the store is away.
-    pub async fn run(mut self, stop: Shutdown) {
-        let mut series = if outbox::exists(&self.directory) { Series::Copy } else { Series::Original };
-        if self.is_new {
-            self.progress.reached_region(self.progress.written());
-        }
-        if let Some(unsent) = &self.unsent {
-            // Reports must not wait for a Redis that is down.
-            if self.region.has_originals().await.unwrap_or(false) {
-                unsent.set_import(Import::Due);
+    pub fn run(mut self, stop: Shutdown) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut series = if outbox::exists(&self.directory) { Series::Copy } else { Series::Original };
+            if self.is_new {
+                self.progress.reached_region(self.progress.written());
             }
-            unsent.leave_to_import(self.passed_by_older_version().await.unwrap_or_default());
-        }
-        let mut failing = false;
-        let mut next: Option<Next> = None;
-        // The place that the region's ledger should have. It is also remembered while the ledger cannot be asked; otherwise a loss would go
-        // unnoticed.
-        let mut known: Option<String> = None;
-        let mut looked = Instant::now();
-        loop {
-            let stopping = stop.is_requested();
-            let written = self.progress.written();
-            // This needs no Redis, so a new edge reports to control nodes even while Redis is down.
-            if self.is_new && self.must_hand_over(series) && self.begin_outbox(Position::default()).await.is_ok() {
-                series = Series::Copy;
+            if let Some(unsent) = &self.unsent {
+                // Reports must not wait for a Redis that is down.
+                if self.region.has_originals().await.unwrap_or(false) {
+                    unsent.set_import(Import::Due);
+                }
+                unsent.leave_to_import(self.passed_by_older_version().await.unwrap_or_default());
             }
-            let begun = match next.take() {
-                Some(next) if looked.elapsed() < LOOK_AGAIN => Ok(next),
-                // This is checked even when there is nothing to pass on: when the ledger was wiped, others wait for what this journal has of it.
-                next => {
-                    looked = Instant::now();
-                    self.look(next, known.as_deref(), failing, &stop).await
+            let mut failing = false;
+            let mut next: Option<Next> = None;
+            // The place that the region's ledger should have. It is also remembered while the ledger cannot be asked; otherwise a loss would go
+            // unnoticed.
+            let mut known: Option<String> = None;
+            let mut looked = Instant::now();
+            loop {
+                let stopping = stop.is_requested();
+                let written = self.progress.written();
+                // This needs no Redis, so a new edge reports to control nodes even while Redis is down.
+                if self.is_new && self.must_hand_over(series) && self.begin_outbox(Position::default()).await.is_ok() {
+                    series = Series::Copy;
                 }
-            };
-            let result = match begun {
-                Ok(next) if self.must_hand_over(series) && matches!(next.from, Source::Journal { .. }) => {
-                    self.hand_over(next).await.inspect(|_| series = Series::Copy)
-                }
-                Ok(next) => self.step(next, series).await,
-                Err(error) => Err(error),
-            };
-            if result.is_ok() && std::mem::take(&mut failing) {
-                tracing::info!("records reach the region's ledger again");
-                self.progress.fails(Destination::Region, false);
-            }
-            if matches!(result, Ok(Step::Idle(_))) {
-                self.progress.reached_region(written);
-            }
-            match result {
-                Ok(Step::On(on, records)) => {
-                    self.metrics.exported.with_label_values(&["region"]).inc_by(records);
-                    known = Some(on.place.clone());
-                    next = Some(on);
-                }
-                Ok(Step::Idle(_)) if stopping => return,
-                Ok(Step::Idle(idle)) => {
-                    known = Some(idle.place.clone());
-                    next = Some(idle);
-                    pause(&stop, LOOK_EVERY).await;
-                }
-                Ok(Step::Elsewhere) => {}
-                Err(error) => {
-                    if !std::mem::replace(&mut failing, true) {
-                        tracing::warn!(%error, "records do not reach the region's ledger; they stay in the journal");
-                        self.progress.fails(Destination::Region, true);
+                let begun = match next.take() {
+                    Some(next) if looked.elapsed() < LOOK_AGAIN => Ok(next),
+                    // This is checked even when there is nothing to pass on: when the ledger was wiped, others wait for what this journal has of it.
+                    next => {
+                        looked = Instant::now();
+                        self.look(next, known.as_deref(), failing, &stop).await
                     }
-                    if stopping {
-                        return;
+                };
+                let result = match begun {
+                    Ok(next) if self.must_hand_over(series) && matches!(next.from, Source::Journal { .. }) => {
+                        self.hand_over(next).await.inspect(|_| series = Series::Copy)
                     }
-                    pause(&stop, RETRY_EVERY).await;
+                    Ok(next) => self.step(next, series).await,
+                    Err(error) => Err(error),
+                };
+                if result.is_ok() && std::mem::take(&mut failing) {
+                    tracing::info!("records reach the region's ledger again");
+                    self.progress.fails(Destination::Region, false);
+                }
+                if matches!(result, Ok(Step::Idle(_))) {
+                    self.progress.reached_region(written);
+                }
+                match result {
+                    Ok(Step::On(on, records)) => {
+                        self.metrics.exported.with_label_values(&["region"]).inc_by(records);
+                        known = Some(on.place.clone());
+                        next = Some(on);
+                    }
+                    Ok(Step::Idle(_)) if stopping => return,
+                    Ok(Step::Idle(idle)) => {
+                        known = Some(idle.place.clone());
+                        next = Some(idle);
+                        pause(&stop, LOOK_EVERY).await;
+                    }
+                    Ok(Step::Elsewhere) => {}
+                    Err(error) => {
+                        if !std::mem::replace(&mut failing, true) {
+                            tracing::warn!(%error, "records do not reach the region's ledger; they stay in the journal");
+                            self.progress.fails(Destination::Region, true);
+                        }
+                        if stopping {
+                            return;
+                        }
+                        pause(&stop, RETRY_EVERY).await;
+                    }
                 }
             }
-        }
+        })
     }
 
     /// The part of the journal that another version has passed on since this one last ran, if an import will read this Redis. 0.1.0 knows no
