@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
-use tidegate_runtime::mesh::{Accept, Dial, incoming};
+use tidegate_runtime::mesh::Dial;
 use tidegate_runtime::tasks::Tasks;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::watch;
@@ -300,7 +300,7 @@ impl Consensus {
         export.await.map_err(|error| BackupError::Stopped(error.to_string()))
     }
 
-    /// The service to mount on a Raft listener of one's own; [`Self::serve`] is the whole listener.
+    /// The service to mount on the Raft listener.
     pub fn service(&self) -> RaftService {
         Served::service(Arc::clone(&self.node))
     }
@@ -312,17 +312,18 @@ impl Consensus {
     }
 
     /// Serves the other nodes on the runtime of consensus, until the node stops or the listener is closed.
-    pub fn serve(&self, accept: Arc<dyn Accept>) {
+    #[cfg(test)]
+    pub(crate) fn serve(&self, accept: Arc<dyn tidegate_runtime::mesh::Accept>) {
         let service = self.service();
         let shutdown = self.own.tasks.shutdown().clone();
         self.own.tasks.spawn_on(&self.node.handle, "raft-listener", async move {
             let stop = async move { shutdown.requested().await };
-            let timing = service_keep_alive();
+            let timing = Duration::from_secs(5);
             let server = tonic::transport::Server::builder()
                 .accept_http1(true)
                 .http2_keepalive_interval(Some(timing))
                 .http2_keepalive_timeout(Some(timing * 2))
-                .serve_with_incoming_shutdown(service, incoming(accept), stop);
+                .serve_with_incoming_shutdown(service, tidegate_runtime::mesh::incoming(accept), stop);
             if let Err(error) = server.await {
                 tracing::error!(%error, "cannot serve the other control nodes");
             }
@@ -441,10 +442,6 @@ fn on<T: Send + 'static>(
         let _ = done.send(work.await);
     });
     outcome.recv().map_err(|_| StartError::Core("the start has panicked".to_owned()))?
-}
-
-fn service_keep_alive() -> Duration {
-    Duration::from_secs(5)
 }
 
 /// Two threads, so that the core is not delayed while a message is decoded.

@@ -51,7 +51,7 @@ use crate::usage::{MeshUsage, UsageParts};
 use applied::Applied;
 use connections::Connections;
 use health::FleetParts;
-use mount::{ForEdges, Mounted};
+use mount::{ForEdges, Mounted, Services};
 use presence::{leave_edges, presence, ready, staleness};
 
 /// Time for admin requests to finish before consensus stops. With the time to leave and to stop, it fits the chart's grace period.
@@ -219,9 +219,13 @@ impl Node {
             fleet: Arc::clone(&fleet),
         };
         // On the runtime of consensus: what is served there is light, and heartbeats must not wait for edges or operators.
-        tasks.spawn_on(&consensus.handle(), "raft-listener", mount::serve(mounted, raft.accept, tasks.shutdown().clone()));
+        tasks.spawn_on(
+            &consensus.handle(),
+            "raft-listener",
+            mount::serve(Services::Nodes(Box::new(mounted)), raft.accept, tasks.shutdown().clone()),
+        );
         let for_edges = ForEdges { sync: SyncServer::from_arc(sync_service), usage: usage.grpc() };
-        tasks.spawn("sync-listener", mount::serve(for_edges, sync.accept, tasks.shutdown().clone()));
+        tasks.spawn("sync-listener", mount::serve(Services::Edges(for_edges), sync.accept, tasks.shutdown().clone()));
 
         let upgrades = Upgrades::new(proposer.clone(), published.clone(), edges.clone());
         let upgrade_config = UpgradeConfig { finalize: config.finalize_feature_level, auto_join: config.auto_join.is_some() };

@@ -22,6 +22,32 @@ use crate::usage::MeshUsage;
 
 type Request = http::Request<Body>;
 type Response = http::Response<Body>;
+type Responding = BoxFuture<'static, Result<Response, Infallible>>;
+
+/// The services of one listener. They are one type, because tonic's server is compiled for each.
+#[derive(Clone)]
+pub(super) enum Services {
+    Nodes(Box<Mounted>),
+    Edges(ForEdges),
+}
+
+impl Service<Request> for Services {
+    type Response = Response;
+    type Error = Infallible;
+    type Future = Responding;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        // All of them are always ready.
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request) -> Responding {
+        match self {
+            Self::Nodes(services) => services.call(request),
+            Self::Edges(services) => services.call(request),
+        }
+    }
+}
 
 /// What other control nodes call.
 #[derive(Clone)]
@@ -35,17 +61,8 @@ pub(super) struct Mounted {
     pub(super) fleet: Arc<OnceLock<FleetService>>,
 }
 
-impl Service<Request> for Mounted {
-    type Response = Response;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // All of them are always ready.
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request) -> Self::Future {
+impl Mounted {
+    fn call(&mut self, request: Request) -> Responding {
         let name = service_of(&request);
         if name == tidegate_consensus::RaftService::NAME {
             return self.raft.call(request);
@@ -76,16 +93,8 @@ pub(super) struct ForEdges {
     pub(super) usage: UsageStoreServer<MeshUsage>,
 }
 
-impl Service<Request> for ForEdges {
-    type Response = Response;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request) -> Self::Future {
+impl ForEdges {
+    fn call(&mut self, request: Request) -> Responding {
         if service_of(&request) == UsageStoreServer::<MeshUsage>::NAME { self.usage.call(request) } else { self.sync.call(request) }
     }
 }
@@ -95,13 +104,9 @@ fn service_of(request: &Request) -> &str {
 }
 
 /// Serves until the stop is requested or the listener is closed.
-pub(super) async fn serve<S>(service: S, door: Arc<dyn Accept>, shutdown: Shutdown)
-where
-    S: Service<Request, Response = Response, Error = Infallible> + Clone + Send + 'static,
-    S::Future: Send,
-{
+pub(super) async fn serve(services: Services, door: Arc<dyn Accept>, shutdown: Shutdown) {
     let stop = async move { shutdown.requested().await };
-    if let Err(error) = server().serve_with_incoming_shutdown(service, incoming(door), stop).await {
+    if let Err(error) = server().serve_with_incoming_shutdown(services, incoming(door), stop).await {
         tracing::error!(%error, "cannot serve the mesh");
     }
 }
