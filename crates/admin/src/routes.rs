@@ -87,6 +87,13 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
 
     methods!(get: GET, post: POST, put: PUT, patch: PATCH, delete: DELETE);
 
+    /// Describes the route that was added last by the extractors `I` and the response `O`, in place of its handler's. So one handler can serve
+    /// routes whose bodies have different schemas.
+    pub fn described_by<I: OperationInput, O: OperationOutput>(mut self) -> Self {
+        self.routes.last_mut().expect("a route to describe").describe = openapi::describe::<I, O>;
+        self
+    }
+
     fn add(mut self, route: Route, handler: axum::routing::MethodRouter<S>) -> Self {
         self.router = self.router.route(&route.path, handler.route_layer(from_fn_with_state(route.operation, authorize)));
         self.routes.push(route);

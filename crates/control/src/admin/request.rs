@@ -74,24 +74,12 @@ pub(super) struct WriteContext {
 }
 
 impl WriteContext {
-    /// Rejects a change without a reason.
-    pub(super) fn needs_reason(&self) -> Result<()> {
-        if self.reason.trim().is_empty() {
-            let help = "say why: a `reason` in the body or the query, or the header `x-reason`";
-            return Err(AdminError::bad_request(format!("a change without a reason; {help}")));
-        }
-        Ok(())
-    }
-}
-
-impl<S: Send + Sync, B: WriteBody> FromRequest<S> for Write<B> {
-    type Rejection = AdminError;
-
-    async fn from_request(request: Request, state: &S) -> Result<Self> {
+    /// Also returns the body, of at most `limit` bytes.
+    async fn read(request: Request, limit: usize) -> Result<(Self, Bytes)> {
         let (mut parts, body) = request.into_parts();
-        let client = Client::from_request_parts(&mut parts, state).await?;
-        let body = read_body(body, B::LIMIT).await?;
-        let Query(Reason { reason: in_query }) = Query::from_request_parts(&mut parts, state).await?;
+        let client = Client::from_request_parts(&mut parts, &()).await?;
+        let body = read_body(body, limit).await?;
+        let Query(Reason { reason: in_query }) = Query::from_request_parts(&mut parts, &()).await?;
         let reason = header(&parts, "x-reason").map(str::to_owned).or(in_query).or_else(|| reason_in(&body)).unwrap_or_default();
         client.log_reason(&reason);
         let request_id = match header(&parts, "idempotency-key") {
@@ -108,8 +96,26 @@ impl<S: Send + Sync, B: WriteBody> FromRequest<S> for Write<B> {
             hasher.update(part);
         }
         let digest = Bytes::copy_from_slice(hasher.finalize().as_bytes());
-        let consistency = Consistency::from_request_parts(&mut parts, state).await?;
-        Ok(Write(WriteContext { principal: client.principal, reason, request_id, digest, consistency }, B::parse(body)?))
+        let consistency = Consistency::from_request_parts(&mut parts, &()).await?;
+        Ok((Self { principal: client.principal, reason, request_id, digest, consistency }, body))
+    }
+
+    /// Rejects a change without a reason.
+    pub(super) fn needs_reason(&self) -> Result<()> {
+        if self.reason.trim().is_empty() {
+            let help = "say why: a `reason` in the body or the query, or the header `x-reason`";
+            return Err(AdminError::bad_request(format!("a change without a reason; {help}")));
+        }
+        Ok(())
+    }
+}
+
+impl<S: Send + Sync, B: WriteBody> FromRequest<S> for Write<B> {
+    type Rejection = AdminError;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self> {
+        let (context, body) = WriteContext::read(request, B::LIMIT).await?;
+        Ok(Write(context, B::parse(body)?))
     }
 }
 

@@ -1,6 +1,6 @@
 //! One resource at a time: typed `GET`, `PUT` and `DELETE`, with its revision as the ETag.
 //!
-//! The handlers are generic only so that the OpenAPI document has each kind's schema. A spec stays JSON, and is validated like a file.
+//! The bodies are generic only so that the OpenAPI document has each kind's schema. A spec stays JSON, and is validated like a file.
 
 mod credentials;
 mod kinds;
@@ -14,12 +14,12 @@ use secrecy::SecretString;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tidegate_admin::{AdminError, Json, Path, Query, Result, flag};
+use tidegate_admin::{AdminError, Json, Path, Permission, Query, Result, Role, Routes, flag};
 use tidegate_proto::Kind;
 use tidegate_spec::catalog::endpoint_name;
 
 pub(super) use kinds::routes;
-use kinds::{Spec, Typed};
+use kinds::{AnyKind, Spec, Typed};
 use versions::{Precondition, Versioned};
 
 use super::Admin;
@@ -117,41 +117,73 @@ struct CatalogQuery {
     catalog: Option<bool>,
 }
 
-async fn list<T: Typed>(admin: Admin, consistency: Consistency) -> Result<Json<List<T>>> {
+/// The routes of one kind. `operations` has the id and the summary of each.
+fn routes_of<T: Typed>(kind: Kind, segment: &str, operations: [(&'static str, &'static str); 4]) -> Routes<Admin> {
+    type PutRequest<T> = (Path<Name>, Query<WriteQuery>, Query<CatalogQuery>, Precondition, Write<Put<T>>);
+    let [list, get, put, delete] = handlers(kind, segment, operations);
+    list.described_by::<Consistency, Result<Json<List<T>>>>()
+        .merge(get.described_by::<(Path<Name>, Consistency), Result<Versioned<Resource<T>>>>())
+        .merge(put.described_by::<PutRequest<T>, Result<Versioned<Written<T>>>>())
+        .merge(delete)
+}
+
+/// Not generic, so that they are compiled once.
+fn handlers(kind: Kind, segment: &str, operations: [(&'static str, &'static str); 4]) -> [Routes<Admin>; 4] {
+    let all = format!("/resources/{segment}");
+    let one = format!("/resources/{segment}/{{*name}}");
+    let [listing, reading, putting, deleting] = operations;
+    let operator = Permission::Needs(Role::Operator);
+    let list = move |admin, consistency| list(kind, admin, consistency);
+    let get = move |admin, name, consistency| get(kind, admin, name, consistency);
+    let put = move |admin, name, query, catalog, precondition, body| put(kind, admin, name, query, catalog, precondition, body);
+    let delete = move |admin, name, query, precondition, body| delete(kind, admin, name, query, precondition, body);
+    [
+        Routes::new().get(&all, list, Permission::Read.to(listing.0, listing.1)),
+        Routes::new().get(&one, get, Permission::Read.to(reading.0, reading.1)),
+        Routes::new().put(&one, put, operator.to(putting.0, putting.1)),
+        Routes::new().delete(&one, delete, operator.to(deleting.0, deleting.1)),
+    ]
+}
+
+async fn list(kind: Kind, admin: Admin, consistency: Consistency) -> Result<Json<List<AnyKind>>> {
     let state = admin.read(consistency).await?;
-    let resources = state.newest().of_kind(T::KIND).filter_map(|(id, _)| Resource::of(&state, id)).collect();
+    let resources = state.newest().of_kind(kind).filter_map(|(id, _)| Resource::of(&state, id)).collect();
     Ok(Json(List { revision: state.revision(), resources }))
 }
 
-async fn get<T: Typed>(admin: Admin, Path(path): Path<Name>, consistency: Consistency) -> Result<Versioned<Resource<T>>> {
-    let id = Id::new(T::KIND, &path.name);
+async fn get(kind: Kind, admin: Admin, Path(path): Path<Name>, consistency: Consistency) -> Result<Versioned<Resource<AnyKind>>> {
+    let id = Id::new(kind, &path.name);
     let resource = Resource::of(&*admin.read(consistency).await?, &id).ok_or_else(|| not_found(&id))?;
     Ok(Versioned(Some(resource.revision), resource))
 }
 
-async fn put<T: Typed>(
+async fn put(
+    kind: Kind,
     admin: Admin,
+
     Path(path): Path<Name>,
     Query(query): Query<WriteQuery>,
     Query(CatalogQuery { catalog }): Query<CatalogQuery>,
     precondition: Precondition,
-    Write(context, body): Write<Put<T>>,
-) -> Result<Versioned<Written<T>>> {
-    let id = configuration_id(T::KIND, &path.name)?;
+    Write(context, body): Write<Put<AnyKind>>,
+) -> Result<Versioned<Written<AnyKind>>> {
+    let id = configuration_id(kind, &path.name)?;
     let request = Request { admin: &admin, context, id: &id, query: &query, precondition: precondition.and_revision(body.revision) };
     let change = request.put(body.spec.into(), body.secrets, catalog).await?;
     let resource = Resource::of(&admin.parts.published.load(), &id).filter(|_| !query.dry_run);
     Ok(Versioned(resource.as_ref().map(|resource| resource.revision), Written { change, resource }))
 }
 
-async fn delete<T: Typed>(
+async fn delete(
+    kind: Kind,
     admin: Admin,
+
     Path(path): Path<Name>,
     Query(query): Query<WriteQuery>,
     precondition: Precondition,
     Write(context, ReasonOnly): Write<ReasonOnly>,
 ) -> Result<Json<ChangeResponse>> {
-    Request { admin: &admin, context, id: &Id::new(T::KIND, &path.name), query: &query, precondition }.delete().await.map(Json)
+    Request { admin: &admin, context, id: &Id::new(kind, &path.name), query: &query, precondition }.delete().await.map(Json)
 }
 
 /// A write of one resource, whatever its kind.
@@ -214,7 +246,7 @@ impl Request<'_> {
     }
 }
 
-impl<T: Typed> Resource<T> {
+impl Resource<AnyKind> {
     fn of(state: &State, id: &Id) -> Option<Self> {
         let stored = state.newest().get(id)?;
         // An entry without a value in a file is stored as null.

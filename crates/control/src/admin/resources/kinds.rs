@@ -8,19 +8,26 @@ use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tidegate_admin::{Permission, Role, Routes};
+use tidegate_admin::Routes;
 use tidegate_proto::Kind;
 use tidegate_spec::process::console::Binding;
 use tidegate_spec::{resource, schema};
 
-use super::{delete, get, list, put};
+use super::routes_of;
 use crate::admin::Admin;
 
 /// A kind of resource, as a type.
 pub(super) trait Typed: JsonSchema + Send + Sync + 'static {
-    const KIND: Kind;
     /// What a file's entry is read into.
     type Spec: JsonSchema;
+}
+
+/// For the handlers, which treat all kinds alike.
+#[derive(JsonSchema)]
+pub(super) struct AnyKind;
+
+impl Typed for AnyKind {
+    type Spec = Value;
 }
 
 macro_rules! kinds {
@@ -30,13 +37,12 @@ macro_rules! kinds {
             struct $kind;
 
             impl Typed for $kind {
-                const KIND: Kind = Kind::$kind;
                 type Spec = $spec;
             }
         )*
 
         fn typed_routes() -> Routes<Admin> {
-            Routes::new()$(.merge(routes_of::<$kind>(Kind::$kind.as_str(), [
+            Routes::new()$(.merge(routes_of::<$kind>(Kind::$kind, Kind::$kind.as_str(), [
                 (concat!("list", stringify!($kind), "Resources"), concat!("List ", $many)),
                 (concat!("get", stringify!($kind), "Resource"), concat!("Read ", $one)),
                 (concat!("put", stringify!($kind), "Resource"), concat!("Create or replace ", $one)),
@@ -65,21 +71,8 @@ kinds! {
 
 /// The typed routes of all kinds.
 pub(in crate::admin) fn routes() -> Routes<Admin> {
-    let other_spelling = routes_of::<Organisation>("organization", ["list", "get", "put", "delete"].map(|id| (id, "")));
+    let other_spelling = routes_of::<Organisation>(Kind::Organisation, "organization", ["list", "get", "put", "delete"].map(|id| (id, "")));
     typed_routes().merge_undocumented(other_spelling)
-}
-
-/// `operations` has the id and the summary of each route.
-fn routes_of<T: Typed>(segment: &str, operations: [(&'static str, &'static str); 4]) -> Routes<Admin> {
-    let all = format!("/resources/{segment}");
-    let one = format!("/resources/{segment}/{{*name}}");
-    let [listing, reading, putting, deleting] = operations;
-    let operator = Permission::Needs(Role::Operator);
-    Routes::new()
-        .get(&all, list::<T>, Permission::Read.to(listing.0, listing.1))
-        .get(&one, get::<T>, Permission::Read.to(reading.0, reading.1))
-        .put(&one, put::<T>, operator.to(putting.0, putting.1))
-        .delete(&one, delete::<T>, operator.to(deleting.0, deleting.1))
 }
 
 /// The JSON of a spec. It is not read into its type here, so that it is stored as it was written and validation reports every problem.
