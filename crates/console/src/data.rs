@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::{HashMap, HashMapExt, HashSet};
-use moka::sync::Cache;
 use tidegate_admin::Result;
 use tidegate_admin::read::{
     BudgetList, FailureList, FailureQuery, Health, Owner, RegionProgress, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
 };
 use tidegate_ledger::{Facet, Filter, Row, UsageTotals, is_own_key};
+use tidegate_runtime::cache::{Cache, Eviction};
 
 use crate::catalog::{Catalog, PriceHistory};
 use crate::demo::Demo;
@@ -26,7 +26,7 @@ pub(crate) struct Data {
     demo: Option<Demo>,
     usage: Cache<(Slice, Range<u32>), (u64, Groups)>,
     uptime: Cache<Span, Arc<Uptime>>,
-    health: Cache<(), Arc<Health>>,
+    health: Cache<(), Result<Arc<Health>>>,
     regions: Cache<(), Arc<[RegionProgress]>>,
     failures: Cache<FailureQuery, Arc<FailureList>>,
 }
@@ -90,15 +90,15 @@ impl Uptime {
 
 impl Data {
     pub(crate) fn new(source: Arc<dyn Source>, demo: Option<Demo>) -> Self {
-        let weight = |_: &_, (_, groups): &(u64, Groups)| u32::try_from(256 + size_of_val(&**groups)).unwrap_or(u32::MAX);
+        let after_seconds = |seconds| Eviction::default().or_after(Duration::from_secs(seconds));
         Self {
             source,
             demo,
-            usage: Cache::builder().max_capacity(USAGE_CACHE_BYTES).weigher(weight).build(),
-            uptime: Cache::builder().time_to_live(Duration::from_secs(20)).build(),
-            health: Cache::builder().time_to_live(Duration::from_secs(1)).build(),
-            regions: Cache::builder().time_to_live(Duration::from_secs(2)).build(),
-            failures: Cache::builder().time_to_live(Duration::from_secs(2)).build(),
+            usage: Cache::new(Eviction::above(USAGE_CACHE_BYTES)),
+            uptime: Cache::new(after_seconds(20)),
+            health: Cache::new(after_seconds(1)),
+            regions: Cache::new(after_seconds(2)),
+            failures: Cache::new(after_seconds(2)),
         }
     }
 
@@ -107,12 +107,12 @@ impl Data {
     }
 
     pub(crate) fn health(&self) -> Result<Arc<Health>> {
-        self.health.try_get_with((), || self.source.health().map(Arc::new)).map_err(Arc::unwrap_or_clone)
+        self.health.get_current(&(), Result::is_ok, || self.source.health().map(Arc::new))
     }
 
     /// Makes the next page show a change that was just made.
     pub(crate) fn forget_health(&self) {
-        self.health.invalidate(&());
+        self.health.remove(&());
     }
 
     pub(crate) async fn regions(&self) -> Result<Arc<[RegionProgress]>> {
@@ -120,7 +120,7 @@ impl Data {
             return Ok(known);
         }
         let regions: Arc<[RegionProgress]> = self.source.regions().await?.into();
-        self.regions.insert((), Arc::clone(&regions));
+        self.regions.insert(&(), Arc::clone(&regions));
         Ok(regions)
     }
 
@@ -130,7 +130,7 @@ impl Data {
             return Ok(known);
         }
         let list = Arc::new(self.source.failures(query.clone()).await?);
-        self.failures.insert(query, Arc::clone(&list));
+        self.failures.insert(&query, Arc::clone(&list));
         Ok(list)
     }
 
@@ -169,7 +169,7 @@ impl Data {
             }
             Arc::new(uptime)
         };
-        Ok(self.uptime.get_with(span, load))
+        Ok(self.uptime.get_with(&span, load))
     }
 
     /// The totals of each range of hours or days.
@@ -188,7 +188,7 @@ impl Data {
                 Some((_, groups)) => groups,
                 None => {
                     let groups = self.load(slice, range, &mut names).await?;
-                    self.usage.insert(key, (version, Arc::clone(&groups)));
+                    self.usage.insert_weighted(&key, (version, Arc::clone(&groups)), 256 + size_of_val(&*groups));
                     groups
                 }
             };

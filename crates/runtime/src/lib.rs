@@ -9,6 +9,7 @@
 
 pub mod api_key;
 pub mod backoff;
+pub mod cache;
 pub mod cipher;
 pub mod clock;
 pub mod dev_ca;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use moka::sync::Cache;
 use tidegate_identity::{Claims, KeySet, PersonId, TokenError, Unverified};
+use tidegate_runtime::cache::{Cache, Eviction};
 
 use crate::active_config::auth::{AuthFailure, Membership, People, Policy, Principal};
 use crate::config::IssuerConfig;
@@ -16,7 +16,7 @@ use crate::config::IssuerConfig;
 pub(crate) struct Issuers {
     pub(crate) all: Vec<Issuer>,
     /// By their hash: a signature is checked once.
-    tokens: Cache<[u8; 32], Arc<Verified>>,
+    tokens: moka::sync::Cache<[u8; 32], Arc<Verified>>,
     /// By issuer, mapping and subject. The next token of a person finds the same principal, with its account.
     principals: Cache<(usize, usize, String), Arc<Principal>>,
 }
@@ -65,8 +65,8 @@ impl Issuers {
         };
         Some(Arc::new(Self {
             all: configs.iter().map(issuer).collect(),
-            tokens: Cache::builder().max_capacity(REMEMBERED).time_to_live(VERIFIED_FOR).build(),
-            principals: Cache::new(REMEMBERED),
+            tokens: moka::sync::Cache::builder().max_capacity(REMEMBERED).time_to_live(VERIFIED_FOR).build(),
+            principals: Cache::new(Eviction::above(REMEMBERED)),
         }))
     }
 
@@ -123,8 +123,8 @@ impl Issuers {
         let (policy, membership) = issuer.grants[mapping].clone();
         let id = people.stored(&ids[0]).map_or_else(|| ids[0].clone(), |person| PersonId::new(iss, person.id.subject()));
         let new = || Arc::new(Principal::of_token(&id.usage_key(name), people.stored(&id).cloned(), policy, membership));
-        let entry = self.principals.entry((number, mapping, id.subject().to_owned()));
-        let principal = entry.or_insert_with_if(new, |known| !is_current(known, &id, people)).into_value();
+        let key = (number, mapping, id.subject().to_owned());
+        let principal = self.principals.get_current(&key, |known| is_current(known, &id, people), new);
         Ok(Verified { principal, expires, ids })
     }
 }

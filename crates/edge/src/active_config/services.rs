@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use moka::sync::Cache;
+use tidegate_runtime::cache::{Cache, Eviction};
 
 use super::state::Provider;
 use crate::config::ServiceConfig;
@@ -26,8 +26,7 @@ pub(crate) type Services = HashMap<String, Service>;
 
 impl Service {
     pub(crate) fn new(config: &ServiceConfig, provider: Provider) -> Self {
-        let weight = |_: &_, spans: &Spans| u32::try_from(spans.len() + 2).unwrap_or(u32::MAX);
-        let spans = Cache::builder().weigher(weight).max_capacity(REMEMBERED_SPANS).time_to_live(Duration::from_secs(3_600)).build();
+        let spans = Cache::new(Eviction::above(REMEMBERED_SPANS).or_after(Duration::from_secs(3_600)));
         Self { config: config.clone(), provider, spans }
     }
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderValue, Method, Uri};
-use moka::sync::Cache;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use secrecy::ExposeSecret;
 use serde::Deserialize;
+use tidegate_runtime::cache::{Cache, Eviction};
 
 use crate::config::{ProviderConfig, TokenExchange};
 use crate::net::upstream::{ConnectionPool, Origin, Outgoing, SegmentBody};
@@ -51,7 +51,7 @@ impl Exchanger {
         let form: String = fields.into_iter().filter_map(|(name, value)| Some(format!("{name}={}&", encoded(value?.as_bytes())))).collect();
         let basic = |secret: &str| STANDARD.encode(format!("{}:{}", encoded(client_id.as_bytes()), encoded(secret.as_bytes())));
         let client_secret = secret.and_then(|secret| sensitive(format!("Basic {}", basic(secret))));
-        Ok(Self { origin, uri, form, client_secret, tokens: Cache::builder().max_capacity(REMEMBERED).time_to_live(LONGEST_USE).build() })
+        Ok(Self { origin, uri, form, client_secret, tokens: Cache::new(Eviction::above(REMEMBERED).or_after(LONGEST_USE)) })
     }
 
     /// The `Authorization` header for the holder of `token`, which the edge has verified.
@@ -75,7 +75,7 @@ impl Exchanger {
                 let header =
                     sensitive(format!("Bearer {issued}")).ok_or_else(|| NoToken::Unavailable("its token is not text".to_owned()))?;
                 let seconds = expires_in.and_then(|given| given.as_u64().or_else(|| given.as_str()?.parse().ok()));
-                self.tokens.insert(name, (header.clone(), now.saturating_add(seconds.unwrap_or(60).saturating_sub(EXPIRY_MARGIN))));
+                self.tokens.insert(&name, (header.clone(), now.saturating_add(seconds.unwrap_or(60).saturating_sub(EXPIRY_MARGIN))));
                 Ok(header)
             }
             (400..=403, Ok(Response { error: Some(code), .. })) => {
@@ -87,7 +87,7 @@ impl Exchanger {
 
     /// The server has rejected the token, so the next request gets a new one.
     pub(crate) fn forget(&self, token: &[u8]) {
-        self.tokens.invalidate(blake3::hash(token).as_bytes());
+        self.tokens.remove(blake3::hash(token).as_bytes());
     }
 
     async fn ask(&self, pool: &Arc<ConnectionPool>, token: &[u8]) -> Result<(u16, Vec<u8>), String> {

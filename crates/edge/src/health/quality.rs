@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use moka::sync::Cache;
 use parking_lot::{Mutex, MutexGuard};
 use tidegate_quality::{Action, Analysis, Check, Directives, Experiment, Feedback, Finding, Report, Sample, Slice, Tally, TurnKind};
 use tidegate_routing::{CredentialIndex, Timestamp};
+use tidegate_runtime::cache::{Cache, Eviction};
 use tokio::sync::{Semaphore, mpsc};
 
 use super::conversations::Conversations;
@@ -89,7 +89,7 @@ impl Quality {
             inspections,
             kept_bytes: Arc::default(),
             sampled_streams: Arc::default(),
-            turns: Cache::builder().max_capacity(MAX_TURNS).build(),
+            turns: Cache::new(Eviction::above(MAX_TURNS)),
             shadows: Arc::new(Semaphore::new(MAX_SHADOWS)),
             copy_pace: CopyPace::default(),
             moves_traffic: AtomicBool::new(false),

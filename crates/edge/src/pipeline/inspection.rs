@@ -147,7 +147,7 @@ impl Case {
         if usage.cached_tokens + usage.cache_write_tokens > 0
             || endpoint.price.cache_write.is_none_or(|price| price <= endpoint.price.prompt)
         {
-            shared.quality.turns.insert(key, turn);
+            shared.quality.turns.insert(&key, turn);
             return (None, true);
         }
         (None, sampled.sampling.wanted.is_some_and(|wanted| wanted.inspection))

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use moka::sync::Cache;
 use parking_lot::Mutex;
 use tidegate_quota::{Bucket, LimitSet, Period, Scope};
+use tidegate_runtime::cache::{Cache, Eviction};
 use tokio::sync::mpsc;
 
 use super::unusual_spend::{Spenders, UnusualSpend};
@@ -57,7 +57,7 @@ pub(crate) enum Level {
 impl Default for Alerts {
     fn default() -> Self {
         let (queue, receiver) = mpsc::channel(QUEUED);
-        let raised = Cache::builder().max_capacity(REMEMBERED).time_to_idle(MONTH).build();
+        let raised = Cache::new(Eviction { time_to_idle: Some(MONTH), ..Eviction::above(REMEMBERED) });
         Self { queue, receiver: Mutex::new(Some(receiver)), raised, spenders: Spenders::default() }
     }
 }
@@ -73,7 +73,7 @@ impl Alerts {
         let period = limit.period(now_us, window);
         for (_, webhook) in rules.alerts.iter().filter(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope)) {
             let name = format!("{} {} {} {} {webhook}", bucket.key, limit.amount, period.start, level.as_str());
-            if !self.raised.entry_by_ref(&name).or_insert(()).is_fresh() {
+            if !self.raised.insert_new(&name, ()) {
                 continue;
             }
             let spender = limits.person().unwrap_or(&principal.name);
@@ -94,7 +94,7 @@ impl Alerts {
         let spend = Arc::new(spend);
         for webhook in webhooks {
             let name = format!("{} {webhook}", spend.name());
-            if self.raised.entry_by_ref(&name).or_insert(()).is_fresh() {
+            if self.raised.insert_new(&name, ()) {
                 self.send(Alert {
                     name,
                     webhook: webhook.clone(),
@@ -113,7 +113,7 @@ impl Alerts {
 
     /// Lets a later request raise it again.
     pub(crate) fn forget(&self, alert: &Alert) {
-        self.raised.invalidate(&alert.name);
+        self.raised.remove(&alert.name);
     }
 
     /// For the one task that sends them.

@@ -5,12 +5,12 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use moka::sync::Cache;
 use prost::Message;
 use tidegate_journal::usage::Unsent;
 use tidegate_ledger::Row;
 use tidegate_proto::v1::usage_store_client::UsageStoreClient;
 use tidegate_proto::v1::{UsageFound, UsageLookup, UsageQuestion};
+use tidegate_runtime::cache::{Cache, Eviction};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
 use tonic::Status;
@@ -35,12 +35,11 @@ pub(crate) struct MeshTotals {
 
 impl MeshTotals {
     pub(crate) fn new(unsent: Arc<Unsent>) -> Self {
-        let weight = |question: &Vec<u8>, found: &Arc<UsageFound>| u32::try_from(question.len() + found.encoded_len()).unwrap_or(u32::MAX);
         Self {
             unsent,
             channel: ArcSwapOption::empty(),
             cluster_id: watch::Sender::default(),
-            recent: Cache::builder().weigher(weight).max_capacity(CACHED_BYTES).time_to_live(CACHED_FOR).build(),
+            recent: Cache::new(Eviction::above(CACHED_BYTES).or_after(CACHED_FOR)),
             permits: Semaphore::new(LOOKUPS_AT_ONCE),
             failed: Notify::new(),
             backfilled: Notify::new(),
@@ -84,7 +83,7 @@ impl MeshTotals {
                 return Ok(found);
             }
             let found = Arc::new(self.lookup(lookup).await?);
-            self.recent.insert(key, Arc::clone(&found));
+            self.recent.insert_weighted(&key, Arc::clone(&found), key.len() + found.encoded_len());
             Ok::<_, Status>(found)
         };
         let found = timeout(CLIENT_TIMEOUT, found).await.map_err(|_| self.timed_out())??;

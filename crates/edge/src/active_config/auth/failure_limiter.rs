@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use moka::sync::Cache;
+use tidegate_runtime::cache::{Cache, Eviction};
 
 /// Counts failed checks per address, in windows of a minute. Memory is bounded by the cache's capacity.
 pub(crate) struct FailureLimiter {
@@ -17,7 +17,7 @@ pub(crate) struct FailureLimiter {
 
 impl FailureLimiter {
     pub(crate) fn new(most: u32) -> Self {
-        let failures = Cache::builder().max_capacity(ADDRESSES).time_to_live(WINDOW).build();
+        let failures = Cache::new(Eviction::above(ADDRESSES).or_after(WINDOW));
         Self { failures, most, latest: AtomicU64::new(0) }
     }
 
@@ -36,7 +36,7 @@ impl FailureLimiter {
             return;
         }
         self.latest.store(now_micros.max(1), Ordering::Relaxed);
-        self.failures.get_with(address, Arc::default).fetch_add(1, Ordering::Relaxed);
+        self.failures.get_with(&address, Arc::default).fetch_add(1, Ordering::Relaxed);
     }
 }
 

@@ -130,7 +130,9 @@ async fn analyze_all<'a>(
         let name = *blake3::keyed_hash(key, text.as_bytes()).as_bytes();
         let spans = match service.spans.get(&name) {
             Some(known) => known,
-            None => analyze(http_client, check, text).await.inspect(|spans| service.spans.insert(name, Arc::clone(spans)))?,
+            None => analyze(http_client, check, text)
+                .await
+                .inspect(|spans| service.spans.insert_weighted(&name, Arc::clone(spans), spans.len() + 2))?,
         };
         Ok::<_, String>((text, spans))
     };
