@@ -9,6 +9,7 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardReason, RaftError};
 use openraft::{ChangeMembers, Instant as _, Precondition, RaftMetrics};
+use tidegate_compact::{CompactCollect, CompactSort};
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::ChangeError;
@@ -49,7 +50,7 @@ impl Running {
             }
             let _one = self.changes.lock().await;
             let membership = self.membership();
-            let voters: BTreeSet<u64> = membership.voter_ids().collect();
+            let voters: BTreeSet<u64> = membership.voter_ids().compact_collect();
             if voters.contains(&id) && instead.is_none_or(|old| !voters.contains(&old)) {
                 return Ok(());
             }
@@ -156,7 +157,7 @@ impl Running {
         let last = metrics.last_log_index.unwrap_or(0);
         let lately = self.links.timing().heartbeat * LATELY;
         let mut voters: Vec<u64> = membership.voter_ids().filter(|id| *id != metrics.id).collect();
-        voters.sort_by_key(|id| {
+        voters.compact_sort_by_key(|id| {
             let index = matched(id).map_or(0, |matched| matched.index);
             let alive = last_response(id).is_some_and(|at| at.elapsed() < lately);
             let rank = self.rank(membership.get_node(id).map_or("", |node| node.region.as_str()));
@@ -271,7 +272,7 @@ fn next_promotion(metrics: &RaftMetrics<Tokio>) -> Option<(u64, Option<u64>)> {
     if membership.get_joint_config().len() > 1 {
         return None;
     }
-    let voters: BTreeSet<u64> = membership.voter_ids().collect();
+    let voters: BTreeSet<u64> = membership.voter_ids().compact_collect();
     membership.nodes().filter(|(id, node)| node.wants_vote && !voters.contains(id)).find_map(|(id, node)| {
         // Of two instances of one name the later one is alive, because ids only grow.
         let instead = membership.nodes().find(|(other, known)| voters.contains(other) && known.name == node.name).map(|(other, _)| *other);

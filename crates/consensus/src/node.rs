@@ -13,6 +13,7 @@ use openraft::{Config, Instant as _, Raft, RaftMetrics, ServerState, SnapshotPol
 use parking_lot::{Mutex, RwLock};
 use redb::StorageBackend;
 use redb::backends::FileBackend;
+use tidegate_compact::CompactSort;
 use tidegate_proto::v1::RaftHello;
 use tidegate_runtime::mesh::Dial;
 use tidegate_runtime::tasks::Tasks;
@@ -391,7 +392,7 @@ pub(crate) fn flush_time(directory: &Path) -> io::Result<Duration> {
     }
     drop(file);
     std::fs::remove_file(&path)?;
-    times.sort_unstable();
+    times.compact_sort();
     Ok(times[PROBES / 2])
 }
 

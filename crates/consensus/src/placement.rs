@@ -8,6 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use tidegate_compact::{CompactCollect, CompactSort};
+
 /// When leadership moves to a better place.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct PlacementRule {
@@ -67,7 +69,7 @@ pub(crate) struct Survey {
 impl Survey {
     /// This node's own measurements, for others.
     pub(crate) fn row(&self) -> BTreeMap<u64, Duration> {
-        self.own.iter().filter_map(|(voter, samples)| Some((*voter, samples.shortest()?))).collect()
+        self.own.iter().filter_map(|(voter, samples)| Some((*voter, samples.shortest()?))).compact_collect()
     }
 }
 
@@ -92,7 +94,7 @@ impl View {
         let measured = |from: u64, to: u64| self.round_trips.get(&from).and_then(|row| row.get(&to)).copied();
         let others = self.voters.iter().filter(|other| **other != voter);
         let mut distances: Vec<Duration> = others.filter_map(|other| measured(voter, *other).or_else(|| measured(*other, voter))).collect();
-        distances.sort_unstable();
+        distances.compact_sort();
         // A voter is part of its own quorum.
         match self.voters.len() / 2 {
             0 => Some(Duration::ZERO),

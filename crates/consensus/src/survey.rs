@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
+use tidegate_compact::CompactCollect;
 use tidegate_proto::v1;
 use tidegate_runtime::Shutdown;
 use tokio::time::Instant;
@@ -60,7 +61,7 @@ impl Running {
     /// Times a call to each other voter.
     async fn measure(&self) {
         let own = *self.raft.node_id();
-        let voters: BTreeSet<u64> = self.membership().voter_ids().collect();
+        let voters: BTreeSet<u64> = self.membership().voter_ids().compact_collect();
         if !voters.contains(&own) {
             return;
         }
@@ -85,7 +86,7 @@ impl Running {
             Ok(Ok(response)) => {
                 self.links.report(other.id, Lane::Urgent, CallOutcome::Responded);
                 let row = response.into_inner().round_trips.into_iter();
-                let row = row.map(|to| (to.node, Duration::from_micros(to.micros))).collect();
+                let row = row.map(|to| (to.node, Duration::from_micros(to.micros))).compact_collect();
                 (other.id, Some((started.elapsed(), row)))
             }
             // Not reported here: the calls that need this node report that it is away.
@@ -102,7 +103,7 @@ impl Running {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let replication = metrics.replication.as_ref().filter(|_| metrics.state.is_leader())?;
         let membership = metrics.membership_config.membership();
-        let voters: BTreeSet<u64> = membership.voter_ids().collect();
+        let voters: BTreeSet<u64> = membership.voter_ids().compact_collect();
         let last = metrics.last_log_index.unwrap_or(0);
         let lag = |voter: u64| {
             let matched = replication.get(&voter).copied().flatten().map_or(0, |matched| matched.index);
@@ -117,8 +118,8 @@ impl Running {
         };
         Some(View {
             leader: metrics.id,
-            lags: voters.iter().map(|voter| lag(*voter)).collect(),
-            ranks: voters.iter().map(|voter| rank(*voter)).collect(),
+            lags: voters.iter().map(|voter| lag(*voter)).compact_collect(),
+            ranks: voters.iter().map(|voter| rank(*voter)).compact_collect(),
             voters,
             round_trips,
         })

@@ -13,6 +13,7 @@ use tidegate_admin::Result;
 use tidegate_admin::read::{
     BudgetList, FailureList, FailureQuery, Health, Owner, RegionProgress, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
 };
+use tidegate_compact::CompactCollect;
 use tidegate_ledger::{Facet, Filter, Row, UsageTotals, is_own_key};
 use tidegate_runtime::cache::{Cache, Eviction};
 
@@ -137,7 +138,7 @@ impl Data {
     /// The regions that report usage or have a health history, sorted.
     pub(crate) fn region_names(&self, reporting: &[RegionProgress]) -> Vec<String> {
         let health = self.health().ok();
-        let mut names: BTreeSet<&String> = reporting.iter().map(|region| &region.region).collect();
+        let mut names: BTreeSet<&String> = reporting.iter().map(|region| &region.region).compact_collect();
         names.extend(health.iter().flat_map(|health| &health.table.rows).map(|row| &row.region));
         names.into_iter().cloned().collect()
     }
@@ -153,7 +154,7 @@ impl Data {
     pub(crate) fn uptime(&self, span: Span, catalog: &Catalog, regions: &[String], now_ms: u64) -> Result<Arc<Uptime>> {
         let health = self.health()?;
         let load = || {
-            let mut wanted: BTreeSet<(&str, &str)> = health.table.rows.iter().map(|row| (&*row.endpoint, &*row.region)).collect();
+            let mut wanted: BTreeSet<(&str, &str)> = health.table.rows.iter().map(|row| (&*row.endpoint, &*row.region)).compact_collect();
             if self.is_demo() {
                 wanted.extend(catalog.offers().flat_map(|offer| regions.iter().map(move |region| (&*offer.endpoint.name, &**region))));
             }

@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use tidegate_admin::Result;
+use tidegate_compact::CompactSort;
 use tidegate_identity::{Claims, PersonId, TokenError};
 
 use crate::access::{Right, Role, Scope, Viewer};
@@ -70,7 +71,7 @@ pub(crate) async fn record(
     other_ids.retain(|other| *other != person);
     let memberships = viewer.grants.iter().filter(|(role, _)| *role == Role::Member);
     let mut workspaces: Vec<String> = memberships.filter_map(|(_, scope)| scope.workspace.clone()).collect();
-    workspaces.sort();
+    workspaces.compact_sort();
     workspaces.dedup();
     let keys = if binds_keys && !workspaces.is_empty() { keys_to_bind(source, viewer) } else { Vec::new() };
     let has_issuer = !issuers.entries.is_empty();

@@ -7,6 +7,7 @@ use std::ops::AddAssign;
 
 use serde::Serialize;
 use tidegate_admin::read::UptimeSlot;
+use tidegate_compact::CompactSort;
 use tidegate_routing::StateReason;
 
 use crate::source::Resolution;
@@ -144,7 +145,7 @@ pub(crate) struct Incident {
 /// Oldest first.
 pub(crate) fn incidents<'a>(endpoints: impl Iterator<Item = (&'a str, &'a [Outage])>) -> Vec<Incident> {
     let mut outages: Vec<(&str, &Outage)> = endpoints.flat_map(|(name, outages)| outages.iter().map(move |one| (name, one))).collect();
-    outages.sort_by_key(|(_, outage)| outage.start_ms);
+    outages.compact_sort_by_key(|(_, outage)| outage.start_ms);
     let mut merged: Vec<(Outage, BTreeMap<&str, u64>)> = Vec::new();
     for (endpoint, outage) in outages {
         match merged.last_mut().filter(|(whole, _)| outage.start_ms <= whole.end_ms) {

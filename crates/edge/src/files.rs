@@ -31,6 +31,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode, RetryConfig};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tidegate_compact::CompactSort;
 use tidegate_runtime::Clock;
 use tidegate_wire::{ErrorType, RequestError};
 use tokio::sync::Notify;
@@ -159,7 +160,7 @@ impl Files {
         while let Some(one) = in_time(0, listed.try_next()).await?? {
             all.push(one);
         }
-        all.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        all.compact_sort_by(|a, b| a.name.cmp(&b.name));
         Ok(all)
     }
 

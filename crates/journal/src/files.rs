@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use tidegate_compact::CompactSort;
 use tidegate_ledger::ExportConfig;
 use tidegate_ledger::{Generation, Line};
 use tidegate_proto::v1::GenerationRecord;
@@ -241,7 +242,7 @@ pub(crate) fn waiting(directory: &Path) -> io::Result<(Vec<PathBuf>, u64)> {
         }
     }
     // Their names begin with the time.
-    files.sort();
+    files.compact_sort();
     Ok((files, bytes))
 }
 

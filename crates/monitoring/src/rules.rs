@@ -6,6 +6,8 @@ mod records;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use tidegate_compact::CompactCollect;
+
 /// Rules that are evaluated together, one after the other.
 #[derive(Debug, Clone)]
 pub struct Group {
@@ -88,7 +90,7 @@ pub fn alerts() -> Vec<Alert> {
 #[must_use]
 pub fn recorded() -> BTreeSet<String> {
     let rules = groups().into_iter().flat_map(|group| group.rules);
-    rules.filter_map(|rule| if let Rule::Record { name, .. } = rule { Some(name) } else { None }).collect()
+    rules.filter_map(|rule| if let Rule::Record { name, .. } = rule { Some(name) } else { None }).compact_collect()
 }
 
 /// The file, as Prometheus and the chart read it.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tidegate_compact::CompactSort;
 
 use super::{Failure, FailureCause, FailureList};
 
@@ -38,7 +39,7 @@ impl ModelOutcomes {
     }
 
     pub(super) fn merge(mut all: Vec<Self>) -> Vec<Self> {
-        all.sort_by(|a, b| (&a.region, &a.model).cmp(&(&b.region, &b.model)));
+        all.compact_sort_by(|a, b| (&a.region, &a.model).cmp(&(&b.region, &b.model)));
         all.dedup_by(|more, sum| {
             let is_same = (&more.region, &more.model) == (&sum.region, &sum.model);
             if is_same {
@@ -125,7 +126,7 @@ impl FailureList {
                 models,
             });
         }
-        all.sort_by_key(|one| (one.unavailable_models.is_empty(), std::cmp::Reverse(one.requests + one.waiting)));
+        all.compact_sort_by_key(|one| (one.unavailable_models.is_empty(), std::cmp::Reverse(one.requests + one.waiting)));
         all
     }
 }

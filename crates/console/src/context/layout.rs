@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use axum::response::Html;
 use maud::{DOCTYPE, Markup, html};
 use tidegate_admin::AdminError;
+use tidegate_compact::CompactSort;
 
 use super::{Context, Page, Visit};
 use crate::access::{Right, Scope};
@@ -179,7 +180,7 @@ fn scopes(cx: &Context<'_>) -> Vec<Scope> {
     let granted = cx.viewer.grants.iter().map(|(_, scope)| scope.clone());
     let mut scopes: Vec<Scope> = teams.filter(|scope| cx.viewer.rights(scope).has(Right::Read)).take(300).chain(granted).collect();
     scopes.push(cx.scope.clone());
-    scopes.sort();
+    scopes.compact_sort();
     scopes.dedup();
     scopes
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
 use serde::{Serialize, Serializer};
+use tidegate_compact::CompactSort;
 use tidegate_ledger::{Money, UsageTotals};
 
 use super::ratio;
@@ -125,7 +126,7 @@ pub fn rank(windows: &[Window], measure: Measure) -> Vec<Ranked> {
     };
     let mut rows: Vec<Ranked> = current.iter().map(row).collect();
     // The sort is stable, so ties stay in the order of their names.
-    rows.sort_by_key(|row| std::cmp::Reverse(measure.exact(&row.totals)));
+    rows.compact_sort_by_key(|row| std::cmp::Reverse(measure.exact(&row.totals)));
     rows
 }
 

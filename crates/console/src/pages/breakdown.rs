@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use foldhash::HashMap;
+use tidegate_compact::CompactCollect;
 use tidegate_ledger::{Period, UsageTotals};
 
 use crate::data::{Group, Groups};
@@ -42,7 +43,7 @@ pub(super) fn window<'a>(groups: &'a [Group], name: impl Fn(&'a Group) -> Option
             *totals.entry(name).or_default() += MarketTotals::from(&group.totals);
         }
     }
-    totals.into_iter().map(|(name, totals)| (name.to_owned(), totals)).collect()
+    totals.into_iter().map(|(name, totals)| (name.to_owned(), totals)).compact_collect()
 }
 
 /// One series for each of the first nine `names`, and one for all others if there are any.

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tidegate_admin::Result;
 use tidegate_admin::read::{Budget, Owner};
+use tidegate_compact::{CompactCollect, CompactSort};
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Facet, Money, UnixMillis};
 
@@ -71,7 +72,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let owners = owners(cx)?;
     let catalog = cx.catalog()?;
     let paging = Paging::new(cx.query.number("page")?, 100, owners.len());
-    let names: BTreeMap<Owner, String> = paging.of(&owners).iter().cloned().collect();
+    let names: BTreeMap<Owner, String> = paging.of(&owners).iter().cloned().compact_collect();
     let list = cx.data.budgets(names.keys().cloned().collect()).await?;
     if !list.missing.is_empty() {
         cx.lacks(format!("No counts from {}. What was used there is missing.", format::list(&list.missing, 5)));
@@ -81,7 +82,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     }
     let mut rows = Vec::new();
     let mut users = combined(list.users);
-    users.sort_by_key(|user| Reverse(user.used_micro_usd));
+    users.compact_sort_by_key(|user| Reverse(user.used_micro_usd));
     for budget in combined(list.budgets) {
         let daily = if budget.since_ms.is_none() { cx.optional("Usage", daily_spend(cx, &budget).await).flatten() } else { None };
         let limit = limit_of(&budget);
@@ -106,7 +107,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             limit,
         });
     }
-    rows.sort_by(|a, b| share(b).total_cmp(&share(a)));
+    rows.compact_sort_by(|a, b| share(b).total_cmp(&share(a)));
     let own = match cx.scope.key.clone().map(|key| vec![key]).or_else(|| keys::own_keys(cx)).filter(|keys| !keys.is_empty()) {
         Some(keys) => Some(own::load(cx, keys).await),
         None => None,
@@ -152,7 +153,12 @@ fn webhooks(cx: &Context<'_>, catalog: &Catalog, owner: &Owner) -> Vec<String> {
     };
     let above = catalog.teams.iter().filter(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref()).contains(&scope));
     let inherited = catalog.policies.alerts.iter().chain(above.flat_map(|team| &team.alerts)).map(String::as_str);
-    inherited.chain(items(&policy["rules"]["alerts"]).iter().map(text)).collect::<BTreeSet<_>>().into_iter().map(str::to_owned).collect()
+    inherited
+        .chain(items(&policy["rules"]["alerts"]).iter().map(text))
+        .compact_collect::<BTreeSet<_>>()
+        .into_iter()
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Without what differs between its counters.

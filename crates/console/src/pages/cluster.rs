@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tidegate_admin::{Result, Role};
+use tidegate_compact::CompactSort;
 
 use super::failures;
 use super::fields::{items, text};
@@ -81,7 +82,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     }
     let mut edges: Vec<(&Value, bool)> = items(&data.edges["lost"]).iter().map(|edge| (edge, true)).collect();
     edges.extend(items(&data.edges["edges"]).iter().map(|edge| (edge, false)));
-    edges.sort_by_key(|(edge, is_lost)| (!is_lost && edge["refused"].is_null(), text(&edge["region"])));
+    edges.compact_sort_by_key(|(edge, is_lost)| (!is_lost && edge["refused"].is_null(), text(&edge["region"])));
     let paging = Paging::new(cx.query.number("page")?, 100, edges.len());
     let members = items(&data.cluster["members"]);
     let leader = members.iter().find(|member| member["leader"] == true).map_or("None", |member| text(&member["name"]));

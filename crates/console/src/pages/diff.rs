@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 use serde_json::Value;
+use tidegate_compact::CompactCollect;
 
 use crate::ui::{self, format};
 
@@ -18,7 +19,7 @@ fn card(change: &Value) -> Markup {
         flatten(String::new(), spec, &mut settings);
         settings
     });
-    let paths: BTreeSet<&String> = before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path)).collect();
+    let paths: BTreeSet<&String> = before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path)).compact_collect();
     let [action, kind, name] = ["action", "kind", "name"].map(|field| change[field].as_str().unwrap_or_default());
     let rows = html! {
         (ui::head(&["Setting", "Before", "After"]))

@@ -8,6 +8,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
 use tidegate_admin::read::{FindingRow, ProviderState};
+use tidegate_compact::CompactSort;
 
 use super::matrix::{self, IncidentRow, Present, ProviderRow, SPANS};
 use super::traffic::{self, Traffic};
@@ -63,7 +64,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         matrix::by_provider(&catalog).into_values().flat_map(|offers| matrix::incidents(&offers, &regions, &present, &history, cx.now_ms));
     let minutes = cx.uptime(if span.value == Span::HOUR { Span::HOUR } else { Span::DAY }, &catalog)?;
     let mut providers = matrix::providers(&catalog, &regions, &present, &history);
-    providers.sort_by_key(ProviderRow::urgency);
+    providers.compact_sort_by_key(ProviderRow::urgency);
     let (outages, impaired) =
         troubles::all(cx, &catalog, &present, &minutes, &recent).into_iter().partition(|one| one.state == ProviderState::Down);
     let data = Providers {

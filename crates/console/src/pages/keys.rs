@@ -10,6 +10,7 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
+use tidegate_compact::CompactSort;
 use tidegate_ledger::UnixMillis;
 
 pub(super) use self::visibility::{is_own, is_visible, own_keys, scope_of};
@@ -82,7 +83,7 @@ fn list(cx: &Context<'_>, used: Option<&KeyUse>) -> Result<(Vec<KeyInfo>, Option
             (first, key.name.to_lowercase())
         };
         let mut places: Vec<_> = keys.iter().map(place).zip(0..).collect();
-        places.sort_unstable();
+        places.compact_sort();
         let skipped = cursor.and_then(|last| places.iter().position(|(_, at): &(_, usize)| keys[*at].id == last)).map_or(0, |at| at + 1);
         keys = places[skipped..].iter().take(size.saturating_add(1)).map(|(_, at)| std::mem::take(&mut keys[*at])).collect();
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tidegate_admin::Result;
 use tidegate_admin::read::Spender;
+use tidegate_compact::CompactCollect;
 use tidegate_identity::PersonId;
 
 use crate::access::Right;
@@ -22,14 +23,14 @@ pub(super) struct Spenders {
 impl Spenders {
     /// Whoever may not see other people's names gets all of them as one.
     pub(super) fn load<'k>(cx: &Context<'_>, keys: impl IntoIterator<Item = &'k str>) -> Self {
-        let keys: BTreeSet<&str> = keys.into_iter().collect();
-        let mut by_key = cx.data.source.people_of(&keys.into_iter().map(str::to_owned).collect());
+        let keys: BTreeSet<&str> = keys.into_iter().compact_collect();
+        let mut by_key = cx.data.source.people_of(&keys.into_iter().map(str::to_owned).compact_collect());
         if !cx.rights.has(Right::Names) {
             for person in by_key.values_mut().filter(|person| !cx.viewer.is_person(&person.id)) {
                 *person = Spender { id: HIDDEN.to_owned(), name: HIDDEN.to_owned() };
             }
         }
-        Self { names: by_key.values().map(|person| (person.id.clone(), person.name.clone())).collect(), by_key }
+        Self { names: by_key.values().map(|person| (person.id.clone(), person.name.clone())).compact_collect(), by_key }
     }
 
     /// Of groups that have a key as their name number `at`.

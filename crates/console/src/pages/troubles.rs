@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::read::{FailureList, ProviderState, in_region};
+use tidegate_compact::CompactSort;
 use tidegate_routing::StateReason;
 
 use super::impact::Impact;
@@ -76,7 +77,7 @@ pub(super) fn all(cx: &Context<'_>, catalog: &Catalog, present: &Present<'_>, hi
             impact,
         });
     }
-    all.sort_by_key(|trouble| (trouble.unserved_models.is_empty(), trouble.state));
+    all.compact_sort_by_key(|trouble| (trouble.unserved_models.is_empty(), trouble.state));
     all
 }
 
@@ -164,7 +165,7 @@ pub(super) fn drains(catalog: &Catalog, regions: &[String], present: &Present<'_
         })
     };
     let mut drains: Vec<Drain> = matrix::by_provider(catalog).into_iter().filter_map(of_provider).collect();
-    drains.sort_by_key(|drain| drain.unserved_models.is_empty());
+    drains.compact_sort_by_key(|drain| drain.unserved_models.is_empty());
     drains
 }
 

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::{AdminError, Result};
+use tidegate_compact::CompactCollect;
 use tidegate_proto::v1::{Change, RejectionCode, SealedCredential, command};
 use tidegate_proto::{Kind, Problem};
 
@@ -152,7 +153,7 @@ impl Admin {
             let is_file = intent.writer.mode == Mode::Apply;
             let replaced: Vec<&SecretInput> = new_secrets.extract_if(.., |new| is_file && new.was_replaced(&state)).collect();
             new_secrets.iter().filter(|_| is_file).try_for_each(|new| new.reject_replaced_as_another(&state))?;
-            let secrets: Secrets = new_secrets.iter().filter_map(|new| Some((new.name(), new.secret.clone()?))).collect();
+            let secrets: Secrets = new_secrets.iter().filter_map(|new| Some((new.name(), new.secret.clone()?))).compact_collect();
             let review = Review { inspect: &self.parts.inspect, state: &state, changes: &plan.changes, secrets: &secrets };
             // The first configuration is not staged, because there is nothing before it to protect. Staged, it would leave most edges without a
             // model, and yet ready: an organisation in it, which is never staged, makes them so.

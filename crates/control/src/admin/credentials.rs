@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use tidegate_admin::{AdminError, Json, Result};
+use tidegate_compact::CompactCollect;
 use tidegate_proto::v1::{
     Change, Command, PutCredential, RejectionCode, ReplacedSecret, RewrapCredentials, RewrappedKey, SealedCredential, command,
 };
@@ -189,7 +190,7 @@ impl Admin {
         let state = self.read(Consistency { min_index: None, stale: false }).await?;
         let stored = state.newest().of_kind(Kind::Credential).filter_map(|(_, one)| SealedCredential::decode(one.body.clone()).ok());
         let unbound = stored.filter(|sealed| sealed.destinations.is_empty());
-        let providers: BTreeSet<Id> = unbound.map(|sealed| Id::new(Kind::Provider, &sealed.provider)).collect();
+        let providers: BTreeSet<Id> = unbound.map(|sealed| Id::new(Kind::Provider, &sealed.provider)).compact_collect();
         let review = Review { inspect: &self.parts.inspect, state: &state, changes: &Changes::new(), secrets: &Secrets::new() };
         let bindings = review.bindings(providers.iter(), Staging::Staged);
         if bindings.is_empty() {

@@ -10,6 +10,7 @@ use tidegate_admin::read::{
     FailedQuery, FailureList, FailureQuery, FileDeletion, FileList, Owner, RequestList, RequestQuery,
 };
 use tidegate_admin::{AdminError, Json, Path, Result};
+use tidegate_compact::CompactSort;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::QueryEdgesRequest;
 
@@ -105,11 +106,11 @@ async fn counters(admin: &Admin, query: &EdgeQuery) -> BudgetList {
         all.rates.extend(rates);
     }
     for budgets in [&mut all.budgets, &mut all.users] {
-        budgets.sort_unstable();
+        budgets.compact_sort();
         // Several edges report the same counter, each a moment apart.
         budgets.dedup_by(|a, b| *b == Budget { used_micro_usd: b.used_micro_usd, ..a.clone() });
     }
-    all.rates.sort_unstable();
+    all.rates.compact_sort();
     all.rates.dedup();
     all
 }
@@ -160,7 +161,7 @@ pub(super) async fn test_connection(
     let action = format!("test the connection to {slug}");
     let (Results::<ConnectionTest> { values: mut edges, missing, .. }, _) =
         tokio::join!(send(&admin, &query, Reach::OnePerRegion), admin.note(&context, action));
-    edges.sort_unstable_by(|a, b| (&a.region, &a.edge).cmp(&(&b.region, &b.edge)));
+    edges.compact_sort_by(|a, b| (&a.region, &a.edge).cmp(&(&b.region, &b.edge)));
     Ok(Json(ConnectionTests { edges, missing }))
 }
 
@@ -174,7 +175,7 @@ pub(super) struct EdgeSettingsList {
 
 pub(super) async fn settings(admin: Admin) -> Json<EdgeSettingsList> {
     let Results::<EdgeSettings> { values: mut edges, missing, .. } = send(&admin, &EdgeQuery::Settings, Reach::AllEdges).await;
-    edges.sort_unstable_by(|a, b| a.edge.cmp(&b.edge));
+    edges.compact_sort_by(|a, b| a.edge.cmp(&b.edge));
     Json(EdgeSettingsList { edges, missing })
 }
 
@@ -221,7 +222,7 @@ async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reac
             Err(_) => all.missing.push(format!("{} in {}", result.edge, result.region)),
         }
     }
-    all.missing.sort_unstable();
+    all.missing.compact_sort();
     all
 }
 

@@ -16,6 +16,7 @@ use prost::Message;
 use schemars::JsonSchema;
 use serde::Serialize;
 use tidegate_admin::{AdminError, Principal, Result, Role};
+use tidegate_compact::CompactCollect;
 use tidegate_proto::v1::{CredentialBinding, Destination, SealedCredential};
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_spec::process::console::Binding;
@@ -66,7 +67,7 @@ impl Review<'_> {
             }
             if id.kind() == Some(Kind::RoleBinding) {
                 let versions = [self.state.newest().get(id).map(|stored| &stored.body), body.as_ref()];
-                let granted: BTreeSet<_> = versions.into_iter().filter_map(|body| Binding::role_in(body?)).collect();
+                let granted: BTreeSet<_> = versions.into_iter().filter_map(|body| Binding::role_in(body?)).compact_collect();
                 for (granted, role) in granted.into_iter().filter_map(|granted| Some((granted, granted.needed_to_grant()?))) {
                     need(role, id, format!("it grants `{}` in the console", granted.as_str()));
                 }

@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::read::{RegionProgress, UsageNames, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 use tidegate_admin::{AdminError, Json, Query, Result};
+use tidegate_compact::CompactCollect;
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Facet, Filter, Period, Row, is_own_key};
 use tidegate_proto::Kind;
@@ -30,7 +31,7 @@ pub(super) async fn report(admin: &Admin, query: UsageQuery) -> Result<UsageRepo
     let (mut regions, kept_since) = admin.usage_coverage(&query).await?;
     regions.retain(|one| query.filter.region.as_ref().is_none_or(|wanted| *wanted == one.region));
     let rows = admin.usage_rows(&query.with_keys()).await?;
-    let keys: BTreeSet<String> = rows.iter().map(|row| row.facets.key.to_string()).collect();
+    let keys: BTreeSet<String> = rows.iter().map(|row| row.facets.key.to_string()).compact_collect();
     let names = UsageNames { people: admin.people_of(&keys), keys: admin.key_names(keys).await? };
     let report = UsageReport::new(&query, store(admin)?.region(), UsageScope::Mesh, rows, &names);
     Ok(report.with_coverage(regions, kept_since))

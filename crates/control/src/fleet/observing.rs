@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use tidegate_compact::CompactCollect;
 use tidegate_routing::{Backdated, EndpointId, ObservedState, Outage, StateTimes, Timestamp, UpTime};
 
 use super::Fleet;
@@ -19,7 +20,7 @@ impl Fleet {
         let hears_edges = self.edges() != (0, 0);
         let is_blind = self.minutes.look(hears_edges, unix_ms);
         let up = self.observed.iter().filter(|(_, times)| times.state().is_uptime() == Some(true));
-        let responding: BTreeSet<u64> = up.filter_map(|(id, _)| self.domains.get(id).copied()).collect();
+        let responding: BTreeSet<u64> = up.filter_map(|(id, _)| self.domains.get(id).copied()).compact_collect();
         for (id, endpoint) in configured.iter() {
             self.domains.insert(id, endpoint.domain);
             let seen = self.endpoints.get_mut(&id).map(|state| {

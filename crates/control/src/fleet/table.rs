@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidegate_admin::read::{CredentialRow, HealthRow, HealthTable, RejectionRow};
+use tidegate_compact::CompactSort;
 use tidegate_proto::{region_verdict, state_reason};
 use tidegate_routing::{EndpointId, Log8, ObservedState, RegionVerdict, Timestamp, UptimeWindow};
 
@@ -67,7 +68,7 @@ impl Fleet {
                 rows.push(HealthRow { state, ..row(id, region) });
             }
         }
-        rows.sort_by(|a, b| (&a.provider, &a.endpoint, &a.region).cmp(&(&b.provider, &b.endpoint, &b.region)));
+        rows.compact_sort_by(|a, b| (&a.provider, &a.endpoint, &a.region).cmp(&(&b.provider, &b.endpoint, &b.region)));
         HealthTable {
             region: self.region.clone(),
             active_edges: self.edges.active,
@@ -105,7 +106,7 @@ impl Fleet {
             RejectionRow { provider, endpoint, field: field.to_owned(), left_out, edges }
         };
         let mut rows: Vec<RejectionRow> = edges.into_iter().map(row).collect();
-        rows.sort();
+        rows.compact_sort();
         rows
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use tidegate_compact::CompactSort;
 use tidegate_proto::v1::{Assign, Grant, GrantBatch, ShareReport, ShareReports};
 use tidegate_proto::{Kind, limit_name};
 use tidegate_quota::{Allocator, BudgetAllocator, Limit, LimitName, Member, Micros, Period, Quiet, Scope, Shared};
@@ -167,7 +168,7 @@ impl ShareTable {
             budget.allocator.grants().map(|(cell, total)| (name.clone(), budget.amount, cell.to_string(), total))
         });
         let mut shown: Vec<_> = rates.chain(budgets).collect();
-        shown.sort();
+        shown.compact_sort();
         shown
     }
 

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidegate_compact::CompactSort;
 use tidegate_proto::v1::{EndpointSummary, HealthView, UptimeCount, ViewCell};
 use tidegate_proto::{observed_state, region_verdict};
 use tidegate_routing::{
@@ -155,7 +156,7 @@ impl RegionHealth {
     pub(crate) fn summaries(&self, endpoint: EndpointId) -> Vec<RegionSummary> {
         let known = self.known.lock();
         let mut summaries: Vec<RegionSummary> = known.summaries.get(&endpoint).into_iter().flatten().map(RegionSummary::of).collect();
-        summaries.sort_by(|a, b| a.region.cmp(&b.region));
+        summaries.compact_sort_by(|a, b| a.region.cmp(&b.region));
         summaries
     }
 

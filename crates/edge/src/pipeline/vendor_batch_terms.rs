@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use tidegate_compact::CompactSort;
 use tidegate_ledger::PriceTable;
 use tidegate_routing::{CredentialIndex, EndpointIndex};
 use tidegate_wire::Dialect;
@@ -127,7 +128,7 @@ impl Destination {
         };
         let own = state.snapshot.providers().iter().filter(|one| one.slug() == provider.info.slug);
         let mut all: Vec<Access> = own.flat_map(|one| one.credentials()).map(|(credential, _)| access(credential)).collect();
-        all.sort_by_key(|access| (!access.is_original, !is_named(access.credential)));
+        all.compact_sort_by_key(|access| (!access.is_original, !is_named(access.credential)));
         all
     }
 

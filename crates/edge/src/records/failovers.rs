@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tidegate_admin::read::Detour;
+use tidegate_compact::CompactCollect;
 use tidegate_ledger::Ending;
 use tidegate_routing::{AttemptEnd, Decision, EndpointIndex};
 
@@ -38,7 +39,8 @@ impl Detours {
         avoided.iter().filter(|(_, is_throttled)| *is_throttled).for_each(|(at, _)| self.note_throttled(&state.target(*at).name, now_ms));
 
         let slug = |endpoint: EndpointIndex| state.target(endpoint).provider.info.slug.as_str();
-        let mut providers: BTreeMap<&str, Detour> = avoided.iter().map(|(endpoint, _)| (slug(*endpoint), Detour::default())).collect();
+        let mut providers: BTreeMap<&str, Detour> =
+            avoided.iter().map(|(endpoint, _)| (slug(*endpoint), Detour::default())).compact_collect();
         for note in failed() {
             let status = note.status.filter(|status| *status != 200).map(|status| format!("{status} ")).unwrap_or_default();
             *providers.entry(slug(note.plan.endpoint)).or_default().responses.entry(status + note.end.label()).or_default() += 1;

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tidegate_compact::CompactSort;
 use tokio::sync::OnceCell;
 
 use crate::active_config::auth::Account;
@@ -64,7 +65,7 @@ impl Users {
     pub(crate) fn busiest(&self) -> Vec<Arc<Account>> {
         let each = |(user, _, requests): &(Arc<User>, u64, u64)| (*requests, Arc::clone(&user.account));
         let mut all: Vec<_> = self.0.lock().values().flat_map(|of_key| of_key.users.values().map(each)).collect();
-        all.sort_unstable_by_key(|(requests, _)| std::cmp::Reverse(*requests));
+        all.compact_sort_by_key(|(requests, _)| std::cmp::Reverse(*requests));
         all.into_iter().map(|(_, account)| account).collect()
     }
 

@@ -9,6 +9,7 @@ use anyhow::Context;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidegate_admin::read::UNNAMED_REGION;
+use tidegate_compact::CompactCollect;
 
 use super::operations;
 use crate::cli::StatusArgs;
@@ -170,7 +171,8 @@ fn ask_all(urls: &[String], least: Option<usize>) -> Vec<(String, anyhow::Result
 /// A URL for each address of the host in `url`.
 fn replicas(url: &str, least: usize) -> anyhow::Result<Vec<String>> {
     let authority = url.strip_prefix("http://").unwrap_or(url).trim_end_matches('/');
-    let mut addresses: BTreeSet<SocketAddr> = authority.to_socket_addrs().with_context(|| format!("resolve {authority}"))?.collect();
+    let mut addresses: BTreeSet<SocketAddr> =
+        authority.to_socket_addrs().with_context(|| format!("resolve {authority}"))?.compact_collect();
     // A dual-stack name has each replica twice.
     if addresses.iter().any(SocketAddr::is_ipv4) {
         addresses.retain(SocketAddr::is_ipv4);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde_json::{Map, Number, Value, json};
+use tidegate_compact::{CompactCollect, CompactSort};
 use tidegate_pattern::matches_pattern;
 
 use super::catalog::{Catalog, Offer};
@@ -51,8 +52,8 @@ impl Models {
         let mut catalog = Catalog::default();
         let mut list: Vec<&Node> = cx.source.list(&cx.source.root, "model_list").iter().collect();
         // A name belongs to its own deployments, or else to the most specific pattern.
-        list.sort_by_key(|node| name_of(node).contains('*').then(|| std::cmp::Reverse(name_of(node).len())));
-        let mut owners: BTreeMap<String, &str> = list.iter().map(|node| (name_of(node).to_owned(), name_of(node))).collect();
+        list.compact_sort_by_key(|node| name_of(node).contains('*').then(|| std::cmp::Reverse(name_of(node).len())));
+        let mut owners: BTreeMap<String, &str> = list.iter().map(|node| (name_of(node).to_owned(), name_of(node))).compact_collect();
         for node in list {
             let added = Deployment::of(cx, node).and_then(|one| one.add_to(&mut models, &mut owners, providers, &mut catalog));
             if let Err(reason) = added {

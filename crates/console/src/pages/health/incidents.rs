@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use tidegate_admin::read::Detour;
+use tidegate_compact::CompactSort;
 use tidegate_routing::StateReason;
 
 use crate::catalog::Catalog;
@@ -14,7 +15,7 @@ use crate::uptime::{Incident, Outage, Span};
 
 /// Ongoing ones first, then the newest.
 pub(in crate::pages) fn newest(mut all: Vec<IncidentRow>) -> Vec<IncidentRow> {
-    all.sort_by_key(|row| (!row.ongoing, std::cmp::Reverse(row.incident.outage.start_ms)));
+    all.compact_sort_by_key(|row| (!row.ongoing, std::cmp::Reverse(row.incident.outage.start_ms)));
     all.truncate(MOST);
     all
 }

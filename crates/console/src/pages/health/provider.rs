@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 use tidegate_admin::read::{FindingRow, OverrideEntry, ProviderState};
 use tidegate_admin::{AdminError, Result, Role};
+use tidegate_compact::{CompactCollect, CompactSort};
 
 use super::incidents;
 use crate::access::Right;
@@ -54,7 +55,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let present = Present::for_viewer(cx, &health).with(&recent);
     let history = cx.uptime(span.value, &catalog)?;
     let worst = |offer: &Offer<'_>| regions.iter().map(|region| present.shown(*offer, region)).fold(ProviderState::Up, Ord::min);
-    offers.sort_by_cached_key(|offer| (worst(offer), offer.endpoint.name.clone()));
+    offers.compact_sort_by_key(|offer| (worst(offer), offer.endpoint.name.clone()));
     let mut detours = cx.detours(history.start_ms, &recent);
     detours.retain(|detour| detour.provider == cx.name);
     let paging = Paging::new(cx.query.number("page")?, 50, offers.len());
@@ -140,7 +141,7 @@ fn without_alternative<'a>(catalog: &Catalog, offers: &[Offer<'a>], regions: &[S
         others().next().is_none()
             || regions.iter().any(|region| others().all(|other| [Down, Blocked, Drained].contains(&present.shown(other, region))))
     };
-    offers.iter().filter(is_last).map(|offer| &*offer.endpoint.model).collect::<BTreeSet<_>>().into_iter().collect()
+    offers.iter().filter(is_last).map(|offer| &*offer.endpoint.model).compact_collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 fn form(cx: &Context<'_>, data: &Provider, regions: &[String], last_for: &[&str]) -> Markup {

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::read::QualityTable;
 use tidegate_admin::{AdminError, Result};
+use tidegate_compact::CompactSort;
 use tidegate_ledger::{Period, Rate};
 use tidegate_routing::DataPolicy;
 
@@ -117,7 +118,7 @@ fn endpoints<'a>(
     history: &Uptime,
 ) -> Vec<EndpointRow<'a>> {
     let mut offers: Vec<Offer<'a>> = catalog.offers_of(model).collect();
-    offers.sort_by(|a, b| a.prices.blended().total_cmp(&b.prices.blended()));
+    offers.compact_sort_by(|a, b| a.prices.blended().total_cmp(&b.prices.blended()));
     let row = |offer: Offer<'a>| EndpointRow {
         name: &offer.endpoint.name,
         provider: offer.provider,

@@ -1,6 +1,7 @@
 //! The kinds of settings that have forms. The fields come from the schemas; this only says which matter most.
 
 use serde_json::Value;
+use tidegate_compact::CompactSort;
 use tidegate_spec::process::console::Binding;
 use tidegate_spec::resource::{
     Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, ModelClass, ModelConfig, OrganisationConfig, PoolConfig,
@@ -306,7 +307,7 @@ impl Section {
                     Some(ProviderKind::Service(_)) => OF_SERVICES.contains(&setting),
                 }
         });
-        fields.sort_by_key(|field| position(field).unwrap_or(usize::MAX));
+        fields.compact_sort_by_key(|field| position(field).unwrap_or(usize::MAX));
         fields
     }
 }

@@ -15,6 +15,7 @@ use http::StatusCode;
 use maud::{Markup, html};
 use serde_json::Value;
 use tidegate_admin::{AdminError, Result};
+use tidegate_compact::CompactCollect;
 
 use super::changes::Plan;
 use super::sections::{SECTIONS, Section};
@@ -93,7 +94,7 @@ impl Step {
             name: self.name.clone(),
             revision: self.before["revision"].as_u64().unwrap_or_default(),
             spec: Some(self.spec.clone()),
-            secrets: self.secret.iter().map(|secret| (CREDENTIAL.to_owned(), secret.clone())).collect::<BTreeMap<_, _>>(),
+            secrets: self.secret.iter().map(|secret| (CREDENTIAL.to_owned(), secret.clone())).compact_collect::<BTreeMap<_, _>>(),
         }
     }
 }

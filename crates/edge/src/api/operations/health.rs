@@ -1,6 +1,7 @@
 //! The health of endpoints as this edge sees it, in the shape in which a control node reports a region.
 
 use tidegate_admin::read::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, QualityTable, RejectionRow};
+use tidegate_compact::CompactSort;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::Override;
 use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, RegionVerdict, Timestamp};
@@ -13,7 +14,7 @@ pub(super) fn health(shared: &Shared) -> Health {
     let now = Timestamp(shared.clock.micros());
     let endpoints = (0..).map(EndpointIndex::new).take(state.targets().len());
     let mut rows: Vec<HealthRow> = endpoints.map(|index| row(shared, &state, index, now)).collect();
-    rows.sort_by(|a, b| (&a.provider, &a.endpoint).cmp(&(&b.provider, &b.endpoint)));
+    rows.compact_sort_by(|a, b| (&a.provider, &a.endpoint).cmp(&(&b.provider, &b.endpoint)));
     let credentials_out = state.credentials_out(now).map(|out| CredentialRow {
         provider: out.provider.to_owned(),
         credential: out.credential.to_owned(),

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
+use tidegate_compact::CompactSort;
 use tidegate_quota::{Bucket, ForModel, Reservation};
 
 use super::{LEAST_PAUSE, Pending, Run, Update};
@@ -174,7 +175,7 @@ impl Run<'_> {
             return Ok(());
         }
         let mut originals: Vec<Pending> = self.originals(job).await?.into_values().collect();
-        originals.sort_unstable_by_key(|(lines, _)| *lines);
+        originals.compact_sort_by_key(|(lines, _)| *lines);
         let mut draft = Draft::default();
         let mut destination = None;
         for line in &originals {

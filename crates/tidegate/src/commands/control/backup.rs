@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anyhow::{Context, bail};
+use tidegate_compact::CompactSort;
 
 /// Writes a backup that only its owner can read. An older file of the same name stays until the new one is on the disk.
 pub(in crate::commands) fn write(path: &Path, backup: &[u8]) -> anyhow::Result<()> {
@@ -38,7 +39,7 @@ pub(super) fn keep(path: &Path, most: NonZeroUsize) -> anyhow::Result<usize> {
             others.push((about.modified().context("ask for the age of a file")?, entry.path()));
         }
     }
-    others.sort();
+    others.compact_sort();
     let old = (others.len() + 1).saturating_sub(most.get());
     for (_, path) in &others[..old] {
         fs::remove_file(path).with_context(|| format!("delete {}", path.display()))?;

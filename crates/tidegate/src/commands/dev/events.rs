@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use tidegate_compact::CompactSort;
+
 use super::sample::EdgeSample;
 
 /// A line of the story: the time since the story last began, and what happened.
@@ -70,7 +72,7 @@ impl EventLog {
         let mut others: Vec<(u64, &str)> =
             pulse.providers.iter().map(|(name, standing)| (standing.succeeded - before(name), name.as_str())).collect();
         others.retain(|(succeeded, name)| *succeeded > 0 && *name != provider);
-        others.sort_unstable_by(|a, b| b.cmp(a));
+        others.compact_sort_by(|a, b| b.cmp(a));
         match others[..] {
             [] => String::new(),
             [(_, only)] => format!(": {only} answers"),
