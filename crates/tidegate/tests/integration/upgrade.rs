@@ -25,7 +25,8 @@ const FIRST: Release = Release { commit: "a0bec84", level: 1 };
 const SECOND: Release = Release { commit: "c796a9f", level: 2 };
 const THIRD: Release = Release { commit: "42da86a", level: 3 };
 const FOURTH: Release = Release { commit: "3e778de", level: 4 };
-const RELEASES: [Release; 4] = [FIRST, SECOND, THIRD, FOURTH];
+const FIFTH: Release = Release { commit: "8e0d950b", level: 5 };
+const RELEASES: [Release; 5] = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
 
 #[test]
 fn the_releases_are_those_that_ci_builds() {

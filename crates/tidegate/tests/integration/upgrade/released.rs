@@ -10,7 +10,7 @@ use parking_lot::{Mutex, RwLock};
 use tidegate_testkit::wait::blocking::until;
 
 use super::mesh::{EDGES, Mesh, current};
-use super::{FIRST, FOURTH, RELEASES, Release, SECOND, THIRD, fixtures};
+use super::{FIFTH, FIRST, FOURTH, RELEASES, Release, SECOND, THIRD, fixtures};
 
 const NODES: u16 = 3;
 
@@ -42,6 +42,9 @@ orders! {
     fourth_release_leader_first: FOURTH, LEADER_FIRST;
     fourth_release_leader_second: FOURTH, LEADER_SECOND;
     fourth_release_leader_last: FOURTH, LEADER_LAST;
+    fifth_release_leader_first: FIFTH, LEADER_FIRST;
+    fifth_release_leader_second: FIFTH, LEADER_SECOND;
+    fifth_release_leader_last: FIFTH, LEADER_LAST;
 }
 
 fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
@@ -65,7 +68,12 @@ fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
         }
         assert_eq!([1, 2, 3].map(|node| mesh.level(node)), [release.level; 3]);
         assert_eq!(mesh.run(1, &["apply", "-f", "newer.yaml", "--yes", "--immediate"]).status.success(), release.level >= 2);
-        assert!(mesh.rejected(1, &["apply", "-f", "level-5.yaml", "--yes", "--immediate"]).contains("first_token_timeout"));
+        let apply = ["apply", "-f", "level-5.yaml", "--yes", "--immediate"];
+        if release.level < 5 {
+            assert!(mesh.rejected(1, &apply).contains("first_token_timeout"));
+        } else {
+            mesh.command(1, &apply);
+        }
         mesh.write("shipped.yaml", "catalog: shipped\nproviders: {openai: {credentials: [\"file:data/kek.pub\"]}}\n");
         mesh.command(1, &["apply", "-f", "shipped.yaml", "--yes", "--immediate"]);
         mesh.command(1, &["control", "backup", "--output", "backup"]);
