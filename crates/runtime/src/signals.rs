@@ -53,7 +53,10 @@ mod tests {
 
     /// The standard library cannot send signals; the shell can.
     fn send_to_self(name: &str) {
-        let status = std::process::Command::new("kill").args(["-s", name, &std::process::id().to_string()]).status().unwrap();
+        let status = std::process::Command::new("kill")
+            .args(["-s", name, &std::process::id().to_string()])
+            .status()
+            .expect("this test needs `kill` of procps");
         assert!(status.success());
     }
 

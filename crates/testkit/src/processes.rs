@@ -75,7 +75,7 @@ impl Processes {
     /// Makes the regions and writes every file; nothing runs yet but the simulated providers.
     #[must_use]
     pub fn prepare(binary: &str, edges_per_region: u16) -> Self {
-        let wan = Wan::open(&REGIONS, DISTANCE).expect("this test needs root, for network namespaces");
+        let wan = Wan::open(&REGIONS, DISTANCE).expect("this test needs root and `ip`, for network namespaces");
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
         let mut sims = BTreeMap::new();
         for region in REGIONS {

@@ -280,7 +280,7 @@ fn enter(namespace: &str) -> io::Result<()> {
 }
 
 fn run(arguments: &[&str]) -> io::Result<()> {
-    let output = Command::new("ip").args(arguments).output()?;
+    let output = Command::new("ip").args(arguments).output().map_err(|error| io::Error::other(format!("run `ip` of iproute2: {error}")))?;
     if output.status.success() {
         return Ok(());
     }

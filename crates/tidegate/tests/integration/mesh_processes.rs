@@ -332,7 +332,7 @@ fn certificates_and_their_ca_are_replaced_while_everything_runs() {
     let looked = |what: &str, since: &[usize]| {
         for member in members {
             let id = mesh.id(member).to_string();
-            assert!(std::process::Command::new("kill").args(["-HUP", &id]).status().unwrap().success());
+            assert!(std::process::Command::new("kill").args(["-HUP", &id]).status().expect("this test needs `kill` of procps").success());
         }
         for (member, since) in members.iter().zip(since) {
             until(format_args!("`{what}` from {member}"), || mesh.said(member).matches(what).count() > *since);

@@ -331,7 +331,7 @@ fn a_leader_whose_disk_fails_ends_and_loses_nothing_that_it_has_confirmed() {
             (0..5).filter_map(|number| create_key(&mesh, region, broken, &format!("before-{number}")).ok()).collect();
         assert_eq!(confirmed.len(), 5);
         let limited = Command::new("prlimit").args(["--pid", &mesh.id(&name).to_string(), "--fsize=4096:4096"]).status();
-        assert!(limited.is_ok_and(|status| status.success()), "the limit of the process cannot be set");
+        assert!(limited.is_ok_and(|status| status.success()), "this test needs `prlimit` of util-linux");
         let mut end = None;
         until("the node ends", || {
             // What it still confirms has to be there afterwards, too.

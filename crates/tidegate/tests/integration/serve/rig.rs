@@ -184,7 +184,7 @@ impl Response {
 #[track_caller]
 pub(crate) fn curl(arguments: &[&str]) -> Response {
     let options = ["--silent", "--show-error", "--include", "--noproxy", "*", "--max-time", "60", "--write-out", "%{http_code}"];
-    let mut text = succeeded(&Command::new("curl").args(options).args(arguments).output().unwrap());
+    let mut text = succeeded(&Command::new("curl").args(options).args(arguments).output().expect("this test needs curl"));
     Response { status: text.split_off(text.len() - 3).parse().unwrap(), text }
 }
 
