@@ -21,6 +21,7 @@ use std::collections::BTreeSet;
 
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
+use tidegate_runtime::BoxFuture;
 
 pub use activity::{Activity, FindingKind, PolicyEvent, ToolName, ToolUse};
 pub use budgets::{Budget, BudgetList, Owner, RateLimit};
@@ -57,21 +58,21 @@ pub trait ReadSource: Clone + Send + Sync + 'static {
     fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList>;
 
     /// Usage totals.
-    fn usage(&self, query: UsageQuery) -> impl Future<Output = Result<UsageReport>> + Send;
+    fn usage(&self, query: UsageQuery) -> BoxFuture<'_, Result<UsageReport>>;
     /// Recent requests, newest first.
-    fn requests(&self, query: RequestQuery) -> impl Future<Output = Result<RequestList>> + Send;
+    fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>>;
     /// The routing decision of one request.
-    fn explain(&self, id: &str) -> impl Future<Output = Result<Explanation>> + Send;
+    fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>>;
     /// Requests that failed through no fault of their clients.
-    fn failures(&self, query: FailureQuery) -> impl Future<Output = Result<FailureList>> + Send;
+    fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>>;
     /// The spend limits of these owners, with their use. An owner that does not exist has none.
-    fn budgets(&self, owners: Vec<Owner>) -> impl Future<Output = Result<BudgetList>> + Send;
+    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>>;
     /// The use of capacity pools.
-    fn capacity(&self) -> impl Future<Output = CapacityReport> + Send;
+    fn capacity(&self) -> BoxFuture<'_, CapacityReport>;
     /// The newest batches.
-    fn batches(&self) -> impl Future<Output = Result<BatchList>> + Send;
+    fn batches(&self) -> BoxFuture<'_, Result<BatchList>>;
     /// What is stored for files and batches.
-    fn files(&self) -> impl Future<Output = Result<FileList>> + Send;
+    fn files(&self) -> BoxFuture<'_, Result<FileList>>;
 }
 
 /// What a control node asks its edges, as JSON on the sync stream. The result is a `Result<T, String>` of what [`ReadSource`] returns.

@@ -5,7 +5,6 @@ use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
@@ -18,13 +17,14 @@ use tidegate_compact::CompactCollect;
 use tidegate_identity::PersonId;
 use tidegate_ledger::Row;
 use tidegate_routing::{ModelIndex, Preferences, Snapshot};
+use tidegate_runtime::BoxFuture;
 
 use crate::catalog::{Catalog, PriceHistory};
 
 /// A control node or a standalone edge. It applies no access control: the console does.
 ///
-/// Its functions run on the console's threads, and may block them for some milliseconds.
-#[async_trait]
+/// Its functions run on the console's threads, and may block them for some milliseconds. They do not use `async_trait`: its lifetime bounds
+/// make the compiler prove anew for each of them that the whole edge is `Sync`, which takes seconds.
 pub trait Source: Send + Sync + 'static {
     /// Whether this is `tidegate serve`.
     fn is_one_server(&self) -> bool {
@@ -43,31 +43,31 @@ pub trait Source: Send + Sync + 'static {
     fn uptime(&self, endpoint: &str, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]);
 
     /// The rows that pass the query's filter. They need not be grouped.
-    async fn usage(&self, query: &UsageQuery) -> Result<Vec<Row>>;
+    fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>>;
     /// For each range of periods, a number that changes when its totals do. Results are cached for as long as it stays the same.
-    async fn usage_versions(&self, query: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>>;
+    fn usage_versions<'a>(&'a self, query: &'a UsageQuery, ranges: Vec<Range<u32>>) -> BoxFuture<'a, Result<Vec<u64>>>;
     /// The regions that have edges, and how far each has reported its usage.
-    async fn regions(&self) -> Result<Vec<RegionProgress>>;
+    fn regions(&self) -> BoxFuture<'_, Result<Vec<RegionProgress>>>;
     /// Recent requests.
-    async fn requests(&self, query: RequestQuery) -> Result<RequestList>;
+    fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>>;
     /// One recent request.
-    async fn explain(&self, id: &str) -> Result<Explanation>;
+    fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>>;
     /// Requests that recently failed through no fault of their clients.
-    async fn failures(&self, query: FailureQuery) -> Result<FailureList>;
+    fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>>;
     /// Spend limits and their use.
-    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList>;
+    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>>;
     /// Every limit that applies to the keys with these ids.
-    async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList>;
+    fn limits_of(&self, keys: Vec<String>) -> BoxFuture<'_, Result<BudgetList>>;
     /// The use of capacity pools.
-    async fn capacity(&self) -> CapacityReport;
+    fn capacity(&self) -> BoxFuture<'_, CapacityReport>;
     /// The newest batches.
-    async fn batches(&self) -> Result<BatchList>;
+    fn batches(&self) -> BoxFuture<'_, Result<BatchList>>;
     /// What is stored for files and batches.
-    async fn files(&self) -> Result<FileList>;
+    fn files(&self) -> BoxFuture<'_, Result<FileList>>;
     /// What guardrails, classes and MCP servers have done since the edges started.
-    async fn activity(&self) -> Activity;
+    fn activity(&self) -> BoxFuture<'_, Activity>;
     /// The newest failed requests of the edges that respond, with only what may be stored.
-    async fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation>;
+    fn failed_requests(&self, query: FailedQuery) -> BoxFuture<'_, Vec<Explanation>>;
     /// A directory of this process that survives its restarts.
     fn directory(&self) -> Option<&Path>;
 
@@ -80,7 +80,7 @@ pub trait Source: Send + Sync + 'static {
     /// What a key may use under all levels of policy.
     fn key_access(&self, id: &str) -> Option<KeyAccess>;
     /// The names of keys by id, revoked ones included where they are known.
-    async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>>;
+    fn key_names(&self, ids: BTreeSet<String>) -> BoxFuture<'_, Result<BTreeMap<String, String>>>;
 
     /// The people of the personal keys and tokens among these ids of usage, revoked keys included.
     fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
@@ -93,12 +93,12 @@ pub trait Source: Send + Sync + 'static {
     /// The ids under which somebody with this `sub` has signed in. One that has keys comes first.
     fn ids_of_sub(&self, issuer: &str, sub: &str) -> Vec<PersonId>;
     /// Stores a sign-in, for all nodes and edges. It goes on if the caller stops waiting.
-    async fn record_sign_in(&self, actor: &str, sign_in: SignIn) -> Result<()>;
+    fn record_sign_in<'a>(&'a self, actor: &'a str, sign_in: SignIn) -> BoxFuture<'a, Result<()>>;
 
     /// The admin API. `None` where a file is the source of truth, which makes the console read-only.
     fn admin(&self) -> Option<&InProcess>;
     /// Records, for all nodes, that an actor did something that changes no resource.
-    async fn record(&self, actor: &str, action: &str) -> Result<()>;
+    fn record<'a>(&'a self, actor: &'a str, action: &'a str) -> BoxFuture<'a, Result<()>>;
     /// Whether such a record since a time (Unix milliseconds) may exist. `matches` gets actor and action. True if records that old are gone.
     fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool;
 }

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::Permission::{Needs, Read};
@@ -19,7 +18,7 @@ use tidegate_admin::{AdminError, Client, InProcess, Json, PREFIX, Result, Role, 
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Facets, Money, PROBES_KEY, Period, PriceTable, Rate, Row, UsageTotals};
 use tidegate_routing::{CredentialSpec, EndpointSpec, ModelSpec, ProviderSpec, Snapshot, SnapshotSpec};
-use tidegate_runtime::Clock;
+use tidegate_runtime::{BoxFuture, Clock};
 
 use crate::{Catalog, KeyInfo, ModelInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source, Team};
 
@@ -191,7 +190,6 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     routes.under(PREFIX).with_state(changes).in_process()
 }
 
-#[async_trait]
 impl Source for Fixture {
     fn catalog(&self) -> Result<Arc<Catalog>> {
         Ok(Arc::clone(&self.catalog))
@@ -225,112 +223,131 @@ impl Source for Fixture {
         slots.fill(UptimeSlot::default());
     }
 
-    async fn usage(&self, query: &UsageQuery) -> Result<Vec<Row>> {
-        self.reads.fetch_add(1, Ordering::Relaxed);
-        let periods = u64::from(query.filter.until - query.filter.from);
-        let times = self.factor.load(Ordering::Relaxed) * if query.period == UsagePeriod::Hour { 1 } else { periods };
-        let cost = Money::from_picodollars(1_000_000_000_001 * i128::from(times));
-        let totals = UsageTotals { requests: 100 * times, prompt_tokens: 1_000 * times, cost, charged: cost, ..UsageTotals::default() };
-        let row = |[key, organisation, workspace, _]: [&str; 4]| {
-            let [key, organisation, workspace, user, app, model, endpoint] =
-                [key, organisation, workspace, &format!("user of {key}"), &format!("{MARKUP} {organisation}"), "x/m", "e"].map(Into::into);
-            Row {
-                period: Period::Total,
-                facets: Facets { key, organisation, workspace, user, app, model, endpoint, ..Facets::default() },
-                totals,
-            }
-        };
-        Ok(KEYS
-            .into_iter()
-            .chain([[PROBES_KEY, "", "", ""], ["(shadow:trial)", "", "", ""]])
-            .map(row)
-            .filter(|row| query.filter.wants(row))
-            .collect())
-    }
-
-    async fn usage_versions(&self, _: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>> {
-        Ok(vec![self.factor.load(Ordering::Relaxed); ranges.len()])
-    }
-
-    async fn regions(&self) -> Result<Vec<RegionProgress>> {
-        let region = |name: &str, behind| RegionProgress {
-            region: name.into(),
-            behind,
-            complete_until: None,
-            edges_behind: Vec::new(),
-            importing: false,
-        };
-        Ok(vec![region("eu", false), region("us", true)])
-    }
-
-    async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
-        Ok(RequestList { requests: Self::all_requests().filter(|request| query.matches(request)).collect(), ..RequestList::default() })
-    }
-
-    async fn explain(&self, id: &str) -> Result<Explanation> {
-        let request = Self::all_requests().find(|request| request.id == id).ok_or_else(|| AdminError::not_found("no such request"))?;
-        let error = RequestError { message: Some(format!("told {id}")), provider_message: Some("kept from the client".into()) };
-        Ok(Explanation {
-            request: RequestSummary { error_type: Some("e".into()), ..request },
-            error: Some(error),
-            ..Explanation::default()
+    fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>> {
+        Box::pin(async move {
+            self.reads.fetch_add(1, Ordering::Relaxed);
+            let periods = u64::from(query.filter.until - query.filter.from);
+            let times = self.factor.load(Ordering::Relaxed) * if query.period == UsagePeriod::Hour { 1 } else { periods };
+            let cost = Money::from_picodollars(1_000_000_000_001 * i128::from(times));
+            let totals = UsageTotals { requests: 100 * times, prompt_tokens: 1_000 * times, cost, charged: cost, ..UsageTotals::default() };
+            let row = |[key, organisation, workspace, _]: [&str; 4]| {
+                let [key, organisation, workspace, user, app, model, endpoint] =
+                    [key, organisation, workspace, &format!("user of {key}"), &format!("{MARKUP} {organisation}"), "x/m", "e"]
+                        .map(Into::into);
+                Row {
+                    period: Period::Total,
+                    facets: Facets { key, organisation, workspace, user, app, model, endpoint, ..Facets::default() },
+                    totals,
+                }
+            };
+            Ok(KEYS
+                .into_iter()
+                .chain([[PROBES_KEY, "", "", ""], ["(shadow:trial)", "", "", ""]])
+                .map(row)
+                .filter(|row| query.filter.wants(row))
+                .collect())
         })
     }
 
-    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
-        let is_asked = query.organisation.is_none_or(|name| name == "globex") && query.workspace.is_none() && query.key.is_none();
-        let list = self.failures.lock().clone();
-        Ok(if is_asked { list } else { FailureList { edges: list.edges, ..FailureList::default() } })
+    fn usage_versions<'a>(&'a self, _: &'a UsageQuery, ranges: Vec<Range<u32>>) -> BoxFuture<'a, Result<Vec<u64>>> {
+        Box::pin(async move { Ok(vec![self.factor.load(Ordering::Relaxed); ranges.len()]) })
     }
 
-    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
-        Ok(BudgetList { budgets: owners.into_iter().map(|owner| budget(owner, 5, 1)).collect(), ..BudgetList::default() })
+    fn regions(&self) -> BoxFuture<'_, Result<Vec<RegionProgress>>> {
+        Box::pin(async move {
+            let region = |name: &str, behind| RegionProgress {
+                region: name.into(),
+                behind,
+                complete_until: None,
+                edges_behind: Vec::new(),
+                importing: false,
+            };
+            Ok(vec![region("eu", false), region("us", true)])
+        })
     }
 
-    async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
-        self.budgets(keys.into_iter().map(Owner::Key).collect()).await
+    fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>> {
+        Box::pin(async move {
+            Ok(RequestList { requests: Self::all_requests().filter(|request| query.matches(request)).collect(), ..RequestList::default() })
+        })
     }
 
-    async fn capacity(&self) -> CapacityReport {
-        CapacityReport::default()
+    fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>> {
+        Box::pin(async move {
+            let request = Self::all_requests().find(|request| request.id == id).ok_or_else(|| AdminError::not_found("no such request"))?;
+            let error = RequestError { message: Some(format!("told {id}")), provider_message: Some("kept from the client".into()) };
+            Ok(Explanation {
+                request: RequestSummary { error_type: Some("e".into()), ..request },
+                error: Some(error),
+                ..Explanation::default()
+            })
+        })
     }
 
-    async fn batches(&self) -> Result<BatchList> {
-        let batch = |(organisation, workspace): (&str, &str)| BatchSummary {
-            id: "batch_1".into(),
-            region: "eu".into(),
-            key: MARKUP.into(),
-            organisation: Some(organisation.into()),
-            workspace: Some(workspace.into()),
-            endpoint: "/v1/embeddings".into(),
-            status: "in_progress".into(),
-            reason: None,
-            created_at: 1_790_000_000,
-            total: 2,
-            completed: 1,
-            failed: 0,
-            native: 0,
-            cost_usd: 0.5,
-        };
-        let teams = [("acme", "search"), ("acme", "support"), ("globex", "globex-claims")];
-        Ok(BatchList { batches: teams.map(batch).into(), missing: Vec::new() })
+    fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>> {
+        Box::pin(async move {
+            let is_asked = query.organisation.is_none_or(|name| name == "globex") && query.workspace.is_none() && query.key.is_none();
+            let list = self.failures.lock().clone();
+            Ok(if is_asked { list } else { FailureList { edges: list.edges, ..FailureList::default() } })
+        })
     }
 
-    async fn files(&self) -> Result<FileList> {
-        let workspace = Some(MARKUP.to_owned());
-        let storage =
-            WorkspaceStorage { region: "eu".into(), workspace: workspace.clone(), files: 1, bytes: 5 << 20, limit_bytes: 1 << 30 };
-        let file = FileSummary { id: "file-1".into(), region: "eu".into(), workspace, bytes: 5 << 20, created_at: 1_790_000_000 };
-        Ok(FileList { workspaces: vec![storage], files: vec![file], missing: Vec::new() })
+    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>> {
+        Box::pin(async move {
+            Ok(BudgetList { budgets: owners.into_iter().map(|owner| budget(owner, 5, 1)).collect(), ..BudgetList::default() })
+        })
     }
 
-    async fn activity(&self) -> Activity {
-        let tool = tidegate_admin::read::ToolName { server: "globex-tools".into(), tool: MARKUP.into() };
-        Activity { tools: vec![(tool, Default::default())], edges: 1, ..Activity::default() }
+    fn limits_of(&self, keys: Vec<String>) -> BoxFuture<'_, Result<BudgetList>> {
+        Box::pin(self.budgets(keys.into_iter().map(Owner::Key).collect()))
     }
 
-    async fn failed_requests(&self, _: FailedQuery) -> Vec<Explanation> {
-        Vec::new()
+    fn capacity(&self) -> BoxFuture<'_, CapacityReport> {
+        Box::pin(async move { CapacityReport::default() })
+    }
+
+    fn batches(&self) -> BoxFuture<'_, Result<BatchList>> {
+        Box::pin(async move {
+            let batch = |(organisation, workspace): (&str, &str)| BatchSummary {
+                id: "batch_1".into(),
+                region: "eu".into(),
+                key: MARKUP.into(),
+                organisation: Some(organisation.into()),
+                workspace: Some(workspace.into()),
+                endpoint: "/v1/embeddings".into(),
+                status: "in_progress".into(),
+                reason: None,
+                created_at: 1_790_000_000,
+                total: 2,
+                completed: 1,
+                failed: 0,
+                native: 0,
+                cost_usd: 0.5,
+            };
+            let teams = [("acme", "search"), ("acme", "support"), ("globex", "globex-claims")];
+            Ok(BatchList { batches: teams.map(batch).into(), missing: Vec::new() })
+        })
+    }
+
+    fn files(&self) -> BoxFuture<'_, Result<FileList>> {
+        Box::pin(async move {
+            let workspace = Some(MARKUP.to_owned());
+            let storage =
+                WorkspaceStorage { region: "eu".into(), workspace: workspace.clone(), files: 1, bytes: 5 << 20, limit_bytes: 1 << 30 };
+            let file = FileSummary { id: "file-1".into(), region: "eu".into(), workspace, bytes: 5 << 20, created_at: 1_790_000_000 };
+            Ok(FileList { workspaces: vec![storage], files: vec![file], missing: Vec::new() })
+        })
+    }
+
+    fn activity(&self) -> BoxFuture<'_, Activity> {
+        Box::pin(async move {
+            let tool = tidegate_admin::read::ToolName { server: "globex-tools".into(), tool: MARKUP.into() };
+            Activity { tools: vec![(tool, Default::default())], edges: 1, ..Activity::default() }
+        })
+    }
+
+    fn failed_requests(&self, _: FailedQuery) -> BoxFuture<'_, Vec<Explanation>> {
+        Box::pin(async move { Vec::new() })
     }
 
     fn directory(&self) -> Option<&Path> {
@@ -365,8 +382,8 @@ impl Source for Fixture {
         Some(crate::KeyAccess { preferences: Arc::default(), allows: Box::new(|_, _| true) })
     }
 
-    async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
-        Ok(ids.into_iter().map(|id| (id.clone(), id)).collect())
+    fn key_names(&self, ids: BTreeSet<String>) -> BoxFuture<'_, Result<BTreeMap<String, String>>> {
+        Box::pin(async move { Ok(ids.into_iter().map(|id| (id.clone(), id)).collect()) })
     }
 
     fn stores_people(&self) -> bool {
@@ -381,17 +398,19 @@ impl Source for Fixture {
         Vec::new()
     }
 
-    async fn record_sign_in(&self, _: &str, _: SignIn) -> Result<()> {
-        Ok(())
+    fn record_sign_in<'a>(&'a self, _: &'a str, _: SignIn) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { Ok(()) })
     }
 
     fn admin(&self) -> Option<&InProcess> {
         Some(&self.admin)
     }
 
-    async fn record(&self, actor: &str, action: &str) -> Result<()> {
-        self.records.lock().push((self.clock.unix_millis(), actor.into(), action.into()));
-        Ok(())
+    fn record<'a>(&'a self, actor: &'a str, action: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.records.lock().push((self.clock.unix_millis(), actor.into(), action.into()));
+            Ok(())
+        })
     }
 
     fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool {

@@ -10,6 +10,7 @@ use tidegate_admin::read::{
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::Rate;
 use tidegate_proto::Kind;
+use tidegate_runtime::BoxFuture;
 
 use super::{Admin, edge_queries, usage};
 use crate::discovered::Discovered;
@@ -46,16 +47,16 @@ impl ReadSource for Admin {
         Ok(self.fleet()?.experiments(only))
     }
 
-    async fn capacity(&self) -> CapacityReport {
-        edge_queries::capacity(self).await
+    fn capacity(&self) -> BoxFuture<'_, CapacityReport> {
+        Box::pin(edge_queries::capacity(self))
     }
 
-    async fn batches(&self) -> Result<BatchList> {
-        Ok(edge_queries::batches(self).await)
+    fn batches(&self) -> BoxFuture<'_, Result<BatchList>> {
+        Box::pin(async move { Ok(edge_queries::batches(self).await) })
     }
 
-    async fn files(&self) -> Result<FileList> {
-        Ok(edge_queries::files(self).await)
+    fn files(&self) -> BoxFuture<'_, Result<FileList>> {
+        Box::pin(async move { Ok(edge_queries::files(self).await) })
     }
 
     fn models(&self) -> Result<ModelList> {
@@ -75,24 +76,24 @@ impl ReadSource for Admin {
         Ok(ModelList::new(state.revision(), models, endpoints))
     }
 
-    async fn usage(&self, query: UsageQuery) -> Result<UsageReport> {
-        usage::report(self, query).await
+    fn usage(&self, query: UsageQuery) -> BoxFuture<'_, Result<UsageReport>> {
+        Box::pin(usage::report(self, query))
     }
 
-    async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
-        Ok(edge_queries::requests(self, query).await)
+    fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>> {
+        Box::pin(async move { Ok(edge_queries::requests(self, query).await) })
     }
 
-    async fn explain(&self, id: &str) -> Result<Explanation> {
-        edge_queries::explain(self, id).await
+    fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>> {
+        Box::pin(edge_queries::explain(self, id))
     }
 
-    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
-        Ok(edge_queries::failures(self, query).await)
+    fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>> {
+        Box::pin(async move { Ok(edge_queries::failures(self, query).await) })
     }
 
-    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
-        Ok(edge_queries::budgets(self, owners).await)
+    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>> {
+        Box::pin(async move { Ok(edge_queries::budgets(self, owners).await) })
     }
 }
 

@@ -25,6 +25,7 @@ use tidegate_admin::read::{
 use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
 use tidegate_ledger::Row;
 use tidegate_routing::EndpointIndex;
+use tidegate_runtime::BoxFuture;
 use tidegate_runtime::ops::Readiness;
 
 use crate::config::MeshConfig;
@@ -112,16 +113,16 @@ impl ReadSource for EdgeSource {
         Ok(ExperimentList { scope: "edge", experiments: own.reports(&state.config.policies.experiments, only, now_ms) })
     }
 
-    async fn capacity(&self) -> CapacityReport {
-        super::pools::report(&self.shared)
+    fn capacity(&self) -> BoxFuture<'_, CapacityReport> {
+        Box::pin(async move { super::pools::report(&self.shared) })
     }
 
-    async fn batches(&self) -> Result<BatchList> {
-        stored::batches(&self.shared).await
+    fn batches(&self) -> BoxFuture<'_, Result<BatchList>> {
+        Box::pin(stored::batches(&self.shared))
     }
 
-    async fn files(&self) -> Result<FileList> {
-        stored::files(&self.shared).await
+    fn files(&self) -> BoxFuture<'_, Result<FileList>> {
+        Box::pin(stored::files(&self.shared))
     }
 
     fn models(&self) -> Result<ModelList> {
@@ -143,26 +144,28 @@ impl ReadSource for EdgeSource {
         Ok(ModelList::new(state.snapshot.revision(), models, endpoints))
     }
 
-    async fn usage(&self, query: UsageQuery) -> Result<UsageReport> {
-        usage::report(&self.shared, &query).await
+    fn usage(&self, query: UsageQuery) -> BoxFuture<'_, Result<UsageReport>> {
+        Box::pin(async move { usage::report(&self.shared, &query).await })
     }
 
-    async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
-        let shared = Arc::clone(&self.shared);
-        let listed = tidegate_runtime::spawn_blocking(move || requests::list(&shared, &query)).await;
-        listed.map_err(|error| AdminError::unavailable("internal", format!("the requests could not be listed: {error}")))
+    fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>> {
+        Box::pin(async move {
+            let shared = Arc::clone(&self.shared);
+            let listed = tidegate_runtime::spawn_blocking(move || requests::list(&shared, &query)).await;
+            listed.map_err(|error| AdminError::unavailable("internal", format!("the requests could not be listed: {error}")))
+        })
     }
 
-    async fn explain(&self, id: &str) -> Result<Explanation> {
-        requests::explain(&self.shared, id)
+    fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>> {
+        Box::pin(async move { requests::explain(&self.shared, id) })
     }
 
-    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
-        Ok(self.shared.recent_failures(&query))
+    fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>> {
+        Box::pin(async move { Ok(self.shared.recent_failures(&query)) })
     }
 
-    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
-        budgets::list(&self.shared, owners).await
+    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>> {
+        Box::pin(budgets::list(&self.shared, owners))
     }
 }
 

@@ -5,7 +5,6 @@ use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use prost::Message;
 use secrecy::SecretString;
@@ -26,6 +25,7 @@ use tidegate_ledger::{Filter, Row};
 use tidegate_proto::v1::{Key, KeyRole, Person, RecordSignIn, Resource};
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_routing::EndpointId;
+use tidegate_runtime::BoxFuture;
 use tidegate_runtime::api_key::{self, Digester};
 use tidegate_spec::replicated::{CompileOptions, key_policy};
 
@@ -118,7 +118,6 @@ fn key_info(resource: &Resource, organisations: &HashMap<String, String>) -> Opt
     })
 }
 
-#[async_trait]
 impl Source for ControlSource {
     fn is_one_server(&self) -> bool {
         self.admin.is_embedded()
@@ -148,58 +147,65 @@ impl Source for ControlSource {
         }
     }
 
-    async fn usage(&self, query: &UsageQuery) -> Result<Vec<Row>> {
-        self.admin.usage_rows(query).await
+    fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>> {
+        Box::pin(self.admin.usage_rows(query))
     }
 
-    async fn usage_versions(&self, query: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>> {
-        self.admin.usage_versions(query, ranges).await
+    fn usage_versions<'a>(&'a self, query: &'a UsageQuery, ranges: Vec<Range<u32>>) -> BoxFuture<'a, Result<Vec<u64>>> {
+        Box::pin(self.admin.usage_versions(query, ranges))
     }
 
-    async fn regions(&self) -> Result<Vec<RegionProgress>> {
-        let query =
-            UsageQuery { by: Vec::new(), by_person: false, period: UsagePeriod::Day, filter: Filter::default(), scope: UsageScope::Mesh };
-        Ok(self.admin.usage_coverage(&query).await?.0)
+    fn regions(&self) -> BoxFuture<'_, Result<Vec<RegionProgress>>> {
+        Box::pin(async move {
+            let query = UsageQuery {
+                by: Vec::new(),
+                by_person: false,
+                period: UsagePeriod::Day,
+                filter: Filter::default(),
+                scope: UsageScope::Mesh,
+            };
+            Ok(self.admin.usage_coverage(&query).await?.0)
+        })
     }
 
-    async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
-        self.admin.requests(query).await
+    fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>> {
+        self.admin.requests(query)
     }
 
-    async fn explain(&self, id: &str) -> Result<Explanation> {
-        self.admin.explain(id).await
+    fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>> {
+        self.admin.explain(id)
     }
 
-    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
-        self.admin.failures(query).await
+    fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>> {
+        self.admin.failures(query)
     }
 
-    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
-        self.admin.budgets(owners).await
+    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>> {
+        self.admin.budgets(owners)
     }
 
-    async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
-        Ok(self.admin.limits_of(keys).await)
+    fn limits_of(&self, keys: Vec<String>) -> BoxFuture<'_, Result<BudgetList>> {
+        Box::pin(async move { Ok(self.admin.limits_of(keys).await) })
     }
 
-    async fn capacity(&self) -> CapacityReport {
-        self.admin.capacity().await
+    fn capacity(&self) -> BoxFuture<'_, CapacityReport> {
+        self.admin.capacity()
     }
 
-    async fn batches(&self) -> Result<BatchList> {
-        self.admin.batches().await
+    fn batches(&self) -> BoxFuture<'_, Result<BatchList>> {
+        self.admin.batches()
     }
 
-    async fn files(&self) -> Result<FileList> {
-        self.admin.files().await
+    fn files(&self) -> BoxFuture<'_, Result<FileList>> {
+        self.admin.files()
     }
 
-    async fn activity(&self) -> Activity {
-        self.admin.activity().await
+    fn activity(&self) -> BoxFuture<'_, Activity> {
+        Box::pin(self.admin.activity())
     }
 
-    async fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation> {
-        self.admin.failed_requests(query).await
+    fn failed_requests(&self, query: FailedQuery) -> BoxFuture<'_, Vec<Explanation>> {
+        Box::pin(self.admin.failed_requests(query))
     }
 
     fn directory(&self) -> Option<&Path> {
@@ -235,8 +241,8 @@ impl Source for ControlSource {
         Some(compiled.owners.access(&key, &levels))
     }
 
-    async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
-        self.admin.key_names(ids).await
+    fn key_names(&self, ids: BTreeSet<String>) -> BoxFuture<'_, Result<BTreeMap<String, String>>> {
+        Box::pin(self.admin.key_names(ids))
     }
 
     fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
@@ -259,21 +265,23 @@ impl Source for ControlSource {
         self.published.load().ids_of_sub(issuer, sub)
     }
 
-    async fn record_sign_in(&self, actor: &str, sign_in: SignIn) -> Result<()> {
-        let SignIn { person, name, claims, workspaces, keys, other_ids, has_issuer } = sign_in;
-        let person = person.to_string();
-        let other_ids = other_ids.iter().map(PersonId::to_string).collect();
-        self.admin
-            .record_sign_in(actor, RecordSignIn { person, name, claims: claims.into(), workspaces, keys, other_ids, has_issuer })
-            .await
+    fn record_sign_in<'a>(&'a self, actor: &'a str, sign_in: SignIn) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let SignIn { person, name, claims, workspaces, keys, other_ids, has_issuer } = sign_in;
+            let person = person.to_string();
+            let other_ids = other_ids.iter().map(PersonId::to_string).collect();
+            self.admin
+                .record_sign_in(actor, RecordSignIn { person, name, claims: claims.into(), workspaces, keys, other_ids, has_issuer })
+                .await
+        })
     }
 
     fn admin(&self) -> Option<&InProcess> {
         Some(&self.routes)
     }
 
-    async fn record(&self, actor: &str, action: &str) -> Result<()> {
-        self.admin.audit(actor, action).await
+    fn record<'a>(&'a self, actor: &'a str, action: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.admin.audit(actor, action))
     }
 
     fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool {

@@ -5,7 +5,6 @@ use std::ops::{Bound, ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::read::{
@@ -20,7 +19,7 @@ use tidegate_edge::{Edge, EdgeSource};
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Period, Row};
 use tidegate_runtime::api_key::Digester;
-use tidegate_runtime::{Clock, Tasks};
+use tidegate_runtime::{BoxFuture, Clock, Tasks};
 
 use super::{Owners, author_countries, catalog_of, limits_json};
 
@@ -118,7 +117,6 @@ impl StandaloneSource {
     }
 }
 
-#[async_trait]
 impl Source for StandaloneSource {
     fn catalog(&self) -> Result<Arc<Catalog>> {
         self.compiled().catalog.clone()
@@ -140,73 +138,77 @@ impl Source for StandaloneSource {
         self.uptime.copy(endpoint, resolution, first, slots);
     }
 
-    async fn usage(&self, query: &UsageQuery) -> Result<Vec<Row>> {
-        self.edge.usage_rows(query).await
+    fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>> {
+        Box::pin(self.edge.usage_rows(query))
     }
 
     /// Nothing says when totals in Redis change. So a range is read again the less often, the longer ago it ended.
-    async fn usage_versions(&self, query: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>> {
-        let now_ms = self.clock.unix_millis();
-        let period = if query.period == UsagePeriod::Hour { Period::Hour } else { Period::Day };
-        let version = |range: Range<u32>| {
-            let lifetime_ms = match now_ms.saturating_sub(period(range.end).begins_ms()) / 60_000 {
-                0..15 => 1,
-                15..1_440 => 60_000,
-                _ => 3_600_000,
+    fn usage_versions<'a>(&'a self, query: &'a UsageQuery, ranges: Vec<Range<u32>>) -> BoxFuture<'a, Result<Vec<u64>>> {
+        Box::pin(async move {
+            let now_ms = self.clock.unix_millis();
+            let period = if query.period == UsagePeriod::Hour { Period::Hour } else { Period::Day };
+            let version = |range: Range<u32>| {
+                let lifetime_ms = match now_ms.saturating_sub(period(range.end).begins_ms()) / 60_000 {
+                    0..15 => 1,
+                    15..1_440 => 60_000,
+                    _ => 3_600_000,
+                };
+                now_ms - now_ms % lifetime_ms
             };
-            now_ms - now_ms % lifetime_ms
-        };
-        Ok(ranges.into_iter().map(version).collect())
+            Ok(ranges.into_iter().map(version).collect())
+        })
     }
 
-    async fn regions(&self) -> Result<Vec<RegionProgress>> {
-        Ok(vec![RegionProgress {
-            region: self.region.clone(),
-            behind: false,
-            complete_until: None,
-            edges_behind: Vec::new(),
-            importing: false,
-        }])
+    fn regions(&self) -> BoxFuture<'_, Result<Vec<RegionProgress>>> {
+        Box::pin(async move {
+            Ok(vec![RegionProgress {
+                region: self.region.clone(),
+                behind: false,
+                complete_until: None,
+                edges_behind: Vec::new(),
+                importing: false,
+            }])
+        })
     }
 
-    async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
-        self.edge.requests(query).await
+    fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>> {
+        self.edge.requests(query)
     }
 
-    async fn explain(&self, id: &str) -> Result<Explanation> {
-        self.edge.explain(id).await
+    fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>> {
+        self.edge.explain(id)
     }
 
-    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
-        self.edge.failures(query).await
+    fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>> {
+        self.edge.failures(query)
     }
 
-    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
-        self.edge.budgets(owners).await
+    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>> {
+        self.edge.budgets(owners)
     }
 
-    async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
-        self.edge.limits_of(keys).await
+    fn limits_of(&self, keys: Vec<String>) -> BoxFuture<'_, Result<BudgetList>> {
+        Box::pin(self.edge.limits_of(keys))
     }
 
-    async fn capacity(&self) -> CapacityReport {
-        self.edge.capacity().await
+    fn capacity(&self) -> BoxFuture<'_, CapacityReport> {
+        self.edge.capacity()
     }
 
-    async fn batches(&self) -> Result<BatchList> {
-        self.edge.batches().await
+    fn batches(&self) -> BoxFuture<'_, Result<BatchList>> {
+        self.edge.batches()
     }
 
-    async fn files(&self) -> Result<FileList> {
-        self.edge.files().await
+    fn files(&self) -> BoxFuture<'_, Result<FileList>> {
+        self.edge.files()
     }
 
-    async fn activity(&self) -> Activity {
-        self.edge.activity()
+    fn activity(&self) -> BoxFuture<'_, Activity> {
+        Box::pin(async move { self.edge.activity() })
     }
 
-    async fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation> {
-        self.edge.failed_requests(query)
+    fn failed_requests(&self, query: FailedQuery) -> BoxFuture<'_, Vec<Explanation>> {
+        Box::pin(async move { self.edge.failed_requests(query) })
     }
 
     fn directory(&self) -> Option<&Path> {
@@ -234,8 +236,8 @@ impl Source for StandaloneSource {
     }
 
     /// The id of a key in a file is its name.
-    async fn key_names(&self, _: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
-        Ok(BTreeMap::new())
+    fn key_names(&self, _: BTreeSet<String>) -> BoxFuture<'_, Result<BTreeMap<String, String>>> {
+        Box::pin(async move { Ok(BTreeMap::new()) })
     }
 
     fn stores_people(&self) -> bool {
@@ -250,18 +252,20 @@ impl Source for StandaloneSource {
         Vec::new()
     }
 
-    async fn record_sign_in(&self, _: &str, _: SignIn) -> Result<()> {
-        Err(AdminError::bad_request("a standalone edge stores no sign-ins"))
+    fn record_sign_in<'a>(&'a self, _: &'a str, _: SignIn) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { Err(AdminError::bad_request("a standalone edge stores no sign-ins")) })
     }
 
     fn admin(&self) -> Option<&InProcess> {
         None
     }
 
-    async fn record(&self, actor: &str, action: &str) -> Result<()> {
-        tracing::info!(actor, action, "console");
-        self.records.lock().insert((actor.to_owned(), action.to_owned()), self.clock.unix_millis());
-        Ok(())
+    fn record<'a>(&'a self, actor: &'a str, action: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            tracing::info!(actor, action, "console");
+            self.records.lock().insert((actor.to_owned(), action.to_owned()), self.clock.unix_millis());
+            Ok(())
+        })
     }
 
     fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool {
