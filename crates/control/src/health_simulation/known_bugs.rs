@@ -1,7 +1,7 @@
 //! Reintroduces known bugs, to prove that the checks detect them.
 
 use super::neighbours::one_starts_around_a_fault;
-use super::seeds::each_seed;
+use super::seeds::{each_seed, seeds};
 use super::world::{Fault, Lie, Shape, World};
 use crate::fleet::KnownBug;
 
@@ -39,11 +39,8 @@ fn health_by_last_writer_is_caught() {
 
 #[test]
 fn a_node_that_goes_by_itself_is_caught() {
-    let disagrees = |bug| {
-        let mut longest = 0;
-        each_seed(5, |seed| longest = longest.max(one_starts_around_a_fault(seed, bug).disagreed_ms));
-        longest
-    };
+    // The bug shows with only some seeds, so this takes all of them, whatever `TIDEGATE_SEED` says.
+    let disagrees = |bug| (0..seeds(5)).map(|seed| one_starts_around_a_fault(seed, bug).disagreed_ms).max().unwrap_or(0);
     assert!(disagrees(None) <= 1_250);
     assert!(disagrees(Some(KnownBug::VerdictsNotShared)) > 5_000, "the bug went unnoticed");
 }
