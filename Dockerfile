@@ -3,7 +3,7 @@
 #   docker build --build-arg COMMIT="$(git describe --always --dirty --abbrev=12)" --tag tidegate .
 #   docker run --rm --publish 8080:8080 tidegate dev --http 0.0.0.0:8080
 #
-# For high traffic, add `--build-arg PROFILE=pgo`. That takes more than twice as long, and gives the profile-guided binary of a release, which needs
+# For high traffic, add `--build-arg PROFILE=pgo`. That compiles Tidegate twice, and gives the profile-guided binary of a release, which needs
 # less CPU per request. docs/internals/performance.md compares the builds.
 #
 # `bash .ci/image` makes the last stage from a binary that exists, and proves that it runs.
