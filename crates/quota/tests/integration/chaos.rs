@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::servers::{Server, free_port, wait, wait_async};
+use crate::servers::{SLOT_RANGES, Server, cluster_agrees, form_cluster, free_port, wait, wait_async};
 use futures_util::future::join_all;
 use tidegate_quota::{
     Clock, Decision, Dimension, Funding, Gate, GateOptions, Limit, LimitSet, Mode, Period, QuotaStore, RedisAuth, RedisOptions, RedisStore,
@@ -458,17 +458,7 @@ async fn a_cluster_slot_that_moves_under_load_counts_everything_once() {
     let nodes: Vec<Server> = (0..3)
         .map(|_| Server::start_on(free_port(), &["--appendonly", "no", "--cluster-enabled", "yes", "--cluster-node-timeout", "5000"]))
         .collect();
-    let parts = [(0, 5_460), (5_461, 10_922), (10_923, 16_383)];
-    for (node, (first, last)) in nodes.iter().zip(parts) {
-        node.ask(&["CLUSTER", "ADDSLOTSRANGE", &first.to_string(), &last.to_string()]).unwrap();
-        node.ask(&["CLUSTER", "MEET", "127.0.0.1", &nodes[0].port.to_string()]).unwrap();
-    }
-    for node in &nodes {
-        wait("the cluster to form", || {
-            let text = node.text(&["CLUSTER", "INFO"]);
-            text.contains("cluster_state:ok") && text.contains("cluster_known_nodes:3")
-        });
-    }
+    form_cluster(&nodes).await;
     let topology = RedisTopology::Cluster(nodes.iter().map(Server::address).collect());
     let store = Arc::new(RedisStore::new(RedisOptions { topology, connections: 2, ..options(String::new()) }).unwrap());
     let configured = [
@@ -478,7 +468,7 @@ async fn a_cluster_slot_that_moves_under_load_counts_everything_once() {
     let limits = set("acme", &configured, StoreDown::Local);
     let slot: u16 = redis::from_redis_value(nodes[0].ask(&["CLUSTER", "KEYSLOT", "q:{o:acme}"]).unwrap()).unwrap();
     let ids: Vec<String> = nodes.iter().map(|node| node.text(&["CLUSTER", "MYID"])).collect();
-    let owner = parts.iter().position(|(first, last)| (*first..=*last).contains(&slot)).unwrap();
+    let owner = SLOT_RANGES.iter().position(|(first, last)| (*first..=*last).contains(&slot)).unwrap();
 
     with_gate(store.clone(), false, async |gate| {
         let spent = AtomicU64::new(0);
@@ -503,15 +493,9 @@ async fn a_cluster_slot_that_moves_under_load_counts_everything_once() {
             for round in 0..3 {
                 let from = (owner + round) % 3;
                 let to = (owner + round + 1) % 3;
-                // Nodes tell each other who owns a slot now and then; until then the last round's news may not be everywhere.
-                let importing = ["CLUSTER", "SETSLOT", &slot_text, "IMPORTING", &ids[from]];
-                let migrating = ["CLUSTER", "SETSLOT", &slot_text, "MIGRATING", &ids[to]];
-                let mut rejected = 0;
-                while let Err(error) = nodes[to].ask(&importing).and_then(|_| nodes[from].ask(&migrating)) {
-                    rejected += 1;
-                    assert!(rejected < 500, "{error}");
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                }
+                cluster_agrees(&nodes).await;
+                nodes[to].ask(&["CLUSTER", "SETSLOT", &slot_text, "IMPORTING", &ids[from]]).unwrap();
+                nodes[from].ask(&["CLUSTER", "SETSLOT", &slot_text, "MIGRATING", &ids[to]]).unwrap();
                 loop {
                     let keys: Vec<String> =
                         redis::from_redis_value(nodes[from].ask(&["CLUSTER", "GETKEYSINSLOT", &slot_text, "5"]).unwrap()).unwrap();
@@ -630,6 +614,7 @@ async fn rounds_of_kills_and_pauses_lose_and_double_nothing() {
     ];
     let limits = set("acme", &configured, StoreDown::Local);
     let spent = AtomicU64::new(0);
+    let stopped_edges = AtomicU64::new(0);
     let running = std::sync::atomic::AtomicBool::new(true);
     let counted = std::sync::atomic::AtomicBool::new(false);
     let stores: Vec<_> = (0..4)
@@ -650,6 +635,7 @@ async fn rounds_of_kills_and_pauses_lose_and_double_nothing() {
                 }
             }));
             clients.await;
+            stopped_edges.fetch_add(1, Ordering::SeqCst);
             // Its settlements may take a while: the journal of an edge that ends earlier is tested elsewhere.
             while !counted.load(Ordering::SeqCst) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -671,7 +657,8 @@ async fn rounds_of_kills_and_pauses_lose_and_double_nothing() {
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
         running.store(false, Ordering::SeqCst);
-        // Slots last: by then all clients have ended, and every slice is settled.
+        // A request that its edge has let in alone holds no slot in the store, so free slots do not show that `spent` is final.
+        wait_async("all clients to end", async || stopped_edges.load(Ordering::SeqCst) == 4).await;
         wait_async("all slots to be free", async || {
             stores[0].snapshot(&limits, limits.select_all()).await.is_ok_and(|snapshot| snapshot.limits[1].used == 0)
         })

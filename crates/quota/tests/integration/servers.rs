@@ -4,6 +4,7 @@
 #![expect(unreachable_pub, reason = "modules of a test binary")]
 #![allow(dead_code, reason = "each test binary uses a part")]
 
+use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -121,6 +122,31 @@ impl Drop for Server {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// The first and last slot of each node of a cluster.
+pub const SLOT_RANGES: [(u16, u16); 3] = [(0, 5_460), (5_461, 10_922), (10_923, 16_383)];
+
+/// Makes a cluster of three nodes. Each gets an epoch of its own, as with `redis-cli --cluster create`.
+pub async fn form_cluster(nodes: &[Server]) {
+    for ((node, (first, last)), epoch) in nodes.iter().zip(SLOT_RANGES).zip(["1", "2", "3"]) {
+        node.ask(&["CLUSTER", "SET-CONFIG-EPOCH", epoch]).unwrap();
+        node.ask(&["CLUSTER", "ADDSLOTSRANGE", &first.to_string(), &last.to_string()]).unwrap();
+    }
+    for node in &nodes[1..] {
+        node.ask(&["CLUSTER", "MEET", "127.0.0.1", &nodes[0].port.to_string()]).unwrap();
+    }
+    cluster_agrees(nodes).await;
+}
+
+/// Waits until all nodes know the same slots and epochs. A node that takes a slot before that may claim it with too low an epoch and lose it again.
+pub async fn cluster_agrees(nodes: &[Server]) {
+    let view = |node: &Server| -> BTreeSet<String> {
+        let id_epoch_and_slots = |line: &str| line.split(' ').take(1).chain(line.split(' ').skip(6)).collect::<Vec<_>>().join(" ");
+        node.text(&["CLUSTER", "NODES"]).lines().map(id_epoch_and_slots).collect()
+    };
+    let agrees = |node: &Server| node.text(&["CLUSTER", "INFO"]).contains("cluster_state:ok") && view(node) == view(&nodes[0]);
+    wait_async("the nodes of the cluster to agree", async || nodes.iter().all(agrees)).await;
 }
 
 /// Waits for a condition, with a reason.

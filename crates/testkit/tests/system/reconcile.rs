@@ -297,17 +297,7 @@ async fn a_fail_over_that_loses_the_last_writes() {
 async fn a_cluster_whose_slots_move() {
     let nodes: Vec<Server> =
         (0..3).map(|_| server(&["--appendonly", "no", "--cluster-enabled", "yes", "--cluster-node-timeout", "5000"])).collect();
-    let parts = [(0, 5_460), (5_461, 10_922), (10_923, 16_383)];
-    for (node, (first, last)) in nodes.iter().zip(parts) {
-        node.ask(&["CLUSTER", "ADDSLOTSRANGE", &first.to_string(), &last.to_string()]).expect("slots");
-        node.ask(&["CLUSTER", "MEET", "127.0.0.1", &nodes[0].port.to_string()]).expect("a meeting");
-    }
-    for node in &nodes {
-        servers::wait("the cluster to form", || {
-            let text = node.text(&["CLUSTER", "INFO"]);
-            text.contains("cluster_state:ok") && text.contains("cluster_known_nodes:3")
-        });
-    }
+    servers::form_cluster(&nodes).await;
     let region = Region::start(RedisTopology::Cluster(nodes.iter().map(Server::address).collect())).await;
     // Counters and ledger, each in a slot of its own, as many of them as there are.
     let billed = region.load_during(async { move_all(&nodes).await }).await;
@@ -349,5 +339,6 @@ async fn move_all(nodes: &[Server]) {
         for node in [to, from, 3 - to - from] {
             nodes[node].ask(&["CLUSTER", "SETSLOT", &slot, "NODE", &ids[to]]).expect("a new owner");
         }
+        servers::cluster_agrees(nodes).await;
     }
 }
