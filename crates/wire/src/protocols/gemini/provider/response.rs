@@ -158,7 +158,7 @@ impl<'a> GenerateContentResponse<'a> {
             }
             responses.swap_remove(0)
         } else {
-            tidegate_json::from_slice(body).map_err(malformed)?
+            tidegate_json::from_chunk(body).map_err(malformed)?
         };
         match &response.error {
             None => Ok(response),
