@@ -12,6 +12,7 @@ mod tidegate;
 mod workload;
 
 use std::fmt;
+use std::time::Duration;
 
 use clients::Score;
 use envoy::Envoy;
@@ -28,6 +29,7 @@ struct Cell {
     mesh: Score,
     standalone: Score,
     envoy: Score,
+    envoy_with_timeout: Score,
     oracle: Score,
     shown_by_mesh: Shown,
 }
@@ -35,8 +37,17 @@ struct Cell {
 impl Cell {
     fn of(workload: Workload, fault: Fault, seeds: u64) -> Cell {
         let none = Score::default();
-        let mut cell =
-            Cell { workload, fault, seeds, mesh: none, standalone: none, envoy: none, oracle: none, shown_by_mesh: Shown::default() };
+        let mut cell = Cell {
+            workload,
+            fault,
+            seeds,
+            mesh: none,
+            standalone: none,
+            envoy: none,
+            envoy_with_timeout: none,
+            oracle: none,
+            shown_by_mesh: Shown::default(),
+        };
         for seed in 1..=seeds {
             let requests = workload.requests(seed);
             clients::run(&mut Tidegate::new(workload, Deployment::Mesh, &mut cell.shown_by_mesh), fault, &requests, &mut cell.mesh);
@@ -46,7 +57,8 @@ impl Cell {
                 &requests,
                 &mut cell.standalone,
             );
-            clients::run(&mut Envoy::new(workload), fault, &requests, &mut cell.envoy);
+            clients::run(&mut Envoy::new(workload, None), fault, &requests, &mut cell.envoy);
+            clients::run(&mut Envoy::new(workload, Some(PER_TRY_TIMEOUT)), fault, &requests, &mut cell.envoy_with_timeout);
             clients::run(&mut Oracle::new(workload, fault), fault, &requests, &mut cell.oracle);
         }
         cell
@@ -87,7 +99,7 @@ impl Cell {
 impl fmt::Display for Cell {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "| {:?} | {:?} |", self.workload, self.fault)?;
-        for score in [self.mesh, self.standalone, self.envoy, self.oracle] {
+        for score in [self.mesh, self.standalone, self.envoy, self.envoy_with_timeout, self.oracle] {
             let [failed, seconds, dollars] = [score.failed, score.seconds_lost, score.dollars_wasted].map(|sum| sum / self.seeds as f64);
             write!(out, " {failed:.0} / {seconds:.0} / {dollars:.2} |")?;
         }
@@ -95,7 +107,10 @@ impl fmt::Display for Cell {
     }
 }
 
-const WORKLOADS: [Workload; 7] = [
+/// It leaves an impatient client time for a second attempt.
+const PER_TRY_TIMEOUT: Duration = Duration::from_secs(30);
+
+const WORKLOADS: [Workload; 10] = [
     Workload::Chat,
     Workload::Agents,
     Workload::Reasoning,
@@ -103,6 +118,9 @@ const WORKLOADS: [Workload; 7] = [
     Workload::ManyModels,
     Workload::FreshEdges,
     Workload::OddTenants,
+    Workload::Impatient,
+    Workload::WaitingAgents,
+    Workload::Quiet,
 ];
 
 fn faults() -> impl Iterator<Item = Fault> {
@@ -144,7 +162,7 @@ fn scoreboard() {
     let only = std::env::var("SIMULATION_ONLY").unwrap_or_default();
     println!("Failed requests / seconds lost / dollars wasted, per run\n");
     println!(
-        "| Workload | Fault | Mesh | Standalone edges | Envoy | Oracle | Targets that the mesh misses |\n|---|---|---|---|---|---|---|"
+        "| Workload | Fault | Mesh | Standalone edges | Envoy | With a per-try timeout | Oracle | Targets that the mesh misses |\n|---|---|---|---|---|---|---|---|"
     );
     for workload in WORKLOADS {
         let is_chosen = |row: String| only.split(',').any(|words| words.split_whitespace().all(|word| row.contains(word)));

@@ -1,13 +1,13 @@
 //! Sends requests through a gateway in virtual time, and scores what their clients experience.
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap};
+use std::collections::{BinaryHeap, HashMap, VecDeque};
 use std::time::Duration;
 
 use tidegate_routing::{AttemptEnd, AttemptOutcome, Plan, Timestamp};
 
 use super::providers::{ALPHA, Behavior, Fault, Providers};
-use super::workload::{DEADLINE, EDGES_PER_REGION, END, FAULT, MENDED, Request, SPEED};
+use super::workload::{EDGES_PER_REGION, END, FAULT, IMPATIENT, MENDED, Request, SPEED};
 
 /// The decisions of all edges of one product. Requests are named by their position.
 pub(super) trait Gateway {
@@ -21,16 +21,21 @@ pub(super) trait Gateway {
 
     /// The provider of the request's next attempt, and when to call [`Gateway::check`] first.
     fn next(&mut self, id: usize, request: &Request, now: Timestamp) -> Option<(usize, Duration)>;
-
-    fn first_token(&mut self, _id: usize, _now: Timestamp) {}
-
-    fn resumed(&mut self, _id: usize, _pause: Duration, _now: Timestamp) {}
-
+    /// The same for an attempt beside the one that waits.
+    fn race(&mut self, _waiting: AttemptId, _now: Timestamp) -> Option<(usize, Duration)> {
+        None
+    }
+    /// The response head or a ping has come.
+    fn heard(&mut self, _id: AttemptId, _now: Timestamp) {}
+    fn first_token(&mut self, _id: AttemptId, _now: Timestamp) {}
+    fn resumed(&mut self, _id: AttemptId, _pause: Duration, _now: Timestamp) {}
     /// When to check again; `None` abandons the attempt. `last_chunk` is `None` before the first token.
-    fn check(&mut self, id: usize, last_chunk: Option<Timestamp>, now: Timestamp) -> Option<Duration>;
-
-    fn ended(&mut self, id: usize, outcome: &AttemptOutcome, now: Timestamp);
+    fn check(&mut self, id: AttemptId, last_chunk: Option<Timestamp>, now: Timestamp) -> Option<Duration>;
+    fn ended(&mut self, id: AttemptId, outcome: &AttemptOutcome, now: Timestamp);
 }
+
+/// The request, and the position among its attempts.
+pub(super) type AttemptId = (usize, usize);
 
 /// Sums over the requests that arrive from the start of the fault on.
 #[derive(Clone, Copy, Debug, Default)]
@@ -77,6 +82,7 @@ impl Share {
 enum Event {
     Tick,
     Arrive,
+    Heard,
     FirstToken,
     Resume,
     SeenToFail,
@@ -88,7 +94,7 @@ enum Event {
 
 #[derive(Clone, Copy)]
 struct Attempt {
-    number: u32,
+    number: usize,
     provider: usize,
     started: Timestamp,
     behavior: Behavior,
@@ -100,9 +106,12 @@ struct Run<'a> {
     fault: Fault,
     requests: Vec<Request>,
     providers: Providers,
-    attempts: Vec<Option<Attempt>>,
+    /// Of each request. `None` has ended.
+    attempts: Vec<Vec<Option<Attempt>>>,
+    /// The conversations that have a turn running, and their turns that wait for it.
+    waiting: HashMap<u64, VecDeque<usize>>,
     /// Time, event, request, and the number of the attempt that it belongs to.
-    events: BinaryHeap<Reverse<(Timestamp, Event, usize, u32)>>,
+    events: BinaryHeap<Reverse<(Timestamp, Event, usize, usize)>>,
     /// The provider that last served each conversation.
     served_by: HashMap<u64, usize>,
     failures_seen: u32,
@@ -118,14 +127,15 @@ pub(super) fn run(gateway: &mut dyn Gateway, fault: Fault, requests: &[Request],
         fault,
         requests: requests.to_vec(),
         providers: Providers::default(),
-        attempts: vec![None; requests.len()],
+        attempts: vec![Vec::new(); requests.len()],
+        waiting: HashMap::new(),
         events: arrivals.chain(ticks).map(Reverse).collect(),
         served_by: HashMap::new(),
         failures_seen: 0,
         score,
     };
     while let Some(Reverse((now, event, id, number))) = run.events.pop() {
-        match (event, run.attempts[id].filter(|attempt| attempt.number == number)) {
+        match (event, run.attempts[id].get(number).copied().flatten()) {
             (Event::Tick, _) => run.gateway.tick(now),
             (Event::Arrive, _) => run.arrive(id, now),
             (Event::SeenToFail, _) => run.failures_seen += 1,
@@ -137,13 +147,34 @@ pub(super) fn run(gateway: &mut dyn Gateway, fault: Fault, requests: &[Request],
 
 impl Run<'_> {
     fn arrive(&mut self, id: usize, now: Timestamp) {
+        let request = &self.requests[id];
+        if request.waits_its_turn {
+            if let Some(turns) = self.waiting.get_mut(&request.conversation) {
+                return turns.push_back(id);
+            }
+            self.waiting.insert(request.conversation, VecDeque::new());
+        }
+        self.send(id, now);
+    }
+
+    fn next_turn(&mut self, conversation: u64, now: Timestamp) {
+        match self.waiting.get_mut(&conversation).and_then(VecDeque::pop_front).filter(|_| now < time(END)) {
+            Some(id) => {
+                self.requests[id].at = seconds(now);
+                self.send(id, now);
+            }
+            None => drop(self.waiting.remove(&conversation)),
+        }
+    }
+
+    fn send(&mut self, id: usize, now: Timestamp) {
         let request = &mut self.requests[id];
         let first = request.edge - request.edge % EDGES_PER_REGION;
         let mut in_turn = (0..EDGES_PER_REGION).map(|step| first + (request.edge + step) % EDGES_PER_REGION);
         request.edge = in_turn.find(|edge| self.gateway.is_ready(*edge, now)).expect("a region's last ready edge stays");
-        self.attempt(id, 1, now);
+        self.attempt(id, now);
         let request = &self.requests[id];
-        let is_at_alpha = self.attempts[id].is_some_and(|attempt| attempt.provider == ALPHA);
+        let is_at_alpha = self.running(id).any(|attempt| attempt.provider == ALPHA);
         if request.at < FAULT {
             self.score.at_alpha_before.count(is_at_alpha);
         } else if request.at < MENDED && self.failures_seen >= 30 && request.edge < EDGES_PER_REGION {
@@ -153,13 +184,31 @@ impl Run<'_> {
         }
     }
 
-    fn attempt(&mut self, id: usize, number: u32, now: Timestamp) {
+    fn running(&self, id: usize) -> impl Iterator<Item = Attempt> {
+        self.attempts[id].iter().flatten().copied()
+    }
+
+    fn attempt(&mut self, id: usize, now: Timestamp) {
         let request = self.requests[id];
-        let Some((provider, check_after)) = self.gateway.next(id, &request, now) else { return self.fail(&request, now) };
+        match self.gateway.next(id, &request, now) {
+            Some(choice) => self.begin(id, choice, now),
+            None => self.fail(&request, now),
+        }
+    }
+
+    fn cancel_loser(&mut self, id: usize, winner: Attempt, now: Timestamp) {
+        let loser = self.running(id).find(|other| other.number != winner.number);
+        loser.into_iter().for_each(|loser| self.end(id, loser, AttemptEnd::Cancelled, now));
+    }
+
+    fn begin(&mut self, id: usize, (provider, check_after): (usize, Duration), now: Timestamp) {
+        let request = self.requests[id];
+        let number = self.attempts[id].len();
         let started = seconds(now);
         let behavior = self.providers.begin(self.fault, &request, provider, request.edge, started);
         let is_watched = request.edge < EDGES_PER_REGION;
         let events = [
+            (request.is_streamed.then_some(behavior.head), Event::Heard),
             (request.is_streamed.then_some(behavior.first_token), Event::FirstToken),
             ((behavior.pause.1 > behavior.pause.0).then_some(behavior.pause.1), Event::Resume),
             (behavior.seen_to_fail().filter(|_| is_watched), Event::SeenToFail),
@@ -172,24 +221,35 @@ impl Run<'_> {
                 self.events.push(Reverse((time(started + after).max(now), event, id, number)));
             }
         }
-        self.attempts[id] = Some(Attempt { number, provider, started: now, behavior, is_streaming: false });
+        self.attempts[id].push(Some(Attempt { number, provider, started: now, behavior, is_streaming: false }));
     }
 
     fn advance(&mut self, id: usize, attempt: Attempt, event: Event, now: Timestamp) {
         let (pause_from, pause_to) = attempt.behavior.pause;
         match event {
             Event::FirstToken => {
-                self.attempts[id] = Some(Attempt { is_streaming: true, ..attempt });
-                self.gateway.first_token(id, now);
+                self.cancel_loser(id, attempt, now);
+                self.attempts[id][attempt.number] = Some(Attempt { is_streaming: true, ..attempt });
+                self.gateway.first_token((id, attempt.number), now);
                 self.events.push(Reverse((now + Plan::MIN_OVERDUE_PAUSE, Event::CheckStream, id, attempt.number)));
             }
-            Event::Resume => self.gateway.resumed(id, Duration::from_secs_f64(pause_to - pause_from), now),
-            Event::CheckStart if attempt.is_streaming => {}
+            Event::Resume => self.gateway.resumed((id, attempt.number), Duration::from_secs_f64(pause_to - pause_from), now),
+            Event::CheckStart | Event::Heard if attempt.is_streaming => {}
+            Event::Heard => {
+                self.gateway.heard((id, attempt.number), now);
+                self.events.push(Reverse((now + PING_EVERY, event, id, attempt.number)));
+            }
             Event::CheckStart | Event::CheckStream => {
                 let is_silent = (pause_from..pause_to).contains(&now.since(attempt.started).as_secs_f64());
                 let last_chunk = if is_silent { time(seconds(attempt.started) + pause_from) } else { now };
-                match self.gateway.check(id, attempt.is_streaming.then_some(last_chunk), now) {
-                    Some(wait) => self.events.push(Reverse((now + wait.max(Duration::from_millis(1)), event, id, attempt.number))),
+                match self.gateway.check((id, attempt.number), attempt.is_streaming.then_some(last_chunk), now) {
+                    Some(wait) => {
+                        self.events.push(Reverse((now + wait.max(Duration::from_millis(1)), event, id, attempt.number)));
+                        let is_alone = !attempt.is_streaming && self.running(id).count() == 1;
+                        if is_alone && let Some(choice) = self.gateway.race((id, attempt.number), now) {
+                            self.begin(id, choice, now);
+                        }
+                    }
                     None if attempt.is_streaming => self.end(id, attempt, AttemptEnd::IdleTimeout, now),
                     None => self.end(id, attempt, AttemptEnd::FirstTokenTimeout, now),
                 }
@@ -209,8 +269,11 @@ impl Run<'_> {
             output_tokens: (end == AttemptEnd::Success).then_some(request.output_tokens + (request.thinking * SPEED) as u32),
             ..AttemptOutcome::new(end, now - attempt.started)
         };
-        self.attempts[id] = None;
-        self.gateway.ended(id, &outcome, now);
+        if end == AttemptEnd::Success {
+            self.cancel_loser(id, attempt, now);
+        }
+        self.attempts[id][attempt.number] = None;
+        self.gateway.ended((id, attempt.number), &outcome, now);
         let dollars = behavior.dollars(now.since(attempt.started).as_secs_f64());
         let mut unscored = Score::default();
         let score = if is_scored(&request) { &mut *self.score } else { &mut unscored };
@@ -221,19 +284,20 @@ impl Run<'_> {
             if let Some(before) = self.served_by.insert(request.conversation, attempt.provider) {
                 score.moved.count(before != attempt.provider);
             }
-            return self.providers.succeeded(&behavior, attempt.provider, request.edge);
+            self.providers.succeeded(&behavior, attempt.provider, request.edge);
+            return self.next_turn(request.conversation, now);
         }
         score.dollars_wasted += dollars;
         let is_healthy = behavior.end == AttemptEnd::Success && behavior.ends_at.is_finite();
         score.abandoned += f64::from(u8::from(is_healthy && end != AttemptEnd::Cancelled));
-        if attempt.is_streaming || end == AttemptEnd::Cancelled {
-            self.fail(&request, now)
-        } else {
-            self.attempt(id, attempt.number + 1, now)
+        if self.running(id).next().is_some() {
+            return;
         }
+        if attempt.is_streaming || end == AttemptEnd::Cancelled { self.fail(&request, now) } else { self.attempt(id, now) }
     }
 
     fn fail(&mut self, request: &Request, now: Timestamp) {
+        self.next_turn(request.conversation, now);
         if is_scored(request) {
             self.score.failed += 1.0;
             self.score.seconds_lost += seconds(now) - request.at;
@@ -243,7 +307,7 @@ impl Run<'_> {
 
 /// A client with a very short timeout fails at every gateway.
 fn is_scored(request: &Request) -> bool {
-    request.at >= FAULT && request.timeout >= DEADLINE
+    request.at >= FAULT && request.timeout >= IMPATIENT
 }
 
 pub(super) fn time(seconds: f64) -> Timestamp {
@@ -253,3 +317,5 @@ pub(super) fn time(seconds: f64) -> Timestamp {
 pub(super) fn seconds(time: Timestamp) -> f64 {
     time.micros() as f64 / 1e6
 }
+
+const PING_EVERY: Duration = Duration::from_secs(15);

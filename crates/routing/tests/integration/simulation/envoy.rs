@@ -1,9 +1,10 @@
 //! A model of Envoy's rules, with one cluster of all providers on each edge.
 //!
-//! Agents' conversations are placed by a consistent hash, as by Maglev, and other requests by least request with 2 choices. A 5xx or a reset
-//! before the response is retried twice, at hosts that were not tried. Outlier detection has its defaults: 5 consecutive failures eject a host for
-//! 30 s times the number of its ejections, a sweep every 10 s returns it, and one host may be ejected. The route has no timeout, because responses
-//! take minutes; the default `stream_idle_timeout` of 5 minutes holds.
+//! Hosts have Tidegate's price weights. Agents' conversations are placed by a consistent hash, as by Maglev. Other requests go by weighted least
+//! request, which divides a weight by 1 more than the host's active requests. A 5xx, a reset or a per-try timeout before the response is retried twice,
+//! at hosts that were not tried. Outlier detection has its defaults: 5 consecutive failures eject a host for 30 s times the number of its ejections,
+//! a sweep every 10 s returns it, and one host may be ejected. The route has no timeout, because responses take minutes; the default
+//! `stream_idle_timeout` of 5 minutes holds.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,12 +12,14 @@ use std::time::Duration;
 use fastrand::Rng;
 use tidegate_routing::{AttemptEnd, AttemptOutcome, Timestamp};
 
-use super::clients::{Gateway, seconds};
+use super::clients::{AttemptId, Gateway, seconds};
 use super::providers::PROVIDERS;
 use super::workload::{EDGES, Request, Workload};
 
 pub(super) struct Envoy {
     is_hashed: bool,
+    /// Until the response head.
+    per_try_timeout: Option<Duration>,
     hosts: [[Host; PROVIDERS.len()]; EDGES],
     requests: HashMap<usize, Routed>,
 }
@@ -34,12 +37,13 @@ struct Routed {
     /// The last one is in use.
     tried: Vec<usize>,
     started: Timestamp,
+    heard: Option<Timestamp>,
     is_timed_out: bool,
 }
 
 impl Envoy {
-    pub(super) fn new(workload: Workload) -> Envoy {
-        Envoy { is_hashed: workload == Workload::Agents, hosts: Default::default(), requests: HashMap::new() }
+    pub(super) fn new(workload: Workload, per_try_timeout: Option<Duration>) -> Envoy {
+        Envoy { is_hashed: workload.has_agents(), per_try_timeout, hosts: Default::default(), requests: HashMap::new() }
     }
 
     fn count(&mut self, id: usize, is_failure: bool, now: f64) {
@@ -66,36 +70,50 @@ impl Gateway for Envoy {
     }
 
     fn next(&mut self, id: usize, request: &Request, now: Timestamp) -> Option<(usize, Duration)> {
-        let routed = self.requests.entry(id).or_insert(Routed { edge: request.edge, tried: Vec::new(), started: now, is_timed_out: false });
+        let routed = self.requests.entry(id).or_insert(Routed {
+            edge: request.edge,
+            tried: Vec::new(),
+            started: now,
+            heard: None,
+            is_timed_out: false,
+        });
         let hosts = &mut self.hosts[request.edge];
         let usable = (0..hosts.len()).filter(|host| hosts[*host].ejected_until <= seconds(now) && !routed.tried.contains(host));
         let usable: Vec<usize> = usable.collect();
         if usable.is_empty() || routed.is_timed_out {
             return None;
         }
-        let mut rng = Rng::with_seed(!request.seed ^ routed.tried.len() as u64);
-        let host = match self.is_hashed {
-            true => usable.into_iter().max_by_key(|host| Rng::with_seed(request.conversation ^ *host as u64).u64(..))?,
-            false => (0..2).map(|_| usable[rng.usize(..usable.len())]).min_by_key(|host| hosts[*host].active)?,
+        let rendezvous = |host: &usize| {
+            let (seed, active) = if self.is_hashed { (request.conversation, 0) } else { (!request.seed, hosts[*host].active) };
+            -Rng::with_seed(seed.wrapping_mul(2 * *host as u64 + 3)).f64().ln() * PROVIDERS[*host].1.pow(2) as f64 * f64::from(active + 1)
         };
+        let host = usable.into_iter().min_by(|one, other| rendezvous(one).total_cmp(&rendezvous(other)))?;
         hosts[host].active += 1;
         routed.tried.push(host);
         routed.started = now;
-        Some((host, IDLE_TIMEOUT))
+        Some((host, self.per_try_timeout.unwrap_or(IDLE_TIMEOUT)))
     }
 
-    fn first_token(&mut self, id: usize, now: Timestamp) {
+    fn heard(&mut self, (id, _): AttemptId, now: Timestamp) {
+        self.requests.entry(id).and_modify(|routed| routed.heard = Some(now));
+    }
+
+    fn first_token(&mut self, (id, _): AttemptId, now: Timestamp) {
         self.count(id, false, seconds(now));
     }
 
-    fn check(&mut self, id: usize, last_chunk: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
+    fn check(&mut self, (id, _): AttemptId, last_chunk: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
         let routed = self.requests.get_mut(&id)?;
-        let left = IDLE_TIMEOUT.saturating_sub(now.since(last_chunk.unwrap_or(routed.started)));
+        if self.per_try_timeout.is_some() && routed.heard.is_none() {
+            self.count(id, true, seconds(now));
+            return None;
+        }
+        let left = IDLE_TIMEOUT.saturating_sub(now.since(last_chunk.or(routed.heard).unwrap_or(routed.started)));
         routed.is_timed_out = left.is_zero();
         (!routed.is_timed_out).then_some(left)
     }
 
-    fn ended(&mut self, id: usize, outcome: &AttemptOutcome, now: Timestamp) {
+    fn ended(&mut self, (id, _): AttemptId, outcome: &AttemptOutcome, now: Timestamp) {
         let routed = &self.requests[&id];
         self.hosts[routed.edge][routed.tried[routed.tried.len() - 1]].active -= 1;
         match outcome.end {

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tidegate_routing::{AttemptOutcome, Health, Intent, Next, Plan, Preferences, Settings, Snapshot, Timestamp};
 
-use super::clients::{Gateway, seconds};
+use super::clients::{AttemptId, Gateway, seconds};
 use super::providers::{Fault, PROVIDERS};
 use super::tidegate::{intent, provider_of, snapshot};
-use super::workload::{DEADLINE, Request, Workload};
+use super::workload::{Request, SDK_TIMEOUT, Workload};
 
 pub(super) struct Oracle {
     fault: Fault,
@@ -41,11 +41,11 @@ impl Gateway for Oracle {
         Some((provider_of(attempt.endpoint), NEVER))
     }
 
-    fn check(&mut self, _id: usize, _last_chunk: Option<Timestamp>, _now: Timestamp) -> Option<Duration> {
+    fn check(&mut self, _id: AttemptId, _last_chunk: Option<Timestamp>, _now: Timestamp) -> Option<Duration> {
         Some(NEVER)
     }
 
-    fn ended(&mut self, _id: usize, _outcome: &AttemptOutcome, _now: Timestamp) {}
+    fn ended(&mut self, _id: AttemptId, _outcome: &AttemptOutcome, _now: Timestamp) {}
 }
 
-const NEVER: Duration = Duration::from_secs(2 * DEADLINE as u64);
+const NEVER: Duration = Duration::from_secs(2 * SDK_TIMEOUT as u64);

@@ -42,6 +42,7 @@ pub(super) enum Fault {
 /// What a provider does with one attempt. Times are seconds from its start, and infinite for what never happens.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Behavior {
+    pub(super) head: f64,
     pub(super) first_token: f64,
     pub(super) pause: (f64, f64),
     pub(super) ends_at: f64,
@@ -97,6 +98,7 @@ impl Providers {
         let ends_at = first_token + slowdown * request.writing() + request.pause;
         let price = PROVIDERS[provider].1 as f64 / 1e6;
         let healthy = Behavior {
+            head: if request.has_early_head { prefill } else { first_token },
             first_token,
             pause: (middle, middle + request.pause),
             ends_at,
@@ -110,6 +112,7 @@ impl Providers {
         };
         let no_pause = (f64::INFINITY, f64::INFINITY);
         let hang = Behavior {
+            head: f64::INFINITY,
             first_token: f64::INFINITY,
             pause: no_pause,
             ends_at: f64::INFINITY,

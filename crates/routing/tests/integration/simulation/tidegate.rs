@@ -13,9 +13,9 @@ use tidegate_routing::{
     domain_id,
 };
 
-use super::clients::{Gateway, Share, time};
+use super::clients::{AttemptId, Gateway, Share, time};
 use super::providers::{ALPHA, PROVIDERS};
-use super::workload::{DEADLINE, EDGES, EDGES_PER_REGION, END, FAULT, MENDED, REGIONS, Request, Workload};
+use super::workload::{EDGES, EDGES_PER_REGION, END, FAULT, IMPATIENT, MENDED, REGIONS, Request, Workload};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deployment {
@@ -70,7 +70,7 @@ struct Region {
 struct Running {
     request: Request,
     plan: Plan,
-    attempt: Option<AttemptPlan>,
+    attempts: Vec<AttemptPlan>,
 }
 
 impl<'a> Tidegate<'a> {
@@ -226,28 +226,37 @@ impl Gateway for Tidegate<'_> {
             let affinity =
                 Affinity { key: request.conversation, endpoint: edge.conversations.get(&request.conversation).copied(), placement };
             let plan = Plan::new(&self.snapshot, Intent { affinity: Some(affinity), ..intent(request) });
-            Running { request: *request, plan: plan.expect("every provider serves every model"), attempt: None }
+            Running { request: *request, plan: plan.expect("every provider serves every model"), attempts: Vec::new() }
         });
         let Next::Attempt(attempt) = running.plan.next(&self.snapshot, &edge.health, now) else { return None };
-        running.attempt = Some(attempt);
+        running.attempts.push(attempt);
         Some((provider_of(attempt.endpoint), attempt.check_after))
     }
 
-    fn first_token(&mut self, id: usize, now: Timestamp) {
-        let Some(Running { request, plan, attempt: Some(attempt) }) = self.running.get_mut(&id) else { return };
+    fn heard(&mut self, (id, number): AttemptId, now: Timestamp) {
+        let Some(Running { plan, attempts, .. }) = self.running.get_mut(&id) else { return };
+        let attempt = &attempts[number];
+        plan.kept_alive(attempt, now, now);
+    }
+
+    fn first_token(&mut self, (id, number): AttemptId, now: Timestamp) {
+        let Some(Running { request, plan, attempts }) = self.running.get_mut(&id) else { return };
+        let attempt = &attempts[number];
         plan.first_token(&self.snapshot, &self.edges[request.edge].health, attempt, now - attempt.started, now);
         if let Some(region) = self.regions.get_mut(request.edge / EDGES_PER_REGION) {
             region.first_tokens.entry(attempt.endpoint).or_default().push(now - attempt.started);
         }
     }
 
-    fn resumed(&mut self, id: usize, pause: Duration, now: Timestamp) {
-        let Some(Running { request, plan, attempt: Some(attempt) }) = self.running.get_mut(&id) else { return };
+    fn resumed(&mut self, (id, number): AttemptId, pause: Duration, now: Timestamp) {
+        let Some(Running { request, plan, attempts }) = self.running.get_mut(&id) else { return };
+        let attempt = &attempts[number];
         plan.resumed(&self.edges[request.edge].health, attempt, pause, now);
     }
 
-    fn check(&mut self, id: usize, last_chunk: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
-        let Some(Running { request, plan, attempt: Some(attempt) }) = self.running.get_mut(&id) else { return None };
+    fn check(&mut self, (id, number): AttemptId, last_chunk: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
+        let Some(Running { request, plan, attempts }) = self.running.get_mut(&id) else { return None };
+        let attempt = &attempts[number];
         let progress =
             last_chunk.map_or(Progress::Waiting, |last_chunk| Progress::Streaming { last_chunk, idle_timeout: attempt.idle_timeout });
         match plan.check(&self.snapshot, &self.edges[request.edge].health, attempt, progress, now) {
@@ -256,8 +265,9 @@ impl Gateway for Tidegate<'_> {
         }
     }
 
-    fn ended(&mut self, id: usize, outcome: &AttemptOutcome, now: Timestamp) {
-        let Some(Running { request, plan, attempt: Some(attempt) }) = self.running.get_mut(&id) else { return };
+    fn ended(&mut self, (id, number): AttemptId, outcome: &AttemptOutcome, now: Timestamp) {
+        let Some(Running { request, plan, attempts }) = self.running.get_mut(&id) else { return };
+        let attempt = &attempts[number];
         let edge = &mut self.edges[request.edge];
         plan.ended(&self.snapshot, &edge.health, attempt, outcome, now);
         if outcome.end != AttemptEnd::Cancelled {
@@ -273,6 +283,8 @@ impl Gateway for Tidegate<'_> {
 }
 
 pub(super) fn intent(request: &Request) -> Intent {
+    // Only the shortest timeout is sent as a header.
+    let deadline = if request.timeout < IMPATIENT { request.timeout } else { 600.0 };
     Intent {
         needs: Needs {
             prompt_tokens: request.prompt_tokens,
@@ -283,8 +295,8 @@ pub(super) fn intent(request: &Request) -> Intent {
         },
         affinity: Some(Affinity { key: request.conversation, endpoint: None, placement: Placement::Hash }),
         tenant: request.tenant,
-        is_shortened: request.timeout < DEADLINE,
-        ..Intent::new(ModelIndex::new(request.model as u32), time(request.at + request.timeout), request.seed)
+        is_shortened: request.timeout < IMPATIENT,
+        ..Intent::new(ModelIndex::new(request.model as u32), time(request.at + deadline), request.seed)
     }
 }
 

@@ -13,8 +13,9 @@ pub(super) const EDGES: usize = REGIONS * EDGES_PER_REGION;
 pub(super) const FAULT: f64 = 300.0;
 pub(super) const MENDED: f64 = FAULT + 300.0;
 pub(super) const END: f64 = MENDED + 120.0;
-/// The default deadline of a request, and the timeout of the official SDKs, in seconds.
-pub(super) const DEADLINE: f64 = 600.0;
+/// Seconds after which most clients leave, and after which the impatient ones do.
+pub(super) const SDK_TIMEOUT: f64 = 600.0;
+pub(super) const IMPATIENT: f64 = 60.0;
 /// Output tokens per second of a model of average speed.
 pub(super) const SPEED: f64 = 80.0;
 
@@ -34,6 +35,12 @@ pub(super) enum Workload {
     FreshEdges,
     /// Chat. From then on, one tenant has a timeout of 0.2 s, and another sends prompts of 120,000 tokens.
     OddTenants,
+    /// Streams of chat that never pause, whose clients leave after 60 s.
+    Impatient,
+    /// Agents that send a turn only when the one before has ended.
+    WaitingAgents,
+    /// Chat with 3 models, at 0.5 requests per second.
+    Quiet,
 }
 
 /// Times are in seconds. A request takes equally long at every healthy provider.
@@ -53,6 +60,10 @@ pub(super) struct Request {
     /// Silence in the middle of the stream.
     pub(super) pause: f64,
     pub(super) is_streamed: bool,
+    /// Its response head precedes the thinking, during which the provider pings.
+    pub(super) has_early_head: bool,
+    pub(super) waits_its_turn: bool,
+    /// When its client leaves.
     pub(super) timeout: f64,
     pub(super) seed: u64,
 }
@@ -60,24 +71,36 @@ pub(super) struct Request {
 impl Workload {
     pub(super) fn models(self) -> usize {
         match self {
-            Workload::Chat | Workload::FreshEdges | Workload::OddTenants => 10,
-            Workload::Agents => 3,
+            Workload::Chat | Workload::FreshEdges | Workload::OddTenants | Workload::Impatient => 10,
+            Workload::Agents | Workload::WaitingAgents | Workload::Quiet => 3,
             Workload::Reasoning | Workload::LongResponses => 4,
             Workload::ManyModels => 200,
         }
     }
 
+    pub(super) fn has_agents(self) -> bool {
+        matches!(self, Workload::Agents | Workload::WaitingAgents)
+    }
+
     /// Ordered by arrival.
     pub(super) fn requests(self, seed: u64) -> Vec<Request> {
         let mut rng = Rng::with_seed(seed);
-        let rate = if self == Workload::Agents { RATE / TURNS } else { RATE };
+        let rate = match self {
+            Workload::Quiet => 0.5,
+            _ if self.has_agents() => RATE / TURNS,
+            _ => RATE,
+        };
         let mut requests = Vec::new();
         let mut at = 1.0;
         while at < END {
             at -= (1.0 - rng.f64()).ln() / rate;
             let chat = Request::chat(at, zipf(&mut rng, self.models()), &mut rng);
             match self {
-                Workload::Chat | Workload::ManyModels | Workload::FreshEdges => requests.push(chat),
+                Workload::Chat | Workload::ManyModels | Workload::FreshEdges | Workload::Quiet => requests.push(chat),
+                Workload::Impatient => requests.push(Request { is_streamed: true, pause: 0.0, timeout: IMPATIENT, ..chat }),
+                Workload::WaitingAgents => {
+                    requests.extend(session(chat, &mut rng).into_iter().map(|turn| Request { waits_its_turn: true, ..turn }))
+                }
                 Workload::Agents => requests.extend(session(chat, &mut rng)),
                 Workload::Reasoning => requests.push(with_reasoning(chat, &mut rng)),
                 Workload::LongResponses => {
@@ -110,7 +133,9 @@ impl Request {
             thinking: 0.0,
             pause: if is_streamed && rng.f64() < 0.02 { 5.0 + 115.0 * rng.f64() } else { 0.0 },
             is_streamed,
-            timeout: DEADLINE,
+            has_early_head: false,
+            waits_its_turn: false,
+            timeout: SDK_TIMEOUT,
             seed: rng.u64(..),
         }
     }
@@ -135,6 +160,7 @@ fn session(first: Request, rng: &mut Rng) -> Vec<Request> {
             prompt_tokens,
             thinking: if first.model == 0 { thinking(4.0, 1.1, rng) } else { 0.0 },
             is_streamed: true,
+            has_early_head: true,
             ..Request::chat(at, first.model, rng)
         };
         at += f64::from(prompt_tokens - earlier_tokens) / 5_000.0 + turn.thinking + turn.writing() + turn.pause + 3.0;
