@@ -26,6 +26,8 @@ struct User {
     offered: Rate,
     /// Seconds since its last request.
     idle: f64,
+    /// The vendor has rejected one of its requests.
+    is_throttled: bool,
     /// Sums over its recent responses: responses, estimated input, counted input and output.
     responses: f64,
     estimated: f64,
@@ -122,8 +124,22 @@ impl Meters {
         self.sent[..priority as usize].iter().fold(Amounts::default(), |sum, rate| sum + rate.average)
     }
 
+    /// Notes a 429. Returns whether the vendor throttles both a light user and one that floods.
+    pub(crate) fn rejected(&mut self, flow: Flow) -> bool {
+        self.workspaces.entry(flow.workspace).or_default().users.entry(flow.user).or_default().is_throttled = true;
+        let users = self.workspaces.iter().flat_map(|(workspace, all)| all.users.iter().map(|(id, user)| (*workspace, *id, user)));
+        let mut throttled = users.filter(|(.., user)| user.is_throttled).map(|(workspace, user, _)| Flow { workspace, user, ..flow });
+        throttled.clone().any(|one| self.is_light(one)) && throttled.any(|one| !self.is_light(one))
+    }
+
+    /// Whether a user is not light, and is among those that the vendor throttles.
+    pub(crate) fn floods(&self, flow: Flow) -> bool {
+        let user = self.workspaces.get(&flow.workspace).and_then(|workspace| workspace.users.get(&flow.user));
+        user.is_some_and(|user| user.is_throttled) && !self.is_light(flow)
+    }
+
     /// Whether a user asks for clearly less than an equal part of all demand, or its workspace does.
-    pub(crate) fn is_light(&self, flow: Flow) -> bool {
+    fn is_light(&self, flow: Flow) -> bool {
         let Some(workspace) = self.workspaces.get(&flow.workspace) else { return false };
         let of_workspace = workspace.offered.iter().fold(Amounts::default(), |sum, rate| sum + rate.latest());
         let is_small = |part: Amounts, whole: Amounts| part.over(whole).dominant() < LIGHT_PART;

@@ -59,7 +59,7 @@ pub struct Status {
     pub waiting: [usize; 3],
 }
 
-/// `T` is how a waiting request is woken. Without a lease, it keeps to the limit that it learns from 429s, if there are any.
+/// `T` is how a waiting request is woken. Without a lease, it holds a flood to the limit that it learns from 429s.
 #[derive(Debug)]
 pub struct Limiter<T> {
     pool: Pool,
@@ -159,6 +159,12 @@ impl<T> Limiter<T> {
     /// Lets a request pass if there is room, and nobody waits who would be before it.
     pub fn try_pass(&mut self, claim: Claim, now: Duration) -> Option<Claim> {
         self.advance(now);
+        if self.is_pacing() && !self.meters.floods(claim.flow) {
+            return Some(self.pass(claim));
+        }
+        if !self.pause().is_zero() {
+            return None;
+        }
         let Flow { priority, workspace, .. } = claim.flow;
         let is_reserved =
             self.buckets.reserved_wait(priority, workspace) == 0.0 && self.queue.head_of_workspace(priority, workspace).is_none();
@@ -166,7 +172,6 @@ impl<T> Limiter<T> {
         if self.limit.is_none() || is_reserved || (has_room && self.queue.waiting_in(priority) == 0) {
             return Some(self.pass(Claim { is_reserved, ..claim }));
         }
-        self.throttle.held_back();
         None
     }
 
@@ -202,10 +207,19 @@ impl<T> Limiter<T> {
         claim
     }
 
-    /// The vendor's `Retry-After` keeps a request away. Returns whether others cause that.
-    pub fn blocked(&mut self, claim: &Claim) -> bool {
-        self.throttle.held_back();
-        self.meters.is_light(claim.flow)
+    /// Whether this request's 429 is caused by another user's flood, which is held back now.
+    #[must_use]
+    pub fn is_crowded_out(&self, claim: &Claim) -> bool {
+        self.is_pacing() && !self.meters.floods(claim.flow)
+    }
+
+    fn is_pacing(&self) -> bool {
+        self.source == Source::Learned && self.limit.is_some()
+    }
+
+    /// How long a flood still stays away after a 429.
+    fn pause(&self) -> Duration {
+        if self.is_pacing() { self.throttle.pause(self.now) } else { Duration::ZERO }
     }
 
     /// Queues a request of `bytes`. The waiters that it displaces are dropped.
@@ -219,7 +233,7 @@ impl<T> Limiter<T> {
         let lease_may_grow = self.source == Source::Leader && now < self.was_empty[flow.priority as usize] + LEASE_DELAY;
         let with_whole_pool = (self.buckets.debt(flow.priority) + self.queue.cost_ahead(flow)) / self.scale;
         let is_hopeless = wait > max_wait && (!lease_may_grow || with_whole_pool > max_wait.as_secs_f64());
-        if max_wait.is_zero() || (is_hopeless && self.queue.waiting_of(flow) > 0) {
+        if max_wait <= self.pause() || (is_hopeless && self.queue.waiting_of(flow) > 0) {
             return Err(wait);
         }
         let bytes = bytes.max(LEAST_BYTES);
@@ -246,7 +260,7 @@ impl<T> Limiter<T> {
                 workspace.map_or_else(|| self.queue.head_of_class(priority), |one| self.queue.head_of_workspace(priority, one))
             {
                 let in_class = || self.queue.get(ticket).map_or(0.0, |(claim, ..)| self.class_wait(claim));
-                let wait = workspace.map_or_else(in_class, |one| self.buckets.reserved_wait(priority, one));
+                let wait = workspace.map_or_else(in_class, |one| self.buckets.reserved_wait(priority, one)).max(self.pause().as_secs_f64());
                 if wait > 0.0 && self.limit.is_some() {
                     next = next.min(wait / self.scale);
                     break;
@@ -271,7 +285,7 @@ impl<T> Limiter<T> {
         let in_reserve =
             self.buckets.reserved_wait(priority, flow.workspace) + self.queue.cost_of_workspace(priority, flow.workspace) / reserved;
         let by_savings = (self.savings_wait(claim) + self.queue.cost_ahead(flow)) / self.scale;
-        Duration::from_secs_f64(in_class.min(in_reserve).min(by_savings).clamp(0.0, LONGEST_WAIT))
+        Duration::from_secs_f64(in_class.min(in_reserve).min(by_savings).clamp(0.0, LONGEST_WAIT)).max(self.pause())
     }
 
     /// Corrects the estimate of a request that has passed. `None` if the vendor has counted nothing.
@@ -288,11 +302,11 @@ impl<T> Limiter<T> {
         }
     }
 
-    /// The vendor has responded with 429, and gets no request for the time `block`.
-    pub fn rejected(&mut self, block: Duration, now: Duration) {
+    /// The vendor has responded to `flow` with 429, and wants a pause of `block`.
+    pub fn rejected(&mut self, flow: Flow, block: Duration, now: Duration) {
         self.advance(now);
         if self.source == Source::Learned {
-            self.throttle.rejected(block, now);
+            self.throttle.rejected(block, self.meters.rejected(flow), now);
             // Debts are in seconds of the limit, which has just changed.
             self.buckets.empty();
         } else {

@@ -1,7 +1,7 @@
-//! Learns the limit of an account that has no pool.
+//! Learns the limit of an account that has no pool, to keep one user's flood from crowding out the others.
 //!
 //! A vendor's bucket is empty at each 429, so what it accepted between two of them is its rate. The edge then sends a little less, and more and
-//! more until the next one. Scattered 429s teach nothing: a rate is only learned while clearly more is asked for.
+//! more until the next one. A rate is learned only if the vendor rejects most requests, and is dropped if sending less does not help.
 
 use std::time::Duration;
 
@@ -9,16 +9,19 @@ use crate::amounts::Amounts;
 
 #[derive(Debug, Default)]
 pub(crate) struct Throttle {
-    /// The first 429 of the latest series.
+    /// The 429 from which `sent` and `rejections` count.
     began: Option<Duration>,
+    /// Without what was rejected.
+    sent: Amounts,
+    rejections: f64,
     blocked_until: Duration,
     /// Seconds after a block in which the rate grows back to the learned one.
     ramp: f64,
-    sent: Amounts,
-    held_back: f64,
     rate: Option<Amounts>,
-    /// Series of 429s in a row that came below the learned rate.
-    early: u8,
+    /// Rises with each series of 429s at the learned rate, and falls with each accepted request.
+    doubt: f64,
+    /// The 429s do not depend on the load, so nothing is learned until then.
+    disproved_until: Duration,
 }
 
 impl Throttle {
@@ -33,48 +36,59 @@ impl Throttle {
         self.limit(now).is_none() && (self.began.is_none() || now > self.blocked_until + MEMORY)
     }
 
+    /// What is left of the pause after the last 429.
+    pub(crate) fn pause(&self, now: Duration) -> Duration {
+        self.blocked_until.saturating_sub(now)
+    }
+
     pub(crate) fn sent(&mut self, amounts: Amounts) {
         self.sent = self.sent + amounts;
     }
 
-    pub(crate) fn held_back(&mut self) {
-        self.held_back += 1.0;
-    }
-
-    pub(crate) fn rejected(&mut self, block: Duration, now: Duration) {
+    /// `is_flooded` says whether one user asks for far more than another.
+    pub(crate) fn rejected(&mut self, block: Duration, is_flooded: bool, now: Duration) {
         let elapsed = self.began.filter(|_| !self.is_over(now)).map(|began| now.saturating_sub(began));
-        if elapsed.is_some_and(|elapsed| elapsed < SERIES) {
+        let paced = self.limit(now);
+        let accepted = self.sent.requests();
+        self.rate = paced.map(|(rate, _)| rate);
+        self.blocked_until = now + block;
+        self.rejections += 1.0;
+        let has_sample = paced.is_some() || (self.rejections >= LEAST_REJECTIONS && accepted >= LEAST_ACCEPTED);
+        if elapsed.is_some_and(|elapsed| elapsed < SERIES || !has_sample) {
             return;
         }
         // Which limit it was is not known. Requests and all tokens stand for any.
         let [requests, _, _, tokens] = self.sent.0.map(|sent| elapsed.map_or(0.0, |elapsed| sent.max(0.0) / elapsed.as_secs_f64()));
         let measured = Amounts([requests, 0.0, 0.0, tokens]);
-        let is_overloaded = self.sent.requests() >= 1.0 && self.held_back >= LEAST_HELD_BACK.max(self.sent.requests() / 4.0);
-        let paced = self.limit(now);
-        self.early = paced.filter(|(_, multiple)| *multiple < 1.0).map_or(0, |_| self.early + 1);
+        self.doubt = paced.map_or(0.0, |_| (self.doubt + 1.0 - accepted / ACCEPTED_PER_SERIES).max(0.0));
+        if self.doubt >= MOST_DOUBT {
+            self.disproved_until = now + DISPROVED_FOR;
+        }
         self.rate = match paced {
-            // Sending less does not help.
-            Some(_) if self.early >= MOST_EARLY => None,
+            _ if !is_flooded || now < self.disproved_until => None,
             // Clients may have paused meanwhile.
-            Some((rate, _)) => Some(measured.zip(rate * if self.early > 0 { 0.5 } else { START }, f64::max)),
-            None => Some(measured).filter(|_| is_overloaded && elapsed.is_some()),
+            Some((rate, _)) => Some(measured.zip(rate * START, f64::max)),
+            None => Some(measured).filter(|_| self.rejections >= accepted && elapsed.is_some()),
         };
         // A long block shows a fixed window, which must not be used up early.
         let ramp = (3.0 * block.as_secs_f64()).clamp(SHORTEST_RAMP, LONGEST_RAMP);
         self.ramp = if paced.is_some() { ramp.max(self.ramp * START) } else { ramp };
         self.began = Some(now);
-        self.blocked_until = now + block;
         self.sent = Amounts::default();
-        self.held_back = 0.0;
+        self.rejections = 0.0;
     }
 }
 
 /// The 429s of requests that were on their way together.
 const SERIES: Duration = Duration::from_millis(500);
 const MEMORY: Duration = Duration::from_secs(90);
-const LEAST_HELD_BACK: f64 = 5.0;
+const LEAST_REJECTIONS: f64 = 20.0;
+const LEAST_ACCEPTED: f64 = 3.0;
+/// Below a real limit, a vendor accepts many more between two series of 429s.
+const ACCEPTED_PER_SERIES: f64 = 5.0;
+const MOST_DOUBT: f64 = 3.0;
+const DISPROVED_FOR: Duration = Duration::from_secs(600);
 const START: f64 = 0.9;
-const MOST_EARLY: u8 = 3;
 /// In seconds.
 const SHORTEST_RAMP: f64 = 10.0;
 const LONGEST_RAMP: f64 = 120.0;

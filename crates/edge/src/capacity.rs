@@ -51,12 +51,12 @@ impl LearnedLimits {
     }
 
     /// The account has responded with 429, and asks for a pause of `block`.
-    pub(crate) fn rejected(&self, credential: CredentialIndex, block: std::time::Duration) {
+    pub(crate) fn rejected(&self, credential: CredentialIndex, flow: tidegate_capacity::Flow, block: std::time::Duration) {
         let mut all = self.0.lock();
         let at = all.iter().position(|(own, _)| *own == credential).unwrap_or_else(|| {
             all.push((credential, Limit { gate: Gate::new(Pool::default()), pool: None }));
             all.len() - 1
         });
-        all[at].1.gate.with(|limiter, now| limiter.rejected(block, now));
+        all[at].1.gate.with(|limiter, now| limiter.rejected(flow, block, now));
     }
 }

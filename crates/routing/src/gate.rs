@@ -18,11 +18,18 @@ pub enum Gate {
     ModelClosed,
     /// The client wants no other than the first choice.
     NoFallback,
-    /// Every credential is blocked.
+    /// Every credential is blocked or paused. It is chosen only as a last resort.
     Blocked {
         /// When the first credential may be used again.
         until: Timestamp,
         /// Why that credential is blocked.
+        reason: BlockReason,
+    },
+    /// The same, and the provider has just rejected such a request.
+    Denied {
+        /// When it may be asked again.
+        until: Timestamp,
+        /// Why it has rejected.
         reason: BlockReason,
     },
     /// Every credential has been tried by this plan.
@@ -62,6 +69,7 @@ impl Gate {
             | Gate::ModelClosed
             | Gate::NoFallback
             | Gate::Blocked { .. }
+            | Gate::Denied { .. }
             | Gate::CredentialsTried
             | Gate::Full
             | Gate::Crowded

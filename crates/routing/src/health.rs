@@ -36,7 +36,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-pub(crate) use account::AccountCell;
+pub(crate) use account::{AccountCell, RequestKind};
 pub(crate) use baseline::{Baseline, Wait, WaitKind};
 pub use breaker::{BreakerState, Opening};
 pub(crate) use cell::{Context, EndpointCell, State};
@@ -294,10 +294,11 @@ impl Health {
             return;
         };
         if let Some(account) = self.account(credential) {
+            let kind = (context.client, context.scope, endpoint);
             match outcome.end.blocks_account() {
-                Some(reason @ BlockReason::CreditExhausted) => account.block(now + settings.credit_block, reason),
-                Some(reason) => account.block(now + settings.unauthorized_block, reason),
-                None if outcome.end == AttemptEnd::Success => account.accepted(),
+                Some(reason @ BlockReason::CreditExhausted) => account.rejected(reason, kind, settings.credit_block, now),
+                Some(reason) => account.rejected(reason, kind, settings.unauthorized_block, now),
+                None if outcome.end == AttemptEnd::Success => account.accepted(context.started),
                 None => {}
             }
         }

@@ -44,6 +44,8 @@ pub struct Intent {
     pub is_shortened: bool,
     /// Hash of the workspace; 0 if there is none.
     pub tenant: u64,
+    /// Hash of the API key or person.
+    pub client: u64,
     /// Seed of every random draw of this plan: the same seed with the same inputs gives the same decisions.
     pub seed: u64,
     /// Most attempts over all models; 0 means that the setting holds.
@@ -72,6 +74,7 @@ impl Intent {
             deadline,
             is_shortened: false,
             tenant: 0,
+            client: 0,
             seed,
             max_attempts: 0,
             eligible_tiers: TierChoice::default(),
@@ -109,6 +112,17 @@ pub struct Needs {
     pub effort: ReasoningEffort,
     /// The provider runs tools for it, whose effects a second attempt would repeat.
     pub has_server_tools: bool,
+    /// What a vendor may limit or forbid apart from other requests to the model.
+    pub scope: LimitScope,
+}
+
+/// The API and service tier of a request. A rejection says nothing about those of another scope.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LimitScope {
+    /// The number of the client's API, below 8.
+    pub api: u8,
+    /// 0 for the standard tier and speed.
+    pub tier: u8,
 }
 
 /// The reasoning effort of a request, in steps that differ several times in the wait for a first token.

@@ -83,7 +83,7 @@ pub use health::{
     Evidence, EvidenceReport, FailureRate, FailureRates, Outage, OutageNotice, OutageReason, Phase, RegionOutages, Tally, domain_id,
 };
 pub use id::{CredentialIndex, EndpointId, EndpointIndex, ModelIndex, ProviderIndex, Timestamp};
-pub use intent::{Affinity, Intent, Mode, Needs, Placement, PoorQuality, ReasoningEffort, Strategy, TierChoice};
+pub use intent::{Affinity, Intent, LimitScope, Mode, Needs, Placement, PoorQuality, ReasoningEffort, Strategy, TierChoice};
 pub use modality::ModalitySet;
 pub use model::{Credential, CredentialSpec, Model, ModelSpec, Provider, ProviderSpec};
 pub use outcome::{AttemptEnd, AttemptOutcome, BlockReason, RateHint};

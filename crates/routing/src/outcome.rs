@@ -261,10 +261,6 @@ pub enum BlockReason {
 }
 
 impl BlockReason {
-    /// Every reason. Its position is its number in the word that health keeps of each account.
-    pub(crate) const ALL: [Self; 6] =
-        [Self::RateLimited, Self::CreditExhausted, Self::Unauthorized, Self::AccountDisabled, Self::KeyLeaked, Self::WrongRegion];
-
     /// Label from a fixed set, for metrics and logs.
     #[must_use]
     pub const fn as_str(self) -> &'static str {

@@ -3,6 +3,7 @@
 //! A plan is made once per request from the configuration. The edge then asks it for one attempt after the other, while health changes. Only the
 //! plan decides about retries: how many, where, whether the budget allows one, and when to stop. It sends nothing.
 
+mod accounts;
 mod candidate;
 mod capacity;
 pub(crate) mod decide;
@@ -26,6 +27,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use smallvec::SmallVec;
 
+use self::accounts::credential_id;
 use self::candidate::{Candidate, CandidateState, Rank, hashed_conversation, is_comparable, sticky_endpoint, strategy_of};
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
@@ -38,8 +40,7 @@ use crate::id::mix;
 use crate::outcome::AttemptOutcome;
 use crate::record::{Choice, Chosen, Considered, Decision, Pick, Reason};
 use crate::{
-    AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, PoorQuality, ProviderIndex, Settings, Snapshot, Strategy,
-    Timestamp,
+    AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, PoorQuality, ProviderIndex, Snapshot, Strategy, Timestamp,
 };
 
 /// The state of one request's routing. Use it with the snapshot and health it was made with, even when newer ones exist.
@@ -277,7 +278,7 @@ impl Plan {
         }
         running.first_token_known = true;
         if let Some(account) = health.account(attempt.credential) {
-            account.accepted();
+            account.accepted(attempt.started);
         }
         let in_flight = running.slot.in_flight();
         let mut watch = running.watch;
@@ -310,6 +311,11 @@ impl Plan {
         self.step(snapshot, attempt, outcome);
     }
 
+    /// What the request needs.
+    pub fn needs(&self) -> &crate::Needs {
+        &self.intent.needs
+    }
+
     /// See [`Intent::is_unobserved`].
     pub fn is_unobserved(&self) -> bool {
         self.intent.is_unobserved
@@ -333,6 +339,9 @@ impl Plan {
             wait,
             probe: running.slot.is_probe(),
             credential: credential_id(snapshot, attempt),
+            client: self.intent.client,
+            scope: self.intent.needs.scope,
+            started: attempt.started,
             first_token_known: running.first_token_known,
             in_flight: running.slot.in_flight(),
             jitter: self.jitter(attempt.number),
@@ -406,18 +415,10 @@ impl Plan {
         let considered = &self.decision.considered[at];
         let endpoint = snapshot.endpoint(considered.endpoint);
         let cell = health.cell(considered.endpoint).ok_or(Gate::Full)?;
-        let mut accounts = SmallVec::<[gather::Usable; 4]>::new();
-        cell.with(|state| {
-            state.limiter.count_attempt();
-            self.accounts(state, considered.endpoint, snapshot, health, now, |one| accounts.push(one))
-        })?;
-        let credential = self.choose_account(&accounts, snapshot.settings());
-        if let Some(account) = health.account(credential)
-            && !account.admit(now)
-        {
-            // Another request is trying the account out, so it is now blocked for this request.
-            return self.take(at, pick, snapshot, health, now);
-        }
+        let credential = match considered.gate {
+            Gate::Blocked { until, reason } => self.last_resort_account(considered.endpoint, (until, reason), snapshot, health, now)?,
+            _ => self.take_account(cell, considered.endpoint, snapshot, health, now)?,
+        };
         let mut slot = Slot::take(cell, endpoint.max_concurrency.unwrap_or(u32::MAX)).ok_or(Gate::Full)?;
         let probe = considered.gate == Gate::HalfOpen;
         if probe {
@@ -434,31 +435,6 @@ impl Plan {
             }
         }
         Ok((slot, Chosen { endpoint: considered.endpoint, credential, pick, probe }))
-    }
-
-    /// Chooses one of the accounts by weight. A conversation keeps its account, because prompt caches belong to accounts.
-    fn choose_account(&self, accounts: &[gather::Usable], settings: &Settings) -> CredentialIndex {
-        let conversation = self.intent.affinity.map(|affinity| affinity.key);
-        let mut rng = Rng::with_seed(mix(self.intent.seed ^ ACCOUNT_SALT ^ u64::from(self.attempts)));
-        // Weighted rendezvous hashing: the account with the smallest -ln(u)/weight wins, where u is a hash of conversation and account, or a
-        // random draw if there is no conversation.
-        let score = |account: &gather::Usable, rng: &mut Rng| {
-            let word = conversation.map_or_else(|| rng.u64(..), |key| mix(key ^ account.id));
-            let uniform = ((word >> 11) as f64 + 0.5) / (1_u64 << 53) as f64;
-            -uniform.ln() / account.weight(settings)
-        };
-        let mut best = accounts[0].credential;
-        if accounts.len() > 1 {
-            let mut lowest = f64::INFINITY;
-            for account in accounts {
-                let score = score(account, &mut rng);
-                if score < lowest {
-                    lowest = score;
-                    best = account.credential;
-                }
-            }
-        }
-        best
     }
 
     /// Pays for the attempt at this considered candidate: the first one deposits into the model's retry budget, and retries take from it.
@@ -525,14 +501,6 @@ impl Plan {
     }
 }
 
-fn credential_id(snapshot: &Snapshot, attempt: &AttemptPlan) -> u64 {
-    let provider = snapshot.provider(snapshot.endpoint(attempt.endpoint).provider());
-    let mut credentials = provider.credentials();
-    credentials.find(|(index, _)| *index == attempt.credential).map_or(0, |(_, credential)| credential.id())
-}
-
-/// Makes the draws for accounts independent of those for endpoints.
-const ACCOUNT_SALT: u64 = 0x6163_636f_756e_7431;
 /// Makes the jitter of blocks and breakers independent of the draws for choices.
 const JITTER_SALT: u64 = 0x6a69_7474_6572_2d31;
 

@@ -179,6 +179,12 @@ pub struct Considered {
 }
 
 impl Choice {
+    /// Whether it took an endpoint that is down, paused or blocked, because nothing else was left.
+    pub fn is_last_resort(&self, decision: &Decision) -> bool {
+        let chosen = self.considered(decision).iter().find(|one| self.chosen.is_some_and(|chosen| chosen.endpoint == one.endpoint));
+        chosen.is_some_and(|one| one.gate.is_ejected() || matches!(one.gate, Gate::Blocked { .. }))
+    }
+
     /// What it weighed.
     pub fn considered<'a>(&self, decision: &'a Decision) -> &'a [Considered] {
         let first = usize::from(self.first);

@@ -138,9 +138,9 @@ pub struct Settings {
     pub rate_limit_block_cap: Duration,
     /// Maximum `Retry-After` that is honored.
     pub retry_after_cap: Duration,
-    /// Block of a credential that ran out of credit.
+    /// Longest block of a credential that ran out of credit.
     pub credit_block: Duration,
-    /// Block of a credential the provider does not accept.
+    /// Longest block of a credential that the provider does not accept.
     pub unauthorized_block: Duration,
 
     /// No effect: edges learn an account's limit from its 429s without settings.

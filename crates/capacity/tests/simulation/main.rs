@@ -215,7 +215,28 @@ fn scattered_429s_slow_nobody() {
             assert!(limiter.try_pass(claim, now).is_some(), "at {now:?}");
         }
         if second % 20 == 0 {
-            limiter.rejected(Duration::from_secs(1), now);
+            limiter.rejected(flow, Duration::from_secs(1), now);
         }
+    }
+}
+
+#[test]
+fn a_limit_that_does_not_exist_holds_back_almost_nothing() {
+    for (share, users, most_held_back) in [(0.2, 2, 0), (0.7, 1, 0), (0.5, 2, 100), (0.7, 2, 100), (0.9, 2, 100)] {
+        let mut limiter = Limiter::<()>::new(Pool::default(), Duration::ZERO);
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut held_back = 0;
+        for number in 0..3_000 {
+            let now = Duration::from_millis(200 * number);
+            let flow = Flow { workspace: u64::from(number % 10 == 0) % users, ..Flow::default() };
+            let claim = limiter.offer(flow, 10, None, now);
+            if limiter.try_pass(claim, now).is_none() {
+                held_back += 1;
+            } else if rng.f64() < share {
+                limiter.settle(&claim, None, now);
+                limiter.rejected(flow, Duration::from_secs(1), now);
+            }
+        }
+        assert!(held_back <= most_held_back, "{held_back} of 3,000 at a share of {share}");
     }
 }

@@ -185,17 +185,19 @@ impl World<'_> {
             }
             Event::Expire(ticket, request) if self.edges[request.edge].limiter.leave(ticket) => self.reject(&request),
             Event::Expire(..) => {}
-            Event::Unblock(request) if !self.scenario.has_pool => {
-                self.edges[request.edge].limiter.pass(request.claim);
-                self.send(request);
-            }
             Event::Unblock(request) => self.admit(request),
             Event::Throttled(request, block) => {
                 let edge = &mut self.edges[request.edge];
                 edge.limiter.settle(&request.claim, None, now);
-                edge.limiter.rejected(block, now);
+                edge.limiter.rejected(self.scenario.clients[request.client].flow, block, now);
                 edge.blocked_until = now + block;
-                self.admit(request);
+                if self.scenario.has_pool {
+                    self.admit(request);
+                } else if edge.limiter.is_crowded_out(&request.claim) && now + block <= request.arrived + Duration::from_millis(1_100) {
+                    self.after(block.as_secs_f64(), Event::Unblock(request));
+                } else {
+                    self.reject(&request);
+                }
             }
             Event::Finish(request) => {
                 self.account.end(request.tokens, request.max_output, now);
@@ -243,10 +245,9 @@ impl World<'_> {
         let most = Duration::from_secs(if self.scenario.has_pool { [2, 10, 60][priority as usize] } else { 1 });
         let edge = &mut self.edges[request.edge];
         let max_wait = most.saturating_sub(now - request.arrived);
-        if edge.blocked_until > now {
-            let is_light = edge.limiter.blocked(&request.claim);
+        if edge.blocked_until > now && self.scenario.has_pool {
             let block = edge.blocked_until - now;
-            return match block <= max_wait + Duration::from_millis(100) && (is_light || self.scenario.has_pool) {
+            return match block <= max_wait + Duration::from_millis(100) {
                 true => self.after(block.as_secs_f64(), Event::Unblock(request)),
                 false => self.reject(&request),
             };
@@ -263,7 +264,7 @@ impl World<'_> {
 
     fn send(&mut self, request: Request) {
         let now = self.now;
-        if self.edges[request.edge].blocked_until > now {
+        if self.edges[request.edge].blocked_until > now && self.scenario.has_pool {
             self.edges[request.edge].limiter.settle(&request.claim, None, now);
             return self.admit(request);
         }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_routing::{AttemptEnd, AttemptPlan, EndpointIndex, Next, Timestamp};
+use tidegate_routing::{AttemptEnd, AttemptPlan, BlockReason, EndpointIndex, Exhausted, Next, Reason, Timestamp};
 use tidegate_wire::Call;
 use tokio::runtime::Handle;
 
@@ -43,6 +43,12 @@ pub(crate) async fn admit(generation: &mut Generation, load: Load, mut next: Nex
     let mut earned: Option<Pass> = None;
     loop {
         match next {
+            Next::Attempt(attempt) if let Some(until) = honored_pause(generation, &attempt) => {
+                generation.plan().into_iter().for_each(|plan| plan.take_back());
+                let blocked_by = Some(BlockReason::RateLimited);
+                next = Next::Exhausted(Exhausted { reason: Reason::Blocked { until }, attempts: attempt.number - 1, blocked_by });
+                continue;
+            }
             Next::Attempt(attempt) if may_take(generation, &attempt, full.first()) => {
                 let Some(limit) = limit_at(generation, &attempt) else { return Ok(sent(generation, attempt, None, &full)) };
                 if take_pass(generation, load, &attempt, &limit, earned.take()) || waits_for_cache(generation, load, &attempt, &limit).await
@@ -72,6 +78,13 @@ pub(crate) async fn admit(generation: &mut Generation, load: Load, mut next: Nex
         let Some(proposed) = generation.propose() else { return Ok(next) };
         next = proposed;
     }
+}
+
+/// A pool's requests and a batch's lines wait for the vendor's `Retry-After`. Others that have nowhere else to go are sent, as they would be directly.
+fn honored_pause(generation: &mut Generation, attempt: &AttemptPlan) -> Option<Timestamp> {
+    let context = Arc::clone(&generation.context);
+    let until = generation.plan()?.retry_at(&context.state.snapshot, &context.state.health, attempt)?;
+    (generation.deferral().is_some() || limit_at(generation, attempt)?.pool.is_some()).then_some(until)
 }
 
 /// A conversation that is cached at this endpoint waits briefly, because its turn costs many times as much at another. True if it has a pass then.
@@ -126,10 +139,10 @@ fn limit_at(generation: &Generation, attempt: &AttemptPlan) -> Option<Limit> {
     generation.context.state.target(attempt.endpoint).limits.get()?.of(attempt.credential)
 }
 
-/// After an account without room, any class may try another account of the endpoint. None spills to an endpoint that is down.
+/// After an account without room, any class may try another account of the endpoint. None spills to an endpoint that is down or paused.
 fn may_take(generation: &Generation, attempt: &AttemptPlan, full: Option<&(AttemptPlan, Limit)>) -> bool {
-    let is_last_resort = || generation.decision().and_then(|decision| decision.attempts.last()).is_some_and(|choice| choice.panicked);
-    full.is_none_or(|(first, limit)| first.endpoint == attempt.endpoint || (overflow(generation, limit).0 && !is_last_resort()))
+    let is_last_resort = || generation.decision().is_some_and(|all| all.attempts.last().is_some_and(|choice| choice.is_last_resort(all)));
+    full.is_none_or(|(first, limit)| (first.endpoint == attempt.endpoint || overflow(generation, limit).0) && !is_last_resort())
 }
 
 /// Whether this request spills, and its longest wait.
@@ -256,8 +269,8 @@ async fn outlast_block(generation: &mut Generation, load: Load) -> Option<Option
     let (until, endpoint, credential): (Timestamp, _, _) = generation.plan()?.first_unblocked(&state.snapshot, &state.health, now)?;
     let limit = state.target(endpoint).limits.get()?.of(credential)?;
     let claim = generation.claim(&limit, load.max_output);
-    let is_light = limit.gate.with(|limiter, _| limiter.blocked(&claim));
-    if until.since(now) > max_wait(generation, &limit) || !(is_light || limit.pool.is_some()) {
+    let is_crowded_out = limit.gate.with(|limiter, _| limiter.is_crowded_out(&claim));
+    if until.since(now) > max_wait(generation, &limit) || !(is_crowded_out || limit.pool.is_some()) {
         return None;
     }
     // Timers may be a millisecond early by the edge's clock.

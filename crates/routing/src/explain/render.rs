@@ -134,7 +134,7 @@ fn gate(gate: Gate, at: Timestamp, out: &mut String) -> fmt::Result {
         Gate::Tried => write!(out, "  [tried]"),
         Gate::ModelClosed => write!(out, "  [model cannot serve this request]"),
         Gate::NoFallback => write!(out, "  [fallbacks not allowed]"),
-        Gate::Blocked { until, reason } => {
+        Gate::Blocked { until, reason } | Gate::Denied { until, reason } => {
             write!(out, "  [blocked for {:?}: {reason:?}]", left(until))
         }
         Gate::CredentialsTried => write!(out, "  [every credential tried]"),

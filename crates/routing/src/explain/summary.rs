@@ -108,8 +108,10 @@ fn gate(gate: Gate) -> &'static str {
         Gate::HalfOpen | Gate::Probing => "Recovering from an outage",
         Gate::ModelClosed => "Its model cannot serve this request",
         Gate::NoFallback => "Fallbacks are not allowed",
-        Gate::Blocked { reason: BlockReason::RateLimited, .. } | Gate::BackingOff { .. } => "Throttled: it asked to wait",
-        Gate::Blocked { .. } | Gate::CredentialsTried => "Blocked: it rejects the provider credential",
+        Gate::Blocked { reason: BlockReason::RateLimited, .. }
+        | Gate::Denied { reason: BlockReason::RateLimited, .. }
+        | Gate::BackingOff { .. } => "Throttled: it asked to wait",
+        Gate::Blocked { .. } | Gate::Denied { .. } | Gate::CredentialsTried => "Blocked: it rejects the provider credential",
         Gate::BreakerOpen { .. } => "Down: its circuit breaker is open",
         Gate::RemoteEjected | Gate::Outage => "Down: it has an outage",
         Gate::Full | Gate::Crowded => "At its limit of concurrent requests",

@@ -3,91 +3,117 @@
 //! There are two scopes. No credit, or a credential that is not accepted, concerns the account everywhere. A rate limit concerns the account *at
 //! one endpoint*: providers count per model, and if we blocked an account for all models because one is busy, we would cause an outage ourselves.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::{BlockReason, RateHint, Settings, Timestamp};
+use parking_lot::Mutex;
 
-/// A block of a whole account: its end, whether the account is being tried out, and the reason, all in one word, so that one load reads them. 0
-/// means that nothing is known against the account.
-///
-/// When a block has ended, one request tries the account out while the others still stay away. So we find out that a bill was paid without many
-/// requests that are rejected for the same reason.
+use crate::{BlockReason, EndpointIndex, LimitScope, RateHint, Settings, Timestamp};
+
+/// The block of a whole account. It sends requests to other accounts. When it has ended, one request tries the account while the others stay away.
 #[derive(Debug, Default)]
-pub(crate) struct AccountCell(AtomicU64);
+pub(crate) struct AccountCell {
+    /// Spares the lock while nothing is known against the account.
+    has_block: AtomicBool,
+    block: Mutex<Option<Block>>,
+}
+
+#[derive(Clone, Debug)]
+struct Block {
+    reason: BlockReason,
+    /// The first rejection since the last success.
+    since: Timestamp,
+    until: Timestamp,
+    last_trial: Timestamp,
+    /// The latest rejections.
+    rejected: Vec<RequestKind>,
+}
+
+/// Requests that a vendor probably treats alike: those of one client, in one scope, at one endpoint.
+pub(crate) type RequestKind = (u64, LimitScope, EndpointIndex);
 
 impl AccountCell {
     /// The block that holds now.
+    #[inline]
     pub(crate) fn blocked(&self, now: Timestamp) -> Option<(Timestamp, BlockReason)> {
-        let (until, reason) = read(self.0.load(Ordering::Relaxed));
-        (until > now).then_some((until, reason))
+        self.block_reason().filter(|(until, _)| *until > now)
     }
 
-    /// Blocks until a moment; a shorter block never replaces a longer one.
-    pub(crate) fn block(&self, until: Timestamp, reason: BlockReason) {
-        let word = write(until, reason);
-        let longer = |old: u64| (old & TRIAL != 0 || old < word).then_some(word);
-        // If a longer block holds, nothing changes.
-        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, longer);
+    /// Blocks for as long as the rejections have lasted, up to `longest`. So those that were in flight together count once.
+    pub(crate) fn rejected(&self, reason: BlockReason, kind: RequestKind, longest: Duration, now: Timestamp) {
+        let mut guard = self.block.lock();
+        let block = guard.get_or_insert(Block { reason, since: now, until: now, last_trial: now, rejected: Vec::new() });
+        block.reason = reason;
+        block.until = now + now.since(block.since).max(TRIAL_INTERVAL).min(longest);
+        block.rejected.insert(0, kind);
+        block.rejected.truncate(MAX_REJECTIONS);
+        self.has_block.store(true, Ordering::Relaxed);
     }
 
-    /// Whether a request may use the account now. After a block has ended, the first request may, and tries the account out for all others.
+    /// Whether a request may use the account now. After a block has ended, the first request may, and tries the account for all others.
     pub(crate) fn admit(&self, now: Timestamp) -> bool {
-        let word = self.0.load(Ordering::Relaxed);
-        if word == 0 {
-            return true;
-        }
-        let (until, reason) = read(word);
-        let trial = write(now + TRIAL_TIME, reason) | TRIAL;
-        until <= now && self.0.compare_exchange(word, trial, Ordering::Relaxed, Ordering::Relaxed).is_ok()
+        self.with(|block| (block.until <= now).then(|| block.until = now + TRIAL_INTERVAL).is_some()).unwrap_or(true)
     }
 
-    /// A request succeeded. That ends the block only while the account is being tried out: a request that was sent before the block proves
-    /// nothing.
-    pub(crate) fn accepted(&self) {
-        let word = self.0.load(Ordering::Relaxed);
-        if word & TRIAL != 0 {
-            // If another thread has changed the word meanwhile, its information is newer.
-            let _ = self.0.compare_exchange(word, 0, Ordering::Relaxed, Ordering::Relaxed);
+    /// Admits a request that has no other account. Once the account is known to reject its kind, the error is the time of the next trial.
+    pub(crate) fn admit_as_last_resort(&self, kind: RequestKind, now: Timestamp) -> Result<(), Timestamp> {
+        let admit = |block: &mut Block| {
+            let next_trial = block.last_trial + TRIAL_INTERVAL;
+            let is_certain = block.rejected.len() >= CERTAIN_REJECTIONS && now.since(block.since) >= TRIAL_INTERVAL;
+            if is_certain && block.rejected.contains(&kind) && now < next_trial {
+                return Err(next_trial);
+            }
+            block.last_trial = now;
+            Ok(())
+        };
+        self.with(admit).unwrap_or(Ok(()))
+    }
+
+    /// A request that was `started` then has succeeded. One from before the block proves nothing.
+    pub(crate) fn accepted(&self, started: Timestamp) {
+        if self.has_block.load(Ordering::Relaxed) {
+            let mut block = self.block.lock();
+            block.take_if(|block| started >= block.since);
+            self.has_block.store(block.is_some(), Ordering::Relaxed);
         }
     }
 
-    /// Why the account was rejected, and when its block ends or has ended. Also known after the end of the block, until a request succeeds.
+    /// Why the account was rejected, and when its block ends or has ended. Known until a request succeeds.
+    #[inline]
     pub(crate) fn block_reason(&self) -> Option<(Timestamp, BlockReason)> {
-        let word = self.0.load(Ordering::Relaxed);
-        (word != 0).then(|| read(word))
+        self.with(|block| (block.until, block.reason))
     }
 
     /// A copy whose block has ended, so that one request tries the account.
     pub(crate) fn to_try_again(&self) -> AccountCell {
-        AccountCell(AtomicU64::new(self.block_reason().map_or(0, |(_, reason)| write(Timestamp(1), reason))))
+        let block = self.with(|block| Block { until: Timestamp(1), rejected: Vec::new(), ..*block });
+        AccountCell { has_block: block.is_some().into(), block: block.into() }
+    }
+
+    #[inline]
+    fn with<T>(&self, work: impl FnOnce(&mut Block) -> T) -> Option<T> {
+        if self.has_block.load(Ordering::Relaxed) { self.block.lock().as_mut().map(work) } else { None }
     }
 }
 
-fn read(word: u64) -> (Timestamp, BlockReason) {
-    let reason = BlockReason::ALL.get((word & REASON) as usize).copied().unwrap_or(BlockReason::Unauthorized);
-    (Timestamp(word >> UNTIL_AT), reason)
-}
-
-fn write(until: Timestamp, reason: BlockReason) -> u64 {
-    until.micros().min(u64::MAX >> UNTIL_AT) << UNTIL_AT | reason as u64
-}
-
-/// What one account may do at one endpoint.
+/// What one account may do at one endpoint, in one scope.
 #[derive(Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct Allowance {
     /// Stable id of the credential.
     pub(crate) credential: u64,
+    pub(crate) scope: LimitScope,
     blocked_until: Timestamp,
-    /// 429s in a row.
-    rejections: u32,
+    /// The part of the pause that the provider has asked for.
+    pub(crate) retry_at: Timestamp,
+    /// The first of the 429s in a row.
+    rejected_since: Option<Timestamp>,
     hint: Option<(f32, Timestamp)>,
 }
 
 impl Allowance {
-    pub(crate) fn new(credential: u64) -> Allowance {
-        Allowance { credential, blocked_until: Timestamp(0), rejections: 0, hint: None }
+    pub(crate) fn new(credential: u64, scope: LimitScope) -> Allowance {
+        Allowance { credential, scope, blocked_until: Timestamp(0), retry_at: Timestamp(0), rejected_since: None, hint: None }
     }
 
     /// When the rate limit lets it through again, if that is later than now.
@@ -102,20 +128,19 @@ impl Allowance {
 
     /// Learns of a 429. `jitter` is a draw from −1 to 1; it never changes a wait that the provider named.
     pub(crate) fn rejected(&mut self, retry_after: Option<Duration>, jitter: f64, settings: &Settings, now: Timestamp) {
-        let wait = match retry_after {
-            Some(named) => named.min(settings.retry_after_cap),
-            None => {
-                let doubled = settings.rate_limit_block.saturating_mul(1 << self.rejections.min(MOST_DOUBLINGS));
-                doubled.min(settings.rate_limit_block_cap).mul_f64(1.0 + settings.jitter * jitter)
-            }
-        };
-        self.rejections = self.rejections.saturating_add(1);
+        self.rejected_since.take_if(|_| now.since(self.blocked_until) > settings.rate_limit_block_cap);
+        let lasted = now.since(*self.rejected_since.get_or_insert(now));
+        let guess = (settings.rate_limit_block + lasted).min(settings.rate_limit_block_cap).mul_f64(1.0 + settings.jitter * jitter);
+        let wait = retry_after.map_or(guess, |named| named.min(settings.retry_after_cap));
+        if retry_after.is_some() {
+            self.retry_at = self.retry_at.max(now + wait);
+        }
         self.blocked_until = self.blocked_until.max(now + wait);
     }
 
     /// Learns that a request succeeded.
     pub(crate) fn accepted(&mut self) {
-        self.rejections = 0;
+        self.rejected_since = None;
     }
 
     /// Learns what the provider said about the limits.
@@ -132,20 +157,14 @@ impl Allowance {
 
     /// Whether it holds nothing that is still worth keeping.
     pub(crate) fn is_stale(&self, now: Timestamp) -> bool {
-        self.blocked_until <= now && self.rejections == 0 && self.hint.is_none_or(|(_, until)| until <= now)
+        self.blocked_until <= now && self.rejected_since.is_none() && self.hint.is_none_or(|(_, until)| until <= now)
     }
 }
 
-/// The bits of the reason.
-const REASON: u64 = 0b111;
-/// Set while one request tries the account out.
-const TRIAL: u64 = 0b1000;
-/// Where the end of the block begins.
-const UNTIL_AT: u32 = 4;
-/// How long the others wait for the request that tries an account out: longer than most responses take to begin.
-const TRIAL_TIME: Duration = Duration::from_secs(10);
-/// 2^16 times the first block is longer than any cap.
-const MOST_DOUBLINGS: u32 = 16;
+const TRIAL_INTERVAL: Duration = Duration::from_secs(5);
+/// Fewer in a row may be scattered ones.
+const CERTAIN_REJECTIONS: usize = 10;
+const MAX_REJECTIONS: usize = 64;
 /// How long a remaining share is believed when the provider does not say when the limit resets; its window is usually a minute.
 const HINT_LIFETIME: Duration = Duration::from_secs(10);
 /// Longest time a remaining share is believed. Daily limits reset hours later, but the next response brings a new value anyway.
@@ -161,57 +180,69 @@ mod tests {
 
     #[test]
     fn a_shorter_block_never_replaces_a_longer_one() {
-        let block = AccountCell::default();
-        block.block(second(600), BlockReason::Unauthorized);
-        block.block(second(300), BlockReason::CreditExhausted);
-        assert_eq!(block.blocked(second(1)), Some((second(600), BlockReason::Unauthorized)));
-        assert_eq!(block.blocked(second(600)), None);
         let settings = Settings::default();
-        let mut allowance = Allowance::new(1);
+        let mut allowance = Allowance::new(1, LimitScope::default());
         allowance.rejected(Some(Duration::from_secs(40)), 0.0, &settings, second(0));
         allowance.rejected(Some(Duration::from_secs(2)), 0.0, &settings, second(1));
         assert_eq!(allowance.blocked_until(second(1)), Some(second(40)));
     }
 
-    #[test]
-    fn after_a_block_one_request_tries_the_account_out() {
-        let account = AccountCell::default();
-        account.accepted();
-        assert!(account.admit(second(1)) && account.admit(second(1)), "nothing is known against it");
-        account.block(second(300), BlockReason::CreditExhausted);
-        account.accepted();
-        assert!(!account.admit(second(299)), "an answer that was on its way does not end a block");
-        assert!(account.admit(second(300)) && !account.admit(second(300)));
-        assert_eq!(account.blocked(second(300)), Some((second(310), BlockReason::CreditExhausted)));
+    fn kind(client: u64) -> RequestKind {
+        (client, LimitScope::default(), EndpointIndex(0))
+    }
 
-        account.block(second(303), BlockReason::AccountDisabled);
-        assert_eq!(account.blocked(second(301)), Some((second(303), BlockReason::AccountDisabled)), "the trial's end is what counts");
-        assert!(account.admit(second(303)));
-        account.accepted();
-        assert!(account.admit(second(303)) && account.admit(second(303)));
-
-        account.block(second(900), BlockReason::KeyLeaked);
-        let earlier = &account;
-        let account = account.to_try_again();
-        // The old secret is rejected once more, after it was replaced.
-        earlier.block(Timestamp(u64::MAX), BlockReason::Unauthorized);
-        assert_eq!((account.blocked(second(304)), account.block_reason().unwrap().1), (None, BlockReason::KeyLeaked));
-        assert!(account.admit(second(304)) && !account.admit(second(304)), "by one request");
+    fn reject(account: &AccountCell, at: u64) {
+        account.rejected(BlockReason::KeyLeaked, kind(1), Duration::from_secs(600), second(at));
     }
 
     #[test]
-    fn every_reason_reads_back() {
-        for reason in BlockReason::ALL {
-            let block = AccountCell::default();
-            block.block(second(5), reason);
-            assert_eq!(block.blocked(second(1)), Some((second(5), reason)));
+    fn a_block_grows_with_the_time_of_the_rejections_and_not_with_their_number() {
+        let account = AccountCell::default();
+        for (at, until) in [(10, 15), (10, 15), (10, 15), (15, 20), (20, 30), (30, 50), (5_000, 5_600)] {
+            reject(&account, at);
+            assert_eq!(account.blocked(second(at)), Some((second(until), BlockReason::KeyLeaked)));
         }
+        let mut allowance = Allowance::new(1, LimitScope::default());
+        (0..20).for_each(|_| allowance.rejected(None, 0.0, &Settings::default(), second(7)));
+        assert_eq!(allowance.blocked_until(second(7)), Some(second(8)));
+    }
+
+    #[test]
+    fn after_a_block_one_request_tries_the_account_out() {
+        let account = AccountCell::default();
+        assert!(account.admit(second(1)) && account.admit(second(1)), "nothing is known against it");
+        reject(&account, 10);
+        account.accepted(second(9));
+        assert!(!account.admit(second(14)), "a response that was on its way does not end a block");
+        assert!(account.admit(second(15)) && !account.admit(second(15)));
+        account.accepted(second(15));
+        assert!(account.admit(second(16)) && account.admit(second(16)));
+
+        reject(&account, 20);
+        let replaced = account.to_try_again();
+        // The old secret is rejected once more.
+        reject(&account, 21);
+        assert_eq!((replaced.blocked(second(21)), replaced.block_reason().unwrap().1), (None, BlockReason::KeyLeaked));
+        assert!(replaced.admit(second(21)) && !replaced.admit(second(21)), "by one request");
+    }
+
+    #[test]
+    fn the_last_account_is_withheld_only_from_requests_that_it_keeps_rejecting() {
+        let account = AccountCell::default();
+        for at in 1..=10 {
+            assert_eq!(account.admit_as_last_resort(kind(1), second(at)), Ok(()));
+            reject(&account, at);
+        }
+        assert_eq!(account.admit_as_last_resort(kind(1), second(11)), Err(second(15)));
+        assert_eq!(account.admit_as_last_resort(kind(1), second(15)), Ok(()));
+        assert_eq!(account.admit_as_last_resort(kind(1), second(15)), Err(second(20)));
+        assert_eq!(account.admit_as_last_resort(kind(2), second(15)), Ok(()));
     }
 
     #[test]
     fn rejections_without_a_named_wait_double_to_a_minute() {
         let settings = Settings::default();
-        let mut allowance = Allowance::new(1);
+        let mut allowance = Allowance::new(1, LimitScope::default());
         let mut now = second(0);
         for expected in [1, 2, 4, 8, 16, 32, 60, 60] {
             allowance.rejected(None, 0.0, &settings, now);
@@ -226,14 +257,14 @@ mod tests {
 
     #[test]
     fn an_absurd_wait_is_not_believed() {
-        let mut allowance = Allowance::new(1);
+        let mut allowance = Allowance::new(1, LimitScope::default());
         allowance.rejected(Some(Duration::from_secs(86_400)), 0.0, &Settings::default(), second(0));
         assert_eq!(allowance.blocked_until(second(0)), Some(second(300)));
     }
 
     #[test]
     fn a_hint_holds_until_the_reset() {
-        let mut allowance = Allowance::new(1);
+        let mut allowance = Allowance::new(1, LimitScope::default());
         allowance.hinted(RateHint { remaining_ratio: 0.05, reset: Some(Duration::from_secs(3)) }, second(0));
         assert_eq!(allowance.remaining(second(2)), 0.05);
         assert_eq!(allowance.remaining(second(3)), 1.0);

@@ -26,7 +26,7 @@ use super::tail::{CLASS_RATIO, CLASSES, Tail, prompt_class};
 use super::window::{Counts, Window};
 use crate::gate::Gate;
 use crate::outcome::{AttemptEvidence, AttemptOutcome};
-use crate::{AttemptEnd, Settings, Timestamp};
+use crate::{AttemptEnd, LimitScope, Settings, Timestamp};
 
 /// With thousands of endpoints, few cells are in a core's own cache, and a decision reads the cell of every endpoint of its model. So the fields
 /// that a decision reads lie together, in the order below: three cache lines for an endpoint that works.
@@ -165,6 +165,9 @@ pub(crate) struct Context {
     pub(crate) probe: bool,
     /// Stable id of the credential it used.
     pub(crate) credential: u64,
+    pub(crate) client: u64,
+    pub(crate) scope: LimitScope,
+    pub(crate) started: Timestamp,
     /// Whether its time to first token was learned already.
     pub(crate) first_token_known: bool,
     /// What it adds to the baselines.
@@ -221,11 +224,17 @@ impl State {
     }
 
     /// What one account may do here; `None` until a limit was seen.
-    pub(crate) fn allowance(&self, credential: u64) -> Option<&Allowance> {
+    pub(crate) fn allowance(&self, credential: u64, scope: LimitScope) -> Option<&Allowance> {
         if !self.limited {
             return None;
         }
-        self.measured.as_ref()?.allowances.iter().find(|allowance| allowance.credential == credential)
+        self.measured.as_ref()?.allowances.iter().find(|allowance| allowance.credential == credential && allowance.scope == scope)
+    }
+
+    /// The end of an account's longest pause in the standard tier.
+    pub(super) fn paused_until(&self, credential: u64, now: Timestamp) -> Option<Timestamp> {
+        let standard = self.measured.as_ref()?.allowances.iter().filter(|one| one.credential == credential && one.scope.tier == 0);
+        standard.filter_map(|one| one.blocked_until(now)).max()
     }
 
     /// Learns a time to first token.
@@ -344,7 +353,7 @@ impl State {
                 }
             }
         }
-        if outcome.end.sheds_load() {
+        if outcome.end.sheds_load() && context.scope.tier == 0 {
             self.limiter.rejected(context.in_flight, settings, now);
         }
         self.learn_allowance(outcome, context, settings, now);
@@ -405,14 +414,14 @@ impl State {
             return;
         }
         let allowances = &mut self.measured.get_or_insert_default().allowances;
-        let known = allowances.iter().position(|one| one.credential == context.credential);
+        let known = allowances.iter().position(|one| one.credential == context.credential && one.scope == context.scope);
         if known.is_none() && !says_something {
             return;
         }
         let at = known.unwrap_or_else(|| {
             // Credentials are added and removed by configuration, so entries without current information are removed before the list grows.
             allowances.retain(|one| !one.is_stale(now));
-            allowances.push(Allowance::new(context.credential));
+            allowances.push(Allowance::new(context.credential, context.scope));
             allowances.len() - 1
         });
         let allowance = &mut allowances[at];

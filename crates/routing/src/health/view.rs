@@ -21,7 +21,7 @@ pub struct EndpointView {
     pub in_flight: u32,
     /// Most requests at once, as learned.
     pub limit: u32,
-    /// Until when no request is sent there, because every account is blocked or the provider asked for a wait after a server error.
+    /// Until when requests avoid it, because every account is blocked or the provider asked for a wait after a server error.
     pub blocked_until: Option<Timestamp>,
     /// Percent of attempts that succeeded, by [`UptimeWindow`]; absent with too few attempts.
     pub succeeded: [Option<f64>; UptimeWindow::ALL.len()],
@@ -69,7 +69,7 @@ impl Health {
             let succeeded = |window| state.measured.as_ref().and_then(|all| all.history.success(window, least, now));
             let rejected = self.accounts_of(endpoint).iter().map(|(credential, id)| {
                 let account = self.account(*credential).and_then(|account| account.blocked(now));
-                let here = state.allowance(*id).and_then(|own| own.blocked_until(now));
+                let here = state.paused_until(*id, now);
                 account.map(|(until, _)| until).max(here)
             });
             // An endpoint is blocked only when every account is.

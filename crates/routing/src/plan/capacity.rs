@@ -45,7 +45,11 @@ impl Plan {
         let blocks = open.flat_map(|candidate| {
             let endpoint = candidate.endpoint;
             snapshot.provider(snapshot.endpoint(endpoint).provider()).credentials().filter_map(move |(credential, account)| {
-                Some((health.cell(endpoint)?.with(|state| state.allowance(account.id())?.blocked_until(now))?, endpoint, credential))
+                Some((
+                    health.cell(endpoint)?.with(|state| state.allowance(account.id(), self.intent.needs.scope)?.blocked_until(now))?,
+                    endpoint,
+                    credential,
+                ))
             })
         });
         blocks.min_by_key(|(until, ..)| *until)

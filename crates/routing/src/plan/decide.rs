@@ -10,7 +10,7 @@ use crate::gate::Gate;
 use crate::id::mix;
 use crate::record::{Considered, Pick};
 use crate::strategy::{Shortlist, Table, chance, is_worth_staying};
-use crate::{EndpointIndex, Mode, ProviderIndex, Settings, Strategy};
+use crate::{BlockReason, EndpointIndex, Mode, ProviderIndex, Settings, Strategy};
 
 /// Everything that a choice depends on besides its candidates.
 #[derive(Clone, Copy, Debug)]
@@ -107,7 +107,8 @@ fn panicking(settings: &Settings, considered: &[Considered]) -> u64 {
     if !considered.iter().any(|one| one.gate.is_ejected()) {
         return 0;
     }
-    let anybody = considered.iter().any(|one| is_usable(one.gate));
+    let anybody =
+        considered.iter().any(|one| is_usable(one.gate) || matches!(one.gate, Gate::Blocked { reason: BlockReason::RateLimited, .. }));
     let mut models = 0;
     for model in considered.iter().filter(|one| one.gate.is_ejected()).map(|one| one.model) {
         let of_model = || considered.iter().filter(|one| one.model == model);
@@ -137,8 +138,8 @@ fn bit(model: u8) -> u64 {
     1 << model.min(63)
 }
 
-/// Adds the candidates that may be chosen: the open ones, and the ejected ones of a panicking model. The crowded ones are used only if there is no
-/// other, because a learned limit is an estimate, and rejecting a client because of an estimate is worse than waiting at the provider.
+/// Adds the candidates that may be chosen: the open ones, and the ejected ones of a panicking model. Health is a guess, so if that leaves
+/// none, the next best are added.
 fn add_usable(considered: &[Considered], panicking: u64, shortlist: &mut Shortlist) {
     for (at, one) in considered.iter().enumerate() {
         if matches!(one.gate, Gate::Open | Gate::HalfOpen) || (panicking & bit(one.model) != 0 && one.gate.is_ejected()) {
@@ -146,7 +147,18 @@ fn add_usable(considered: &[Considered], panicking: u64, shortlist: &mut Shortli
         }
     }
     if shortlist.is_empty() {
-        shortlist.extend((0..considered.len()).filter(|at| considered[*at].gate == Gate::Crowded));
+        let best = considered.iter().filter_map(|one| last_resort_rank(one.gate)).min();
+        shortlist.extend((0..considered.len()).filter(|at| best.is_some() && last_resort_rank(considered[*at].gate) == best));
+    }
+}
+
+fn last_resort_rank(gate: Gate) -> Option<u8> {
+    match gate {
+        Gate::Crowded | Gate::Late => Some(0),
+        Gate::Blocked { reason: BlockReason::RateLimited, .. } => Some(1),
+        _ if gate.is_ejected() => Some(2),
+        Gate::Blocked { .. } => Some(3),
+        _ => None,
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) fn reason_of(considered: &[Considered]) -> (Reason, Option<BlockReaso
     let soonest = considered
         .iter()
         .filter_map(|one| match one.gate {
-            Gate::Blocked { until, reason } => Some((until, reason)),
+            Gate::Blocked { until, reason } | Gate::Denied { until, reason } => Some((until, reason)),
             _ => None,
         })
         .min();
@@ -31,8 +31,6 @@ pub(super) fn reason_of(considered: &[Considered]) -> (Reason, Option<BlockReaso
         (Reason::Blocked { until }, Some(reason))
     } else if any(Gate::Full) {
         (Reason::Full, None)
-    } else if any(Gate::Late) {
-        (Reason::Deadline, None)
     } else {
         (Reason::Candidates, None)
     }

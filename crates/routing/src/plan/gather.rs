@@ -14,24 +14,7 @@ use crate::preferences::Cutoffs;
 use crate::record::Considered;
 use crate::strategy::affinity;
 use crate::thompson;
-use crate::{BlockReason, CredentialIndex, EndpointIndex, Mode, Price, Settings, Snapshot, Timestamp};
-
-/// An account of a candidate's provider that may be used now.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Usable {
-    pub(super) credential: CredentialIndex,
-    pub(super) id: u64,
-    weight: u32,
-    /// Share of its rate limit that is left.
-    remaining: f32,
-}
-
-impl Usable {
-    /// Its configured weight, lowered when its rate limit is nearly used up.
-    pub(super) fn weight(&self, settings: &Settings) -> f64 {
-        f64::from(self.weight) * (f64::from(self.remaining) / settings.headroom_rate_share).clamp(LEAST_SHARE, 1.0)
-    }
-}
+use crate::{Mode, Price, Settings, Snapshot, Timestamp};
 
 impl Plan {
     /// Appends one entry per candidate to the record.
@@ -87,7 +70,7 @@ impl Plan {
             return entry;
         };
         let reading = cell.with(|state| self.read(state, &mut entry, snapshot, health, now));
-        if self.rejected_model == Some(candidate.model) && entry.gate.is_ejected() {
+        if self.rejected_model == Some(candidate.model) && (entry.gate.is_ejected() || matches!(entry.gate, Gate::Blocked { .. })) {
             // A second rejection would add nothing, so an ejected endpoint is not tried for it, even if no other endpoint is left.
             entry.gate = Gate::ModelClosed;
         }
@@ -223,52 +206,6 @@ impl Plan {
         misses && !entry.stale
     }
 
-    /// Visits the accounts this plan may use at an endpoint, or says why there is none.
-    pub(super) fn accounts(
-        &self,
-        state: &State,
-        index: EndpointIndex,
-        snapshot: &Snapshot,
-        health: &Health,
-        now: Timestamp,
-        mut visit: impl FnMut(Usable),
-    ) -> Result<(), Gate> {
-        let endpoint = snapshot.endpoint(index);
-        let mut has_usable = false;
-        let mut otherwise = Gate::CredentialsTried;
-        let mut back: Option<(Timestamp, BlockReason)> = None;
-        for (credential, account) in snapshot.provider(endpoint.provider()).credentials() {
-            if account.weight() == 0 || self.tried_credentials.contains(&(index, credential)) {
-                continue;
-            }
-            if self.held_back.contains(&(index, credential)) {
-                otherwise = Gate::Full;
-                continue;
-            }
-            let allowance = state.allowance(account.id());
-            let block = health
-                .account(credential)
-                .and_then(|cell| cell.blocked(now))
-                .max(allowance.and_then(|own| own.blocked_until(now)).map(|until| (until, BlockReason::RateLimited)));
-            match block {
-                Some((until, reason)) => {
-                    if back.is_none_or(|(soonest, _)| until < soonest) {
-                        back = Some((until, reason));
-                    }
-                }
-                None => {
-                    let remaining = allowance.map_or(1.0, |own| own.remaining(now));
-                    visit(Usable { credential, id: account.id(), weight: account.weight(), remaining });
-                    has_usable = true;
-                }
-            }
-        }
-        if has_usable {
-            return Ok(());
-        }
-        Err(back.map_or(otherwise, |(until, reason)| Gate::Blocked { until, reason }))
-    }
-
     /// Whether the client or the configuration gives an order that does not depend on speed.
     pub(super) fn has_fixed_order(&self) -> bool {
         let by_price = self.strategy.strict && self.strategy.mode == Mode::Price;
@@ -347,7 +284,5 @@ const THOMPSON_SALT: u64 = 0x7468_6f6d_7073_6f6e;
 const REMEASURE_SALT: u64 = 0x7265_6d65_6173_7572;
 /// Where requests are rare, every endpoint is always stale. At most one in this many then goes to another than the best.
 const REMEASURE_ONE_IN: u64 = 10;
-/// Share of its weight that an account keeps when its rate limit is nearly used up.
-const LEAST_SHARE: f64 = 0.01;
 /// Probes usually confirm an outage in less time.
 const ORDER_GRACE: Duration = Duration::from_secs(10);

@@ -16,6 +16,12 @@ struct Rule {
 /// In order of precedence. The comment after a phrase says where it was seen: `owner/repository#issue` on GitHub.
 const RULES: &[Rule] = &[
     Rule {
+        // A restricted key works for other APIs.
+        kind: FailureKind::Forbidden,
+        codes: &["missing_scope"],
+        phrases: &["missing scopes:"], // OpenAI, 401: continuedev/continue#10059
+    },
+    Rule {
         kind: FailureKind::CreditExhausted,
         codes: &[],
         phrases: &["this request requires more credits, or fewer max_tokens. you requested up to * tokens, but can only afford 0."], // OpenRouter, 402: anomalyco/opencode#12219

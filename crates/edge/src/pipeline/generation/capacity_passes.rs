@@ -80,11 +80,13 @@ impl Generation {
         if failed.end == AttemptEnd::RateLimited && !self.context.state.experiments.is_empty() {
             self.worker.shared.quality.copy_pace.throttled(&self.context.state.target(attempt.endpoint).provider.info.slug, self.now());
         }
-        if failed.end == AttemptEnd::RateLimited && !self.is_copy() {
+        // Another service tier has a limit of its own.
+        let is_standard = self.plan.as_ref().is_none_or(|plan| plan.needs().scope.tier == 0);
+        if failed.end == AttemptEnd::RateLimited && is_standard && !self.is_copy() {
             let state = &self.context.state;
             let asked = failed.details.retry_after;
             let block = asked.unwrap_or(state.snapshot.settings().rate_limit_block).min(state.snapshot.settings().retry_after_cap);
-            state.target(attempt.endpoint).limits.get_or_init(Box::default).rejected(attempt.credential, block);
+            state.target(attempt.endpoint).limits.get_or_init(Box::default).rejected(attempt.credential, self.context.flow(), block);
         }
     }
 

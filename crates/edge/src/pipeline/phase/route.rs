@@ -5,10 +5,10 @@ use std::sync::Arc;
 use smallvec::{SmallVec, smallvec};
 use tidegate_quality::{Action, Check, TurnKind};
 use tidegate_routing::{
-    Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality, Preferences,
-    ReasoningEffort, TierChoice,
+    Affinity, EndpointIndex, Exclusion, Intent, LimitScope, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality,
+    Preferences, ReasoningEffort, TierChoice,
 };
-use tidegate_wire::{BedrockGuardrail, Call, ConverseRequest, Effort, RequestError, RequiredFeatures, Task};
+use tidegate_wire::{Api, BedrockGuardrail, Call, ConverseRequest, Effort, RequestError, RequiredFeatures, Task};
 
 use super::ModelRequest;
 use crate::active_config::state::{RoutingState, Target};
@@ -105,6 +105,7 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         deadline: request.received + request.timeout,
         is_shortened: request.timeout < defaults.deadline,
         tenant: request.account.tenant,
+        client: request.principal.salt,
         seed: fastrand::u64(..),
         max_attempts: defaults.max_attempts,
         eligible_tiers: TierChoice::resolve(call.service_tier(), *variant_sort),
@@ -232,7 +233,25 @@ pub(crate) fn needs_of(call: &Call) -> Needs {
         buffered: is_slow || !call.stream(),
         effort: if parameters.has_reasoning() { effort_of(call) } else { ReasoningEffort::Unset },
         has_server_tools: call.paid_options().is_some_and(|paid| !paid.tools.is_empty()),
+        scope: scope_of(call),
     }
+}
+
+fn scope_of(call: &Call) -> LimitScope {
+    let api = match call.api() {
+        Api::Chat => 0,
+        Api::Responses => 1,
+        Api::Messages => 2,
+        Api::Gemini => 3,
+        _ => 4,
+    };
+    let tier = match call.paid_options().and_then(|paid| paid.speed.as_deref().or(paid.service_tier.as_deref())) {
+        None => 0,
+        Some("flex") => 1,
+        Some("priority") => 2,
+        Some(_) => 3,
+    };
+    LimitScope { api, tier }
 }
 
 fn effort_of(call: &Call) -> ReasoningEffort {
