@@ -140,6 +140,12 @@ impl AttemptEnd {
         !matches!(self.next_step(), NextStep::Stop)
     }
 
+    /// Whether the same attempt may well succeed a moment later, so that an SDK would retry it.
+    pub const fn is_transient(self) -> bool {
+        use AttemptEnd as End;
+        matches!(self, End::Connect | End::FirstTokenTimeout | End::Server(_) | End::Overloaded | End::RateLimited | End::OverLimit)
+    }
+
     /// Why the account must not be used for a while; `None` if it may.
     pub const fn blocks_account(self) -> Option<BlockReason> {
         match self {

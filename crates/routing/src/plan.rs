@@ -392,10 +392,10 @@ impl Plan {
     fn reason_to_stop(&self, now: Timestamp) -> Option<Reason> {
         if self.over {
             Some(Reason::Ended)
-        } else if self.attempts >= self.max_attempts {
-            Some(Reason::Attempts)
         } else if now >= self.intent.deadline {
             Some(Reason::Deadline)
+        } else if self.attempts >= self.max_attempts {
+            Some(Reason::Attempts)
         } else {
             None
         }

@@ -125,16 +125,27 @@ impl FailedAttempts {
         let Some(last) = self.tried.last() else { return self.nothing_tried() };
         let last = self.decisive(last);
         let previous: Vec<PreviousError> = self.tried.iter().map(Tried::as_previous).collect();
-        let retry_after = self.tried.iter().filter_map(|tried| tried.failure.retry_after).min();
-        let all = |is: fn(AttemptEnd) -> bool| self.tried.iter().all(|tried| is(tried.end));
+        // A provider that rejects our credential or lacks the model does not hide that another may soon serve.
+        let is_transient = self.tried.iter().any(|tried| tried.end.is_transient());
+        let telling = || self.tried.iter().filter(|tried| tried.end.is_transient() || !is_transient);
+        let retry_after = telling().map(|tried| tried.failure.retry_after).min().flatten();
+        let all = |is: fn(AttemptEnd) -> bool| telling().all(|tried| is(tried.end));
         let mut fault = if let Some(status) = last.rejected_as() {
-            Fault { status, param: last.param.clone(), ..Fault::of(last.failure.error_type, last.failure.public_message()) }
+            // The official SDKs retry a conflict.
+            Fault {
+                status,
+                param: last.param.clone(),
+                is_transient: status == 409,
+                ..Fault::of(last.failure.error_type, last.failure.public_message())
+            }
         } else if self.midstream {
             // What an upstream says about its internals is not for clients.
             Fault::of(broken_type(&last.failure), last.failure.public_message())
+        } else if self.why == Some(Reason::Deadline) {
+            Fault::of(ErrorType::Timeout, "The time granted for this request was up before a provider had responded.")
         } else if let Some(short) = self.tried.iter().find(|tried| tried.is_local_shortage()) {
             let message = format!("A provider could not be called, because {}. Try again shortly.", short.failure.message);
-            Fault { retry_after: Some(RATE_WAIT), reason: Some(LOCAL_SHORTAGE), ..Fault::of(ErrorType::ProviderOverloaded, message) }
+            Fault { retry_after: Some(SHORTAGE_WAIT), reason: Some(LOCAL_SHORTAGE), ..Fault::of(ErrorType::ProviderOverloaded, message) }
         } else if all(|end| matches!(end, AttemptEnd::RateLimited | AttemptEnd::OverLimit)) {
             self.rate_limited(retry_after)
         } else if all(|end| end == AttemptEnd::ModelNotFound) {
@@ -143,12 +154,17 @@ impl FailedAttempts {
                 .available("model_unavailable_upstream", self.models.clone())
         } else if all(is_outage) {
             Fault {
-                retry_after: retry_after.or(Some(OUTAGE_WAIT)),
+                retry_after,
+                is_transient,
                 ..Fault::of(ErrorType::ProviderOverloaded, "Every provider of this model that was tried failed.")
             }
             .available("temporarily_unavailable", self.models.clone())
         } else {
-            Fault { retry_after, ..Fault::of(ErrorType::ProviderUnavailable, "No provider returned a usable response.") }
+            Fault {
+                retry_after: retry_after.filter(|_| is_transient),
+                is_transient,
+                ..Fault::of(ErrorType::ProviderUnavailable, "No provider returned a usable response.")
+            }
         };
         fault = fault.adjust(|availability| {
             for tried in &self.tried {
@@ -211,8 +227,8 @@ impl FailedAttempts {
 
     fn rate_limited(&self, retry_after: Option<Duration>) -> Fault {
         let message = "Every provider of this model is limiting the rate of requests.";
-        let retry_after = retry_after.or(Some(RATE_WAIT));
-        Fault { retry_after, ..Fault::of(ErrorType::RateLimitExceeded, message) }.available("capacity_exhausted", self.models.clone())
+        Fault { retry_after, is_transient: true, ..Fault::of(ErrorType::RateLimitExceeded, message) }
+            .available("capacity_exhausted", self.models.clone())
     }
 
     fn no_room(&self, NoCapacity { pool, priority, retry_after }: &NoCapacity) -> Fault {
@@ -279,10 +295,9 @@ fn broken_type(failure: &Failure) -> ErrorType {
     }
 }
 
-/// The `Retry-After` when no provider names a time. Half of the shortest time that a breaker stays open: of a client's two retries, the second
-/// finds a provider that works again.
+/// The `Retry-After` when no provider could be asked.
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
-/// The same for providers that limit the rate: they are left alone for a second at first.
-const RATE_WAIT: Duration = Duration::from_secs(1);
+/// The same when this edge is short of connections.
+const SHORTAGE_WAIT: Duration = Duration::from_secs(1);
 /// SDKs take a shorter `Retry-After` for none.
 const LEAST_WAIT: Duration = Duration::from_millis(100);

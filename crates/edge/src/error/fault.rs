@@ -22,6 +22,8 @@ pub(crate) struct Fault {
     pub(super) previous: Vec<PreviousError>,
     pub(super) availability: Option<Availability>,
     pub(super) retry_after: Option<Duration>,
+    /// A retry may succeed, although nobody has said when. The client's own backoff applies.
+    pub(super) is_transient: bool,
     /// Allowed methods of a 405.
     pub(super) allow: Option<&'static str>,
     /// The rest of what the client sends is not going to be read.
@@ -47,8 +49,8 @@ impl Fault {
         self.error_type.map_or("server", ErrorType::as_str)
     }
 
-    pub(crate) fn has_retry_after(&self) -> bool {
-        self.retry_after.is_some()
+    pub(crate) fn passes_with_time(&self) -> bool {
+        self.is_transient || self.retry_after.is_some()
     }
 
     /// The message for the client.
@@ -76,7 +78,7 @@ impl Fault {
 
     /// Whether it helps when a client waits and retries by itself. No client should block for longer, only to be told to wait again.
     fn waiting_helps(&self) -> bool {
-        self.retry_after.is_some_and(|wait| wait <= LONGEST_WAIT)
+        self.retry_after.map_or(self.is_transient, |wait| wait <= LONGEST_WAIT)
     }
 
     /// The time that a limit needs is reported as it is. Other times are capped, because some clients block for as long as they are told.
@@ -120,7 +122,6 @@ impl Fault {
         let mut reply = Reply::whole(status, Content::Json, self.with_body(|body| api.error_json(body)));
         reply.close = self.close;
         let headers = &mut reply.headers;
-        // Without a time to wait, our own attempts are used up: a retry at once would only multiply the load.
         let helps = if self.waiting_helps() { "true" } else { "false" };
         headers.insert(HeaderName::from_static("x-should-retry"), HeaderValue::from_static(helps));
         if let Some(wait) = self.shown_wait() {

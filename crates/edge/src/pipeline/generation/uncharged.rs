@@ -48,7 +48,7 @@ impl Setback {
             EdgeError::Quota(rejected) if !rejected.rejection.too_big => Self::Busy,
             EdgeError::NoRoute { why, .. } if why.excluded.iter().any(|one| one.reason == Exclusion::Drained) => Self::Busy,
             EdgeError::Saturated { .. } | EdgeError::Policy { reason: "draining", .. } => Self::Busy,
-            _ if fault.status == 429 && fault.has_retry_after() => Self::Busy,
+            _ if fault.status == 429 && fault.passes_with_time() => Self::Busy,
             _ if error.cause(&fault) == Some(FailureCause::Saturated) => Self::Busy,
             _ if matches!(fault.status, 502..=504) => Self::Outage,
             _ => Self::Final,
