@@ -24,6 +24,9 @@ pub(crate) struct Hints {
     /// The client wants headers about limits on success too.
     pub(crate) limit_headers: bool,
     pub(crate) timeout: Option<f64>,
+    /// Seconds that an official SDK waits for the response head. Those for Python also send how long they wait for each read.
+    pub(crate) sdk_timeout: Option<f32>,
+    pub(crate) sdk_read_timeout: Option<f32>,
     /// How the body is compressed.
     pub(crate) coding: Option<Coding>,
     /// What it asks of the response cache.
@@ -69,6 +72,14 @@ impl Hints {
         asked.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map_or(most, |asked| asked.min(most))
     }
 
+    /// The longest silence that the client's SDK would take from a provider. Keep-alive comments hide a silence from it, so the edge keeps its time.
+    /// The added second lets an SDK that does notice leave first.
+    pub(crate) fn sdk_silence(&self) -> Option<Duration> {
+        // A timeout for the head alone says nothing against a later pause.
+        let seconds = self.sdk_read_timeout.or(self.sdk_timeout.filter(|seconds| *seconds >= SDK_DEFAULT_TIMEOUT))?;
+        Duration::try_from_secs_f32(seconds + 1.0).ok().filter(|_| seconds > 0.0)
+    }
+
     /// Repeated headers are one comma-separated list. The size of a request's head bounds it.
     fn add_beta(&mut self, flags: &[u8]) {
         let joined = match &self.anthropic_beta {
@@ -99,6 +110,8 @@ impl Hints {
             b"x-openrouter-cache-clear" => self.cache.get_or_insert_default().clear = bounded(value),
             b"content-encoding" => self.coding = Coding::of(value),
             b"x-request-timeout" => self.timeout = text(value).and_then(|text| text.trim().parse().ok()),
+            b"x-stainless-timeout" => self.sdk_timeout = text(value).and_then(|text| text.parse().ok()),
+            b"x-stainless-read-timeout" => self.sdk_read_timeout = text(value).and_then(|text| text.parse().ok()),
             b"anthropic-beta" | b"x-anthropic-beta" => self.add_beta(value),
             b"origin" => self.origin = bounded(value),
             b"http-referer" => self.referer = bounded(value),
@@ -147,6 +160,8 @@ fn bounded(value: &[u8]) -> Option<String> {
     Some(if is_plain { text.to_owned() } else { text.replace(char::is_control, "\u{FFFD}") })
 }
 
+/// Seconds.
+const SDK_DEFAULT_TIMEOUT: f32 = 600.0;
 /// In order of trust.
 const SESSIONS: [&str; 5] = ["x-session-id", "x-session-affinity", "session-id", "thread-id", "x-claude-code-session-id"];
 /// The reference's bound for session ids.

@@ -80,7 +80,7 @@ pub(crate) async fn respond(
     let own_url =
         format!("{}{}/{}", origin(&shared.config, connection, &head).unwrap_or_default(), Api::PassThrough.path(), route.provider);
     let left = deadline.since(relayed.generation.now());
-    let is_shortened = timeout < state.config.defaults.deadline;
+    let is_shortened = timeout < state.config.defaults.deadline();
     // A client's own short timeout must not open the circuit breaker for everyone. It ends only the client's wait.
     let (send_timeout, timed_out) =
         if is_shortened { (left + LONGEST_READ, AttemptEnd::Cancelled) } else { (left, AttemptEnd::FirstTokenTimeout) };
@@ -269,7 +269,8 @@ impl Admissible for Call<'_> {
     fn route(&mut self) -> Result<Box<Plan>, EdgeError> {
         let intent = Intent {
             preferences: Arc::clone(&self.account.restrictions.preferences),
-            is_shortened: self.timeout < self.state.config.defaults.deadline,
+            is_shortened: self.timeout < self.state.config.defaults.deadline(),
+            max_silence: self.state.config.defaults.deadline,
             needs: Needs { buffered: true, ..Needs::default() },
             max_attempts: 1,
             ..Intent::new(self.route.model, self.deadline, fastrand::u64(..))

@@ -1,6 +1,7 @@
 //! The routing requirements of one request.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -42,6 +43,8 @@ pub struct Intent {
     pub deadline: Timestamp,
     /// The client has asked for an earlier deadline than the configured one.
     pub is_shortened: bool,
+    /// The longest silence of a provider, if the client or the operator has said how long a request may wait.
+    pub max_silence: Option<Duration>,
     /// Hash of the workspace; 0 if there is none.
     pub tenant: u64,
     /// Hash of the API key or person.
@@ -73,6 +76,7 @@ impl Intent {
             mode: Mode::default(),
             deadline,
             is_shortened: false,
+            max_silence: None,
             tenant: 0,
             client: 0,
             seed,
@@ -123,6 +127,11 @@ pub struct LimitScope {
     pub api: u8,
     /// 0 for the standard tier and speed.
     pub tier: u8,
+}
+
+impl LimitScope {
+    /// The number of that tier.
+    pub const FLEX: u8 = 1;
 }
 
 /// The reasoning effort of a request, in steps that differ several times in the wait for a first token.

@@ -32,6 +32,7 @@ use self::candidate::{Candidate, CandidateState, Rank, hashed_conversation, is_c
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
 use self::failover::can_absorb_failover;
+use self::timeouts::FailoverTimeout;
 use self::watch::Watch;
 use crate::filter::{self, Excluded, NoRoute, NoRouteCode};
 use crate::gate::Gate;
@@ -89,7 +90,7 @@ pub struct AttemptPlan {
     /// With which account.
     pub credential: CredentialIndex,
     /// The longest wait for the first token, or for a response that is not streamed. [`Plan::check`] may end it sooner in an outage, or later if
-    /// the provider seems to work on it.
+    /// the provider shows signs of life.
     pub first_token_timeout: Duration,
     /// When to call [`Plan::check`] first.
     pub check_after: Duration,
@@ -469,13 +470,15 @@ impl Plan {
             && self.attempts < self.max_attempts
             && (self.fallbacks == Fallbacks::Allowed || self.intent.models.len() > 1);
         let baseline = health.baseline(chosen.endpoint, WaitKind::of(&self.intent.needs));
-        let remaining = self.intent.deadline.since(now);
-        let first_token_timeout = if has_alternative { self.first_token_timeout(considered, snapshot, remaining) } else { remaining };
-        let watch = Watch::new(baseline, first_token_timeout, has_alternative, chosen.probe, now);
+        let model = snapshot.endpoint(chosen.endpoint).model();
+        let timeout = if has_alternative { self.failover_timeout(considered, snapshot) } else { FailoverTimeout::None };
+        let first_token_timeout =
+            timeout.left(Duration::ZERO, Duration::ZERO).min(self.max_silence(snapshot, model)).min(self.intent.deadline.since(now));
+        let watch = Watch::new(baseline, timeout, has_alternative, chosen.probe, now);
         self.running = Some(Running { slot, number: self.attempts, first_token_known: false, watch });
         AttemptPlan {
             number: self.attempts,
-            model: snapshot.endpoint(chosen.endpoint).model(),
+            model,
             endpoint: chosen.endpoint,
             credential: chosen.credential,
             first_token_timeout,

@@ -168,13 +168,13 @@ pub struct Settings {
 
     /// Minimum wait before an attempt fails over in a confirmed outage.
     pub first_token_timeout_least: Duration,
-    /// First-token timeout while another endpoint is available. Requests with a high reasoning effort get half of their deadline.
+    /// Silence before the first token after which an attempt fails over, if another endpoint is available. Requests with a high reasoning effort are exempt.
     pub first_token_timeout_most: Duration,
     /// An attempt from before a confirmed outage fails over after this multiple of the endpoint's p95.
     pub first_token_timeout_factor: f64,
     /// Fail overdue attempts over as soon as their endpoint's outage is confirmed. Providers may bill the abandoned attempts.
     pub early_failover: bool,
-    /// Minimum silence between two chunks before a stream is ended. Without a confirmed outage, up to 8 times as long.
+    /// Silence between two chunks that ends a stream in a confirmed outage. Otherwise it takes 10 times as long.
     pub idle_timeout: Duration,
 
     /// Minimum requests for a success rate to be reported.
@@ -279,7 +279,7 @@ impl Default for Settings {
             hedge_prompt_most: 8_192,
 
             first_token_timeout_least: Duration::from_secs(5),
-            first_token_timeout_most: Duration::from_secs(120),
+            first_token_timeout_most: Duration::from_secs(600),
             first_token_timeout_factor: 4.0,
             early_failover: true,
             idle_timeout: Duration::from_secs(60),

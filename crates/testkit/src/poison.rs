@@ -68,7 +68,7 @@ pub const POISONS: &[Poison] = &[
     ("a preset is cut off", |mesh| mesh.presets.push(PresetConfig { slug: "p".to_owned(), fields: r#"{"temperature":"#.to_owned() })),
     ("the default model is not there", |mesh| mesh.defaults.model = Some("gone".to_owned())),
     ("nothing may be tried", |mesh| mesh.defaults.max_attempts = 0),
-    ("no time is given", |mesh| mesh.defaults.deadline = std::time::Duration::ZERO),
+    ("no time is given", |mesh| mesh.defaults.deadline = Some(std::time::Duration::ZERO)),
 ];
 
 /// Makes the harmful change of this name.

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tidegate_ledger::Usage;
-use tidegate_routing::{CredentialIndex, EndpointIndex, ReplicaHealth, Timestamp};
+use tidegate_routing::{AttemptPlan, CredentialIndex, EndpointIndex, ReplicaHealth, Timestamp};
 use tidegate_wire::Facts;
 
 /// Written by the request's own thread, read by the journal's. The values are independent: a reader may see one that is a chunk newer than
@@ -23,8 +23,8 @@ pub(crate) struct Live {
     completion: AtomicU64,
     /// The provider gave its reason to stop: 1, else 0.
     finished: AtomicU32,
-    /// The number of an attempt in the lowest byte. Above it, when that attempt last got an event without content.
-    kept_alive: AtomicU64,
+    /// Of the latest attempts, by the remainder of their numbers.
+    signs: [Signs; 4],
     /// One bit for each attempt that has reached its provider and not failed.
     reached: AtomicU32,
     /// The attempt whose provider has reported the counts above before its first token.
@@ -33,6 +33,13 @@ pub(crate) struct Live {
     remainders: OnceLock<Box<Mutex<Vec<Remainder>>>>,
     /// By the number of the attempt. Only requests to inference servers have any.
     placements: OnceLock<Box<Mutex<Placements>>>,
+}
+
+/// When an attempt without a first token got its response head, and when it last got anything; 0 for never.
+#[derive(Default)]
+struct Signs {
+    head: AtomicU64,
+    latest: AtomicU64,
 }
 
 type Placements = Vec<(u8, Placement)>;
@@ -88,15 +95,25 @@ impl Live {
         latest.map_or(Placement::None, |(_, placement)| placement)
     }
 
-    /// An attempt without a first token has got an event.
-    pub(crate) fn keep_alive(&self, attempt: u8, at: Timestamp) {
-        self.kept_alive.store(at.micros() << 8 | u64::from(attempt), Ordering::Relaxed);
+    /// An attempt has got the head of a stream.
+    pub(crate) fn head_came(&self, attempt: u8, at: Timestamp) {
+        self.signs_of(attempt).head.store(at.micros(), Ordering::Relaxed);
+        self.keep_alive(attempt, at);
     }
 
-    /// When that last happened to this attempt.
-    pub(crate) fn kept_alive(&self, attempt: u8) -> Option<Timestamp> {
-        let both = self.kept_alive.load(Ordering::Relaxed);
-        (both as u8 == attempt).then_some(Timestamp(both >> 8))
+    /// An attempt without a first token has got an event.
+    pub(crate) fn keep_alive(&self, attempt: u8, at: Timestamp) {
+        self.signs_of(attempt).latest.store(at.micros(), Ordering::Relaxed);
+    }
+
+    /// When each of the two last happened to this attempt.
+    pub(crate) fn signs_of_life(&self, attempt: &AttemptPlan) -> Option<[Timestamp; 2]> {
+        let Signs { head, latest } = self.signs_of(attempt.number);
+        Some([head, latest].map(|at| Timestamp(at.load(Ordering::Relaxed)))).filter(|[head, _]| *head > attempt.started)
+    }
+
+    fn signs_of(&self, attempt: u8) -> &Signs {
+        &self.signs[usize::from(attempt) % self.signs.len()]
     }
 
     /// Notes whether the provider has the attempt's request.

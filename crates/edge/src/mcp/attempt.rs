@@ -160,7 +160,8 @@ pub(super) fn plan(client: &Client, server: &Server) -> Result<Box<Plan>> {
     };
     let intent = Intent {
         preferences: Arc::new(preferences),
-        is_shortened: client.timeout < state.config.defaults.deadline,
+        is_shortened: client.timeout < state.config.defaults.deadline(),
+        max_silence: state.config.defaults.deadline,
         needs: Needs { buffered: true, ..Needs::default() },
         max_attempts: 1,
         ..Intent::new(server.model, client.deadline(), fastrand::u64(..))

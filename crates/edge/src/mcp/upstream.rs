@@ -202,7 +202,7 @@ pub(super) fn timed_out(client: &Client, server: &Server, timeout: Duration) -> 
     let problem = format!("did not respond within {} s", waited.as_secs_f64());
     let mut failure = Failure::of_server(&server.target, AttemptEnd::FirstTokenTimeout, problem);
     // A client's own short timeout must not open the circuit breaker for everyone.
-    failure.end.take_if(|_| waited == client.timeout && waited < client.state.config.defaults.deadline);
+    failure.end.take_if(|_| waited == client.timeout && waited < client.state.config.defaults.deadline());
     failure
 }
 

@@ -264,7 +264,7 @@ const FAMILIES: &[Family] = &[
     Family { name: "tidegate_edge_cost_microdollars_total", labels: PAIR, what: What::Cost },
 ];
 
-/// Seconds: responses take from a cached millisecond to the ten minutes of the default deadline.
+/// Seconds: responses take from a cached millisecond to ten minutes and more.
 pub(super) const LONG: &[f64; 16] = &[0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
 /// Seconds between chunks of a stream.
 const CHUNK: &[f64; 12] = &[0.000_5, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0];

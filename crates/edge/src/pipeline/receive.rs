@@ -112,7 +112,7 @@ pub(crate) async fn receive(worker: &Worker, sender: Sender<'_>, api: Api, http:
         Some(coding) => Box::pin(coding.decode(body, limits.body_bytes)).await.map_err(|error| rejected(error.into()))?,
         None => body,
     };
-    let timeout = hints.timeout(state.config.defaults.deadline);
+    let timeout = hints.timeout(state.config.defaults.deadline());
     Ok(Received { state, principal, account, head, hints, body, request_bytes, received, complete, timeout, place })
 }
 

@@ -129,7 +129,7 @@ impl Quotas {
         let is_free = demand.models.iter().all(|model| demand.state.model(*model).ceiling.free);
         let asked = ForModel { is_free, ..demand.state.model(demand.models[0]).as_limited() };
         let selection = limits.select(asked, None);
-        let may_pay_twice = demand.principal.policy.own.hedge || demand.timeout < demand.state.config.defaults.deadline;
+        let may_pay_twice = demand.principal.policy.own.hedge;
         let by_attempt = limits.names_providers() || may_pay_twice || demand.models.len() > 1 && limits.tells_models_apart();
         if selection.is_empty() && !by_attempt {
             return Ok(ReservationGuard::nothing(self));

@@ -103,7 +103,7 @@ impl Client {
         };
         let id = request_id(&arrive(shared, Api::Realtime).id);
         let held = shared.quotas.reserve_spend(principal, &account, served, id, LIFETIME, 0).await;
-        let deadline = Timestamp(shared.clock.micros()) + self.state.config.defaults.deadline;
+        let deadline = Timestamp(shared.clock.micros()) + self.state.config.defaults.deadline();
         let admitted = Admitted {
             permit: Permit::WITHOUT_CLIENT_DATA,
             route: Box::new(Plan::new(&self.state.snapshot, Intent::new(demand.model, deadline, 0)).ok()?),
@@ -129,7 +129,7 @@ impl Client {
             prompt_tokens: u32::try_from(prompt_tokens).unwrap_or(u32::MAX),
             route_price: None,
             times: Times::of(now, now),
-            deadline: now + self.state.config.defaults.deadline,
+            deadline: now + self.state.config.defaults.deadline(),
             place,
         };
         Relayed::begin(request, granted.admitted)
@@ -307,7 +307,7 @@ impl Admissible for Turn<'_> {
             mode: self.principal.mode().unwrap_or(state.config.defaults.mode),
             tenant: self.account.tenant,
             max_attempts: state.config.defaults.max_attempts,
-            ..Intent::new(self.demand.model, now + state.config.defaults.deadline, fastrand::u64(..))
+            ..Intent::new(self.demand.model, now + state.config.defaults.deadline(), fastrand::u64(..))
         };
         let models = || vec![state.model(self.demand.model).slug.to_string()];
         Plan::new(&state.snapshot, intent).map(Box::new).map_err(|why| EdgeError::NoRoute {

@@ -28,8 +28,12 @@ impl Plan {
         let slot = Slot::uncounted(health.cell(session.endpoint)?);
         let timeout = self.intent.deadline.since(now);
         self.attempts += 1;
-        self.running =
-            Some(Running { slot, number: self.attempts, first_token_known: false, watch: Watch::new(None, timeout, false, false, now) });
+        self.running = Some(Running {
+            slot,
+            number: self.attempts,
+            first_token_known: false,
+            watch: Watch::new(None, super::FailoverTimeout::None, false, false, now),
+        });
         Some(AttemptPlan {
             number: self.attempts,
             model: snapshot.endpoint(session.endpoint).model(),

@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use super::timeouts::{MIN_OVERDUE, OVERDUE_FACTOR, seconds};
+use super::timeouts::{FailoverTimeout, MIN_OVERDUE, OVERDUE_FACTOR, seconds, without_baseline};
 use super::{AttemptPlan, CandidateState, Plan, Running};
-use crate::health::{Access, Baseline, Evidence, Health, NOTICED, OutageReason, Phase, Response, Scopes, Wait, WaitKind, loss_of};
+use crate::health::{Access, Baseline, Evidence, Health, NOTICED, Outage, OutageReason, Phase, Response, Scopes, Wait, WaitKind, loss_of};
 use crate::id::mix;
 use crate::{AttemptEnd, AttemptOutcome, Settings, Snapshot, Timestamp};
 
@@ -68,8 +68,9 @@ pub(super) struct Watch {
     /// When the attempt was sent, or when its first token came.
     since: Timestamp,
     baseline: Option<Baseline>,
-    /// The first-token timeout, as far as it has been extended.
-    timeout: Duration,
+    timeout: FailoverTimeout,
+    /// Its last sign of life before the first token: the response head, or an event without content.
+    heard: Option<Timestamp>,
     has_alternative: bool,
     /// It counts as evidence now.
     is_overdue: bool,
@@ -95,11 +96,18 @@ pub(super) enum Alternative {
 }
 
 impl Watch {
-    pub(super) fn new(baseline: Option<Baseline>, timeout: Duration, has_alternative: bool, is_probe: bool, now: Timestamp) -> Watch {
+    pub(super) fn new(
+        baseline: Option<Baseline>,
+        timeout: FailoverTimeout,
+        has_alternative: bool,
+        is_probe: bool,
+        now: Timestamp,
+    ) -> Watch {
         Watch {
             since: now,
             baseline,
             timeout,
+            heard: None,
             has_alternative,
             is_overdue: false,
             is_lost: false,
@@ -142,11 +150,10 @@ impl Plan {
         }
     }
 
-    /// The provider last sent an event without content `at` that time. Call it before [`Plan::check`].
-    pub fn kept_alive(&mut self, attempt: &AttemptPlan, at: Timestamp, now: Timestamp) {
+    /// The provider last sent its response head or an event without content `at` that time. Call it before [`Plan::check`].
+    pub fn heard(&mut self, attempt: &AttemptPlan, at: Timestamp) {
         if let Some(running) = self.running_mut(attempt) {
-            // The first events of a stream come at once, also from a provider that then hangs.
-            running.watch.is_kept_alive = at.since(running.watch.since) >= MIN_OVERDUE && now.since(at) < KEEP_ALIVE_INTERVAL;
+            running.watch.heard = Some(at);
         }
     }
 
@@ -157,10 +164,15 @@ impl Plan {
         else {
             return Check::Abandon(Abandoned::Timeout);
         };
-        if progress == Progress::Waiting && now.since(attempt.started) >= watch.timeout {
-            watch.timeout = self.extend(watch.timeout, watch.is_kept_alive, snapshot, health, attempt, now);
-        }
-        let left = watch.timeout.saturating_sub(now.since(attempt.started));
+        // The first events of a stream come at once, also from a provider that then hangs.
+        watch.is_kept_alive = watch.heard.is_some_and(|at| at.since(watch.since) >= MIN_OVERDUE && now.since(at) < KEEP_ALIVE_INTERVAL);
+        let silent = now.since(watch.heard.unwrap_or(attempt.started));
+        let until_failover = match watch.timeout.left(now.since(attempt.started), silent) {
+            Duration::ZERO if !self.can_fail_over(snapshot, health, attempt, now) => RECHECK,
+            left => left,
+        };
+        let left =
+            until_failover.min(self.max_silence(snapshot, attempt.model).saturating_sub(silent)).min(self.intent.deadline.since(now));
         let check = match progress {
             Progress::Queued | Progress::Waiting if left.is_zero() => Check::Abandon(Abandoned::Timeout),
             Progress::Queued => Check::Wait(RECHECK),
@@ -249,6 +261,9 @@ impl Plan {
         let Stream { last_chunk, idle_timeout } = stream;
         let Some(scopes) = health.scopes(attempt.endpoint) else { return Check::Wait(idle_timeout) };
         let silent = now.since(last_chunk);
+        if self.intent.max_silence.is_some_and(|most| silent >= most) {
+            return Check::Abandon(Abandoned::Stalled);
+        }
         // Images and audio come in a few large chunks, so only their own timeout applies.
         let usual = health.baseline(attempt.endpoint, WaitKind::PAUSE).filter(|_| !self.intent.needs.buffered);
         let overdue_after =
@@ -263,20 +278,18 @@ impl Plan {
             }
             return Check::Wait(overdue_after - silent);
         }
-        self.count_overdue(watch, snapshot, health, attempt, Phase::Stream, now);
+        let alternative = self.count_overdue(watch, snapshot, health, attempt, Phase::Stream, now);
         watch.set_lost(
             silent >= LOST_AFTER && (watch.is_lost || scopes.domain.is_silence_shared(self.intent.tenant, now)),
             health,
             attempt,
             now,
         );
-        // A model that writes a long tool argument is silent for minutes. The more streams are silent together, the sooner they are ended.
-        let others = scopes.endpoint.overdue(Phase::Stream, now).saturating_sub(1) as u32;
-        let limit = match scopes.outage(now).filter(|outage| outage.affects(self.intent.tenant)) {
-            Some(outage) if outage.is_confirmed && outage.reason == OutageReason::NotResponding => idle_timeout,
-            _ if others > 0 => idle_timeout + idle_timeout.saturating_mul(STALL_DOUBT) / others,
-            _ => idle_timeout.saturating_mul(LONE_STALL),
-        };
+        // A model that writes a long tool argument is silent for minutes. An early end helps only if the client's retry can go elsewhere.
+        let is_stalling =
+            |outage: Outage| outage.is_confirmed && outage.reason == OutageReason::NotResponding && outage.affects(self.intent.tenant);
+        let is_hopeless = alternative == Alternative::Healthy && scopes.outage(now).is_some_and(is_stalling);
+        let limit = if is_hopeless { idle_timeout } else { idle_timeout.saturating_mul(LONE_STALL) };
         if silent >= limit { Check::Abandon(Abandoned::Stalled) } else { Check::Overdue((limit - silent).min(Self::MIN_OVERDUE_PAUSE)) }
     }
 
@@ -299,7 +312,7 @@ impl Plan {
         let wait = match alternative {
             Alternative::Healthy if phase == Phase::Stream => Duration::ZERO,
             Alternative::Healthy => self.overdue_after(watch.baseline, snapshot.settings()),
-            Alternative::None | Alternative::Troubled => snapshot.settings().first_token_timeout_most,
+            Alternative::None | Alternative::Troubled => without_baseline(snapshot.settings()),
         };
         if watch.is_probe
             && !watch.is_kept_alive
@@ -352,6 +365,7 @@ impl Plan {
         let Some(scopes) = health.scopes(attempt.endpoint) else { return wait };
         self.responded(&scopes, attempt, Phase::Start, std::mem::take(&mut watch.is_overdue), settings, now);
         watch.since = now;
+        watch.heard = None;
         watch.is_kept_alive = false;
         watch.set_lost(false, health, attempt, now);
         watch.is_probe = watch.is_probe && scopes.outage(now).is_some_and(|outage| outage.phase == Phase::Stream);
@@ -447,16 +461,21 @@ impl Plan {
                     scopes.both().iter().for_each(|scope| scope.probe_failed(now));
                 }
                 let is_timeout = match end {
-                    AttemptEnd::FirstTokenTimeout if !self.intent.is_shortened => true,
+                    AttemptEnd::FirstTokenTimeout if !self.intent.is_shortened && !self.is_impatient(waited, settings) => true,
                     // A client that gives up this late has seen what a timeout would have shown.
                     _ => waited >= self.usual_timeout(watch.baseline, settings) && alternative != Alternative::Troubled,
                 };
                 return if is_timeout && self.is_everyones(&scopes, now) { AttemptEnd::FirstTokenTimeout } else { AttemptEnd::Cancelled };
             }
-            AttemptEnd::IdleTimeout if !self.is_everyones(&scopes, now) => return AttemptEnd::Cancelled,
+            AttemptEnd::IdleTimeout if !self.is_everyones(&scopes, now) || !watch.is_overdue => return AttemptEnd::Cancelled,
             _ => {}
         }
         end
+    }
+
+    /// Whether a short timeout of the client's SDK has ended this wait.
+    fn is_impatient(&self, waited: Duration, settings: &Settings) -> bool {
+        self.intent.max_silence.is_some_and(|most| most <= waited && most < without_baseline(settings))
     }
 
     /// Whether this tenant's silent attempt may count against the endpoint for all tenants.
@@ -534,8 +553,8 @@ impl Plan {
 
 /// A provider whose overdue attempt has succeeded this recently is slow, not down.
 const STILL_SLOW: Duration = Duration::from_secs(10);
-/// Twice the usual interval of keep-alive events.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(30);
+/// OpenAI sends a keep-alive event every 30 s.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(45);
 /// One or two attempts can be overdue by chance.
 const LONG_REQUESTS: usize = 3;
 /// An overdue attempt counts in the failure rate after this long. Pauses, whole responses and waits with keep-alive events vary more.
@@ -547,7 +566,5 @@ const TENANT_DOUBT: Duration = Duration::from_secs(30);
 const RECHECK: Duration = Duration::from_millis(500);
 /// A probe's stream has succeeded once it has flowed for this long.
 const PROBE_STREAM: Duration = Duration::from_secs(5);
-/// Beside one other silent stream, a stream ends after 7 idle timeouts; beside 12, after 1.5. Healthy pauses of 330 s have been seen.
-const STALL_DOUBT: u32 = 6;
-/// A stream that is silent by itself ends after this many idle timeouts, which is before the default deadline.
-const LONE_STALL: u32 = 8;
+/// Outside an outage, a silent stream ends after this many idle timeouts. Healthy pauses of 330 s have been seen.
+const LONE_STALL: u32 = 10;

@@ -26,9 +26,8 @@ pub struct Defaults {
     /// Preferences that apply to every request; keys and requests can only tighten them.
     #[serde(with = "As::<WrittenPreferences>")]
     pub preferences: Preferences,
-    /// Total time of a request, all attempts together.
-    #[default(Duration::from_secs(600))]
-    pub deadline: Duration,
+    /// Total time of a request, all attempts together. If unset, that is 1 hour, and a provider may be silent for 10 minutes of it.
+    pub deadline: Option<Duration>,
     /// Attempts per request, the first one included.
     #[default(3)]
     pub max_attempts: u8,
@@ -58,6 +57,14 @@ pub struct Defaults {
     pub rules: Rules,
 }
 
+impl Defaults {
+    /// The deadline in force.
+    #[must_use]
+    pub fn deadline(&self) -> Duration {
+        self.deadline.unwrap_or(Duration::from_hours(1))
+    }
+}
+
 impl Validator<'_> {
     pub(crate) fn defaults(&mut self, raw: &Defaults, names: &Names, place: Place<'_>) {
         if let Some(model) = &raw.model {
@@ -71,7 +78,7 @@ impl Validator<'_> {
                 format!("use 1 to {MOST_ATTEMPTS}; the first try counts as one"),
             );
         }
-        if raw.deadline.is_zero() {
+        if raw.deadline().is_zero() {
             self.error(place.get("deadline"), "a deadline of no time", "give requests at least a second, such as `10m`");
         }
         let mut seen = HashSet::new();

@@ -28,7 +28,7 @@ pub struct ModelConfig {
     /// Slugs of the models to try when this one fails, as if the request had them in `models`. For chat models only.
     pub fallbacks: Vec<String>,
     /// How long an attempt waits for its first token before it fails over. A response that is not streamed also gets the time to write
-    /// `max_tokens`. Default: `routing.first_token_timeout_most`, or longer for a high reasoning effort and after keep-alive events.
+    /// `max_tokens`. By default, only `routing.first_token_timeout_most` of silence ends an attempt.
     pub first_token_timeout: Option<Duration>,
     /// Description in model lists.
     pub description: String,

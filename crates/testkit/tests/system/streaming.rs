@@ -382,7 +382,7 @@ async fn a_silent_stream_lives_while_nothing_speaks_against_it() {
         .with(|topology| {
             topology.settings.idle_timeout = Duration::from_millis(100);
             topology.limits.keep_alive_comment = Duration::from_millis(50);
-            topology.defaults.deadline = Duration::from_millis(600);
+            topology.defaults.deadline = Some(Duration::from_millis(600));
         })
         .start()
         .await;

@@ -213,7 +213,7 @@ fn usable(config: &MeshConfig) -> Result<(), Rejection> {
     {
         return reject(Kind::Defaults, "mesh", format!("the default model `{model}` does not exist"));
     }
-    if defaults.max_attempts == 0 || defaults.deadline.is_zero() {
+    if defaults.max_attempts == 0 || defaults.deadline().is_zero() {
         return reject(Kind::Defaults, "mesh", "requests get no attempt, or no time".to_owned());
     }
     Ok(())

@@ -67,7 +67,9 @@ async fn open_stream(
 ) -> Result<Found, Box<AttemptFailure>> {
     let target = prepared.target();
     let mut reader = StreamReader::for_call(&ask.call, prepared.form, prepared.stamp.clone());
-    let sampling = Sampling::of(shared, &prepared.context, &ask.call, target, true, Timestamp(shared.clock.micros()));
+    let now = Timestamp(shared.clock.micros());
+    prepared.context.live.head_came(attempt.number, now);
+    let sampling = Sampling::of(shared, &prepared.context, &ask.call, target, true, now);
     if (sampling.is_any() || prepared.context.is_recorded) && ask.call.has_tools() {
         reader.gather_calls();
     }

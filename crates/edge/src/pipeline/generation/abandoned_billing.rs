@@ -3,7 +3,7 @@
 //! | the attempt | who pays | in which record |
 //! |---|---|---|
 //! | the client has left, or its deadline has passed | the client | that of the request |
-//! | it has lost the race of a hedge, or the client's short deadline has forced a failover | the client | one of its own |
+//! | it has lost the race of a hedge | the client | one of its own |
 //! | the gateway has given it up, or its response was unusable | the operator | one of its own, under the key `(abandoned:REASON)` |
 //!
 //! Such a record waits until the response has been read to its end, if the provider finishes it. Otherwise it has an estimate.
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use tidegate_ledger::{Ending, Usage, abandoned_key};
 use tidegate_routing::{AttemptEnd, AttemptPlan};
-use tidegate_wire::{Api, Facts, InPath};
+use tidegate_wire::{Facts, InPath};
 use tokio::runtime::Handle;
 
 use super::{Admission, Generation};
@@ -35,8 +35,6 @@ pub(super) struct Stops {
     separate: Vec<Generation>,
     /// For the next separate record that is the client's.
     extra: Option<ReservationGuard>,
-    /// The last of `separate` is the client's, and has no reservation yet.
-    is_unreserved: bool,
     /// A provider bills some attempt that has failed.
     has_cost: bool,
 }
@@ -59,20 +57,6 @@ impl Generation {
         let quotas = &self.worker.shared.quotas;
         let Some(limits) = self.admission.held.by_attempt() else { return Some(ReservationGuard::nothing(quotas)) };
         quotas.reserve_extra(limits, &self.context.principal, number).await.ok()
-    }
-
-    /// Lets the client's budgets count an attempt that its deadline has cut short. False if no further attempt may follow it.
-    pub(crate) async fn reserve_stopped(&mut self, number: u8) -> bool {
-        if !self.stops.as_mut().is_some_and(|stops| std::mem::take(&mut stops.is_unreserved)) {
-            return self.stopped_attempt().is_none();
-        }
-        let extra = self.reserve_extra(number).await;
-        let has_room = extra.is_some();
-        let held = extra.unwrap_or_else(|| self.take_reservation());
-        if let Some(stopped) = self.stops.as_mut().and_then(|stops| stops.separate.last_mut()) {
-            stopped.admission.held = held;
-        }
-        has_room
     }
 
     /// The attempt whose remainder this generation's record waits for.
@@ -117,14 +101,11 @@ impl Generation {
             }
         } else if let Some(reason) = self.operators_reason(note) {
             self.write_off_attempt(note, reason, known);
-        } else if self.current.is_some() || (note.end == AttemptEnd::FirstTokenTimeout && self.has_time_left()) {
-            let stops = self.stops.get_or_insert_default();
-            let extra = stops.extra.take();
-            stops.is_unreserved = extra.is_none();
+        } else if self.current.is_some() {
+            let extra = self.stops.get_or_insert_default().extra.take();
             let mut loser = self.separate(note, Arc::clone(&self.context.principal), extra);
             loser.held_by_last = held.take();
-            let error_type = if self.current.is_some() { "hedge" } else { "timeout" };
-            self.keep_separate(loser, End { error_type, ..End::CANCELLED }, known);
+            self.keep_separate(loser, End { error_type: "hedge", ..End::CANCELLED }, known);
         } else {
             announced.iter().for_each(|usage| self.context.live.announce(note.plan.number, usage));
             self.wait_for(note.plan, Arc::clone(&self.context));
@@ -136,7 +117,7 @@ impl Generation {
     fn operators_reason(&self, note: &AttemptNote) -> Option<&'static str> {
         match note.end {
             _ if self.worker.draining.is_over() => Some("shutdown"),
-            AttemptEnd::FirstTokenTimeout if self.has_time_left() && !self.is_cut_short(&note.plan) => Some("timeout"),
+            AttemptEnd::FirstTokenTimeout if self.has_time_left() => Some("timeout"),
             AttemptEnd::Cancelled if self.deferred.is_some() && self.current.is_none() => Some("lost_result"),
             _ => None,
         }
@@ -144,14 +125,6 @@ impl Generation {
 
     fn has_time_left(&self) -> bool {
         self.now() + DEADLINE_SLACK < self.admission.deadline
-    }
-
-    /// Whether a timeout was the half of the client's own deadline that an attempt gets if it has an alternative.
-    fn is_cut_short(&self, attempt: &AttemptPlan) -> bool {
-        let deadline = self.admission.deadline;
-        let is_shortened = deadline.since(self.times.received) < self.context.state.config.defaults.deadline;
-        let has_failover = !matches!(self.context.arrived.api, Api::Realtime | Api::Mcp | Api::PassThrough);
-        is_shortened && has_failover && self.now() + DEADLINE_SLACK >= attempt.started + deadline.since(attempt.started) / 2
     }
 
     /// Records the response of the last attempt as the operator's cost.

@@ -20,9 +20,9 @@ impl Generation {
         let replica = self.replica(attempt);
         let (Some(plan), state) = (&mut self.plan, &self.context.state) else { return Check::Abandon(Abandoned::Timeout) };
         if progress == Progress::Waiting
-            && let Some(at) = self.context.live.kept_alive(attempt.number)
+            && let Some(signs) = self.context.live.signs_of_life(attempt)
         {
-            plan.kept_alive(attempt, at, now);
+            signs.into_iter().for_each(|at| plan.heard(attempt, at));
         }
         let mut check = plan.check(&state.snapshot, &state.health, attempt, progress, now);
         if let Some(replica) = replica {

@@ -52,9 +52,8 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptIn
                 let context = &generation.context;
                 let target = context.state.target(tried.endpoint);
                 shared.learned_quirks.learn_from(target, &ask.call, context.principal.salt, failure, shared.clock.unix_seconds());
-                let number = tried.number;
                 attempt::note(&mut generation, &mut failures, failed);
-                failures.is_final |= !Box::pin(generation.reserve_stopped(number)).await;
+                failures.is_final |= generation.stopped_attempt().is_some() && generation.now() < generation.deadline();
                 generation.release_separate();
             }
         }

@@ -64,7 +64,7 @@ pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<
         preset: None,
         received,
         complete: received,
-        timeout: state.config.defaults.deadline.min(TIMEOUT),
+        timeout: state.config.defaults.deadline().min(TIMEOUT),
         // Clients keep half of the places.
         place: InFlight::take(&shared.in_flight, shared.config.limits.requests_in_flight / 2, &shared.memory)?,
         models: smallvec![model],

@@ -1,6 +1,7 @@
 //! Phase `route`: derives the routing intent from the call as earlier phases left it, and makes the plan that chooses each attempt's endpoint.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use smallvec::{SmallVec, smallvec};
 use tidegate_quality::{Action, Check, TurnKind};
@@ -103,13 +104,23 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         probed: None,
         mode: request.principal.mode().unwrap_or(defaults.mode),
         deadline: request.received + request.timeout,
-        is_shortened: request.timeout < defaults.deadline,
+        is_shortened: request.timeout < defaults.deadline(),
+        max_silence: max_silence(request),
         tenant: request.account.tenant,
         client: request.principal.salt,
         seed: fastrand::u64(..),
         max_attempts: defaults.max_attempts,
         eligible_tiers: TierChoice::resolve(call.service_tier(), *variant_sort),
     })
+}
+
+/// Whoever has set a deadline may spend all of it in silence.
+fn max_silence(request: &ModelRequest<'_>) -> Option<Duration> {
+    if request.is_background() {
+        return Some(request.timeout);
+    }
+    let has_deadline = request.hints.timeout.is_some() || request.state.config.defaults.deadline.is_some();
+    request.hints.sdk_silence().or(has_deadline.then_some(request.timeout))
 }
 
 /// What the findings about the endpoints mean for this request.
@@ -247,7 +258,7 @@ fn scope_of(call: &Call) -> LimitScope {
     };
     let tier = match call.paid_options().and_then(|paid| paid.speed.as_deref().or(paid.service_tier.as_deref())) {
         None => 0,
-        Some("flex") => 1,
+        Some("flex") => LimitScope::FLEX,
         Some("priority") => 2,
         Some(_) => 3,
     };

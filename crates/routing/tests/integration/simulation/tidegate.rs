@@ -236,7 +236,7 @@ impl Gateway for Tidegate<'_> {
     fn heard(&mut self, (id, number): AttemptId, now: Timestamp) {
         let Some(Running { plan, attempts, .. }) = self.running.get_mut(&id) else { return };
         let attempt = &attempts[number];
-        plan.kept_alive(attempt, now, now);
+        plan.heard(attempt, now);
     }
 
     fn first_token(&mut self, (id, number): AttemptId, now: Timestamp) {
@@ -284,7 +284,7 @@ impl Gateway for Tidegate<'_> {
 
 pub(super) fn intent(request: &Request) -> Intent {
     // Only the shortest timeout is sent as a header.
-    let deadline = if request.timeout < IMPATIENT { request.timeout } else { 600.0 };
+    let deadline = if request.timeout < IMPATIENT { request.timeout } else { 3_600.0 };
     Intent {
         needs: Needs {
             prompt_tokens: request.prompt_tokens,

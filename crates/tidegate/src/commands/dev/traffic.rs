@@ -104,7 +104,7 @@ async fn one(client: &HttpClient, edge: SocketAddr, Call { key, app, model, has_
     Ok(())
 }
 
-/// The timeout is the edge's default deadline, so that the edge decides when a stalled provider has failed.
+/// The timeout is the edge's limit on a silence, so that the edge decides when a stalled provider has failed.
 const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(600), max_response_bytes: 1 << 20 };
 /// Most demo requests at the same time: slow responses must not pile up.
 const MOST_AT_ONCE: usize = 48;
