@@ -319,6 +319,22 @@ impl Gate {
         self.send(work);
     }
 
+    /// Lets the reservation of a running request stand for `lifetime` from now on. Never waits.
+    pub fn extend(&self, reservation: &mut Reservation, lifetime: Duration) {
+        if reservation.entries.is_empty() {
+            return;
+        }
+        let now = self.now();
+        reservation.expires_at = reservation.expires_at.max(now.saturating_add(micros(lifetime)));
+        if reservation.mode != Mode::Slice && reservation.is_leased() {
+            self.leases.watch(reservation, now);
+        }
+        match reservation.mode {
+            Mode::Local | Mode::Open => self.local.renew(reservation, now),
+            Mode::Exact | Mode::Slice => drop(self.work.try_send(Work::Renew(reservation.clone()))),
+        }
+    }
+
     /// Gives a reservation back whole: the request was never sent.
     pub fn cancel(&self, reservation: Reservation) {
         self.settle(reservation, &Usage::default());

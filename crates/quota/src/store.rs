@@ -35,7 +35,7 @@ pub trait QuotaStore: Send + Sync + 'static {
     /// Replaces a reservation by what was used.
     fn settle<'a>(&'a self, settlement: &'a Settlement) -> Pending<'a, Settled>;
 
-    /// Keeps the slots of running requests for another minute.
+    /// Keeps the slots of a running request for another minute, and its reservation until its `expires_at`.
     fn renew<'a>(&'a self, reservation: &'a Reservation) -> Pending<'a, ()>;
 
     /// Buys many requests' worth at once; gives less than was asked for rather than nothing, down to one request.

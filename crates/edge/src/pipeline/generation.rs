@@ -52,6 +52,8 @@ pub(crate) struct Generation {
     other_attempt: Option<Box<Current>>,
     attempts: SmallVec<[AttemptNote; 1]>,
     times: Times,
+    /// When its reservations were made or renewed.
+    renewed: Timestamp,
     /// Bodies that were sent upstream, for clients that debug their requests; empty unless asked for.
     echoes: Vec<Bytes>,
     settled: bool,
@@ -128,6 +130,7 @@ impl Generation {
             current: None,
             other_attempt: None,
             attempts: SmallVec::new(),
+            renewed: times.received,
             times,
             echoes: Vec::new(),
             settled: false,

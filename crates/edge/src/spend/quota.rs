@@ -341,5 +341,7 @@ const ONE_REQUEST: Usage = Usage { requests: 1, input_tokens: 0, output_tokens: 
 /// Microseconds. A settlement reaches the store within a few milliseconds; a slot that looks taken for longer than this is taken.
 const JUST_ENDED: u64 = 100_000;
 const SLOT_PAUSES: [Duration; 3] = [Duration::from_millis(3), Duration::from_millis(10), Duration::from_millis(30)];
+/// A model request reserves for this long at most, and renews that if it still runs.
+pub(crate) const RENEWED_AFTER: Duration = Duration::from_secs(600);
 /// How much longer than its request a reservation lasts.
 const RESERVATION_GRACE: Duration = Duration::from_secs(600);

@@ -333,11 +333,12 @@ impl Counters {
     }
 
     fn renew(&mut self, reservation: &Reservation, now: Micros) {
-        let Some(Held { until, costs }) = self.reservations.get(&reservation.id) else { return };
+        let Some(Held { until, costs }) = self.reservations.get_mut(&reservation.id) else { return };
         if *until <= now {
             return;
         }
-        for (entry, &held) in reservation.entries.iter().zip(costs) {
+        *until = reservation.expires_at.max(*until);
+        for (entry, &held) in reservation.entries.iter().zip(&*costs) {
             if entry.bucket.meter() == Meter::Slots && held > 0 {
                 let slots = self.slots.entry(entry.bucket.key.clone()).or_default();
                 lease(slots, reservation.id, held, now.saturating_add(LEASE).min(*until));

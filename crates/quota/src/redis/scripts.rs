@@ -131,6 +131,7 @@ impl Scripts {
         call.keys.push(reservation_key(&reservation.slot, &holder));
         call.number(LEASE);
         call.arguments.push(holder);
+        call.number(reservation.expires_at);
         for (number, entry) in (1..).zip(&reservation.entries) {
             if entry.bucket.meter() == Meter::Slots {
                 call.keys.push(counter_key(&entry.bucket, None));

@@ -264,6 +264,7 @@ impl Generation {
             other_attempt: None,
             attempts: std::mem::take(&mut self.attempts),
             times: self.times,
+            renewed: self.renewed,
             echoes: Vec::new(),
             settled: true,
             unrecorded: self.unrecorded.take(),

@@ -7,6 +7,7 @@ use tidegate_routing::{Abandoned, AttemptPlan, Check, Phase, Progress, ReplicaHe
 
 use super::Generation;
 use crate::context::Placement;
+use crate::spend::quota::RENEWED_AFTER;
 
 impl Generation {
     /// How far an attempt has come that has no first token yet.
@@ -17,6 +18,7 @@ impl Generation {
     /// Asks routing what to do with an attempt that is still running.
     pub(crate) fn check(&mut self, attempt: &AttemptPlan, progress: Progress) -> Check {
         let now = self.now();
+        self.renew_reservations(now);
         let replica = self.replica(attempt);
         let (Some(plan), state) = (&mut self.plan, &self.context.state) else { return Check::Abandon(Abandoned::Timeout) };
         if progress == Progress::Waiting
@@ -34,6 +36,16 @@ impl Generation {
             self.worker.shared.metrics.abandoned(&state.target(attempt.endpoint).provider.info.slug, why.label());
         }
         check
+    }
+
+    /// Often enough that a renewal may fail.
+    fn renew_reservations(&mut self, now: Timestamp) {
+        if now.since(self.renewed) >= RENEWED_AFTER / 2 {
+            self.renewed = now;
+            let of_attempts =
+                self.current.iter_mut().chain(self.other_attempt.as_deref_mut()).filter_map(|attempt| attempt.held.as_deref_mut());
+            of_attempts.chain([&mut self.admission.held]).for_each(|held| held.renew());
+        }
     }
 
     /// Asks routing what to do with the stream in progress.

@@ -40,7 +40,7 @@ pub(super) fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a>
         models,
         prompt_tokens: call.prompt_tokens_estimate(),
         id: &arrived.id,
-        timeout: *timeout,
+        timeout: (*timeout).min(quota::RENEWED_AFTER),
         round,
     }
 }

@@ -40,6 +40,13 @@ impl ReservationGuard {
         self.reservation.as_ref()
     }
 
+    /// Keeps the reservation of a request that still runs.
+    pub(crate) fn renew(&mut self) {
+        if let Some(reservation) = &mut self.reservation {
+            self.quotas.gate.extend(reservation, super::RENEWED_AFTER + super::RESERVATION_GRACE);
+        }
+    }
+
     /// What the next start must know of the reservation after a crash.
     pub(crate) fn to_remember(&self) -> Option<Reservation> {
         self.reservation.as_ref().filter(|reservation| self.quotas.is_journalled(reservation)).cloned()
