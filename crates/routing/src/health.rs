@@ -9,6 +9,7 @@ mod breaker;
 mod cell;
 mod ewma;
 mod failure_rate;
+mod heads;
 mod histogram;
 mod history;
 mod increment;

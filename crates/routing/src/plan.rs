@@ -11,6 +11,7 @@ mod exhausted;
 mod failover;
 mod gather;
 pub(crate) mod hedge;
+mod race;
 mod replica;
 mod session;
 mod step;
@@ -32,6 +33,7 @@ use self::candidate::{Candidate, CandidateState, Rank, hashed_conversation, is_c
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
 use self::failover::can_absorb_failover;
+use self::race::{Beside, Races};
 use self::timeouts::FailoverTimeout;
 use self::watch::Watch;
 use crate::filter::{self, Excluded, NoRoute, NoRouteCode};
@@ -67,8 +69,9 @@ pub struct Plan {
     fallbacks: Fallbacks,
     over: bool,
     running: Option<Running>,
-    /// The first attempt, while `running` is its hedge.
+    /// The first attempt, while `running` is its hedge or races it.
     waiting: Option<Running>,
+    races: Races,
     /// Whether the next attempt costs nothing from the retry budget.
     skips_retry_budget: bool,
     /// Whether an attempt after a provider's failure was made already.
@@ -199,6 +202,7 @@ impl Plan {
             over: false,
             running: None,
             waiting: None,
+            races: Races::default(),
             skips_retry_budget: false,
             has_retried: false,
             rejected_model: None,
@@ -210,6 +214,10 @@ impl Plan {
     /// dropping the plan does.
     pub fn next(&mut self, snapshot: &Snapshot, health: &Health, now: Timestamp) -> Next {
         self.running = None;
+        self.choose(None, snapshot, health, now)
+    }
+
+    fn choose(&mut self, beside: Option<Beside>, snapshot: &Snapshot, health: &Health, now: Timestamp) -> Next {
         if let Some(reason) = self.reason_to_stop(now) {
             return self.exhausted(reason, None);
         }
@@ -223,11 +231,14 @@ impl Plan {
             same_endpoint: self.same_endpoint,
             may_probe: self.may_probe(snapshot, health, now),
             panicked: false,
-            hedge: false,
+            hedge: beside.is_some(),
             chosen: None,
             end: None,
         };
         self.gather(snapshot, health, now);
+        if let Some(beside) = beside {
+            beside.narrow(&mut self.decision.considered[first..]);
+        }
         let found = loop {
             let scene = Scene {
                 settings: snapshot.settings(),
@@ -286,11 +297,14 @@ impl Plan {
         if self.intent.is_unobserved {
             return;
         }
+        let head = watch.head_wait();
         let wait = self.watch_response(&mut watch, snapshot.settings(), health, attempt, after, now);
         self.store(attempt, watch);
         let learn = |state: &mut State| {
             state.learn_first_token(wait.seconds, self.intent.needs.prompt_tokens, in_flight, snapshot.settings(), now);
             state.learn_wait(wait);
+            let first_token = wait.seconds as f32;
+            state.heads.learn(self.intent.needs.scope.api, self.thinks(), head.unwrap_or(first_token), first_token, self.prefill() as f32);
         };
         health.cell(attempt.endpoint).into_iter().for_each(|cell| cell.with(learn));
     }

@@ -166,13 +166,13 @@ pub struct Settings {
     /// Maximum prompt that is hedged, tokens: both attempts are billed.
     pub hedge_prompt_most: u32,
 
-    /// Minimum wait before an attempt fails over in a confirmed outage.
+    /// Minimum wait before an attempt is raced, or fails over in a confirmed outage.
     pub first_token_timeout_least: Duration,
     /// Silence before the first token after which an attempt fails over, if another endpoint is available. Requests with a high reasoning effort are exempt.
     pub first_token_timeout_most: Duration,
     /// An attempt from before a confirmed outage fails over after this multiple of the endpoint's p95.
     pub first_token_timeout_factor: f64,
-    /// Fail overdue attempts over as soon as their endpoint's outage is confirmed. Providers may bill the abandoned attempts.
+    /// Race overdue attempts, and fail them over as soon as their endpoint's outage is confirmed. Providers may bill the abandoned attempts.
     pub early_failover: bool,
     /// Silence between two chunks that ends a stream in a confirmed outage. Otherwise it takes 10 times as long.
     pub idle_timeout: Duration,

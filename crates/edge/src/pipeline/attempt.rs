@@ -33,7 +33,7 @@ use crate::net::upstream::{Outgoing, ResponseBody};
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::cpu_prefetch::prefetching;
 use crate::pipeline::generation::Generation;
-use crate::pipeline::hedge;
+use crate::pipeline::race;
 use crate::pipeline::sampling::Sampling;
 use crate::worker::Worker;
 pub(crate) use encode::{Adaptation, prepare};
@@ -108,7 +108,7 @@ impl Prepared {
 /// A failed attempt, and what happened to it.
 pub(crate) type Failed = (AttemptPlan, Box<AttemptFailure>);
 
-/// Makes the attempt that `generation` has just taken up, and a second one elsewhere (a hedge) if the client wants that.
+/// Makes the attempt that `generation` has just taken up, and a second one beside it if it is late.
 pub(crate) async fn run(
     generation: &mut Generation,
     ask: &Arc<AttemptInput>,
@@ -126,19 +126,18 @@ pub(crate) async fn run(
     } else {
         let prepared = prepare(generation, ask, attempt, Adaptation::default()).await.map_err(|failed| (attempt, failed))?;
         let mut exchange = prepared.start(&generation.worker, ask);
-        match generation.hedge_after(&attempt) {
-            None => {
-                let fetch = |_: &_| {
-                    generation.prefetch();
-                    prefetch(&*ask.call);
-                };
-                let outcome = match prefetching(before(Instant::now() + attempt.check_after, &mut exchange), fetch).await {
-                    Some(outcome) => outcome,
-                    None => Box::pin(overdue::wait(generation, &attempt, exchange)).await,
-                };
-                settle(generation, attempt, outcome)
-            }
-            Some(after) => Box::pin(hedge::race(generation, ask, attempt, exchange, after, failures)).await,
+        let hedge_after = generation.hedge_after(&attempt);
+        let fetch = |_: &_| {
+            generation.prefetch();
+            prefetch(&*ask.call);
+        };
+        let on_time = match hedge_after {
+            None => prefetching(before(Instant::now() + attempt.check_after, &mut exchange), fetch).await,
+            Some(_) => None,
+        };
+        match on_time {
+            Some(outcome) => settle(generation, attempt, outcome),
+            None => Box::pin(race::wait(generation, ask, (attempt, exchange), hedge_after, failures)).await,
         }
     };
     match result {

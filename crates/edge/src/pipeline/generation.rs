@@ -48,7 +48,7 @@ pub(crate) struct Generation {
     /// `None` if no provider is called, and after the generation is settled. Boxed: it is large, and is moved twice.
     plan: Option<Box<Plan>>,
     current: Option<Current>,
-    /// While the request is hedged: of its two attempts, the one that is not `current`.
+    /// While the request is hedged or raced: of its two attempts, the one that is not `current`.
     other_attempt: Option<Box<Current>>,
     attempts: SmallVec<[AttemptNote; 1]>,
     times: Times,

@@ -15,6 +15,7 @@ use super::baseline::{Baselines, Wait, WaitKind};
 use super::breaker::{Breaker, BreakerState, Evidence, Failure, Opening, Transition};
 use super::ewma::{Ewma, PeakEwma};
 use super::failure_rate::Unjudged;
+use super::heads::Heads;
 use super::history::History;
 use super::increment::{FailureCause, Pending};
 use super::limiter::Limiter;
@@ -72,6 +73,9 @@ pub(crate) struct State {
     pub(crate) baselines: Option<Box<Baselines>>,
     /// A decision has seen it in an outage, and none has seen it recovered yet.
     pub(crate) was_out: bool,
+    /// Attempts that have failed or become overdue since the last response.
+    pub(crate) unanswered: u8,
+    pub(crate) heads: Heads,
 }
 
 /// The large part of what is measured.
@@ -118,6 +122,8 @@ impl EndpointCell {
                 token: Token::default(),
                 baselines: None,
                 was_out: false,
+                unanswered: 0,
+                heads: Heads::default(),
             }),
             outages: Scope::default(),
         }
@@ -253,6 +259,9 @@ impl State {
 
     /// Adds a wait to the baselines.
     pub(crate) fn learn_wait(&mut self, wait: Wait) {
+        if wait.kind != WaitKind::PAUSE {
+            self.unanswered = 0;
+        }
         if self.baselines.get_or_insert_default().record(wait)
             && let Some(class) = wait.kind.first_token_class()
         {
@@ -395,6 +404,7 @@ impl State {
         settings: &Settings,
         now: Timestamp,
     ) -> Transition {
+        self.unanswered = self.unanswered.saturating_add(1);
         let evidence = Evidence { counts: self.window.counts(now), degraded: self.remote.is_degraded(settings, now) };
         let points_at_us = FailureCause::of(outcome.end).is_some_and(FailureCause::points_at_us);
         let failure = Failure { hard, points_at_us, probe: context.probe };
@@ -445,6 +455,11 @@ impl State {
         self.limiter.is_backing_off(now)
             || self.measured.as_deref().is_some_and(is_throttled)
             || self.baselines.as_ref().is_some_and(|all| all.lateness.delay(now).is_some())
+    }
+
+    /// Whether a request may be sent here a second time. In an outage, that would only multiply the load.
+    pub(crate) fn may_repeat(&self, settings: &Settings) -> bool {
+        u32::from(self.unanswered) < settings.breaker_consecutive
     }
 
     /// What the breaker lets through.

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{AttemptPlan, CandidateState, Fallbacks, Next, Plan};
+use super::{AttemptPlan, Beside, CandidateState, Fallbacks, Plan};
 use crate::{Health, Mode, Snapshot, Timestamp};
 
 impl Plan {
@@ -43,35 +43,7 @@ impl Plan {
         {
             return None;
         }
-        let waiting = self.running.take();
-        let untouched = self.candidates.clone();
-        let same_endpoint = self.same_endpoint.take();
-        let budget_free = self.skips_retry_budget;
-        for candidate in self.candidates.iter_mut().filter(|one| !elsewhere(one.endpoint) && one.state == CandidateState::Untried) {
-            candidate.state = CandidateState::Tried;
-        }
-        self.skips_retry_budget = true;
-        let next = self.next(snapshot, health, now);
-        self.skips_retry_budget = budget_free;
-        self.candidates = untouched;
-        self.same_endpoint = same_endpoint;
-        self.waiting = waiting;
-        match next {
-            Next::Attempt(attempt) => {
-                for candidate in self.candidates.iter_mut().filter(|one| one.endpoint == first || one.endpoint == attempt.endpoint) {
-                    candidate.state = CandidateState::Tried;
-                }
-                if let Some(choice) = self.decision.attempts.last_mut() {
-                    choice.hedge = true;
-                }
-                Some(attempt)
-            }
-            Next::Exhausted(_) => {
-                self.decision.stopped = None;
-                self.running = self.waiting.take();
-                None
-            }
-        }
+        self.start_beside(Beside { endpoint: first, provider, model: None, may_repeat: false }, snapshot, health, now)
     }
 }
 

@@ -22,6 +22,8 @@ impl Plan {
             NextStep::Stop => self.over = true,
             // The connection has been retired, and another one may lead to a sound backend.
             NextStep::Elsewhere if was_turned_away(outcome) && self.is_last_resort(attempt.endpoint) => {}
+            // The other attempt of a race is still there.
+            NextStep::Elsewhere if self.is_running_at(attempt.endpoint) => {}
             NextStep::Elsewhere => {
                 self.candidates[at].state = CandidateState::Tried;
                 self.used_providers.push(snapshot.endpoint(attempt.endpoint).provider());
@@ -62,6 +64,11 @@ impl Plan {
         if end.next_step() == NextStep::SecondOpinion {
             self.over = self.candidates.iter().all(|one| one.state != CandidateState::Untried);
         }
+    }
+
+    fn is_running_at(&self, endpoint: EndpointIndex) -> bool {
+        let mut running = self.decision.attempts.iter().filter(|choice| choice.end.is_none());
+        running.any(|choice| choice.chosen.is_some_and(|chosen| chosen.endpoint == endpoint))
     }
 
     /// Whether fallbacks are allowed, but every other candidate was blocked or down at the last choice.

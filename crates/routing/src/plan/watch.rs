@@ -66,14 +66,16 @@ impl Abandoned {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Watch {
     /// When the attempt was sent, or when its first token came.
-    since: Timestamp,
-    baseline: Option<Baseline>,
+    pub(super) since: Timestamp,
+    pub(super) baseline: Option<Baseline>,
     timeout: FailoverTimeout,
     /// Its last sign of life before the first token: the response head, or an event without content.
-    heard: Option<Timestamp>,
+    pub(super) heard: Option<Timestamp>,
+    /// The first of them.
+    head: Option<Timestamp>,
     has_alternative: bool,
     /// It counts as evidence now.
-    is_overdue: bool,
+    pub(super) is_overdue: bool,
     /// It has been silent for so long that it counts in the failure rate.
     is_lost: bool,
     /// It has outlasted the median, and counts as weak evidence.
@@ -83,7 +85,7 @@ pub(super) struct Watch {
     /// Seconds.
     longest_pause: f32,
     /// The provider has lately sent an event without content, which shows that it works on the request.
-    is_kept_alive: bool,
+    pub(super) is_kept_alive: bool,
 }
 
 /// Where else a request could go.
@@ -108,6 +110,7 @@ impl Watch {
             baseline,
             timeout,
             heard: None,
+            head: None,
             has_alternative,
             is_overdue: false,
             is_lost: false,
@@ -116,6 +119,11 @@ impl Watch {
             longest_pause: 0.0,
             is_kept_alive: false,
         }
+    }
+
+    /// Seconds until the response head came.
+    pub(super) fn head_wait(&self) -> Option<f32> {
+        self.head.map(|head| head.seconds_since(self.since) as f32)
     }
 
     /// Counts an overdue attempt as failed in its endpoint's failure rate, or takes that back.
@@ -154,6 +162,7 @@ impl Plan {
     pub fn heard(&mut self, attempt: &AttemptPlan, at: Timestamp) {
         if let Some(running) = self.running_mut(attempt) {
             running.watch.heard = Some(at);
+            running.watch.head.get_or_insert(at);
         }
     }
 
@@ -165,7 +174,10 @@ impl Plan {
             return Check::Abandon(Abandoned::Timeout);
         };
         // The first events of a stream come at once, also from a provider that then hangs.
-        watch.is_kept_alive = watch.heard.is_some_and(|at| at.since(watch.since) >= MIN_OVERDUE && now.since(at) < KEEP_ALIVE_INTERVAL);
+        watch.is_kept_alive = watch
+            .heard
+            .zip(watch.head)
+            .is_some_and(|(at, head)| at.since(head) >= Self::NOTABLE_PAUSE && now.since(at) < KEEP_ALIVE_INTERVAL);
         let silent = now.since(watch.heard.unwrap_or(attempt.started));
         let until_failover = match watch.timeout.left(now.since(attempt.started), silent) {
             Duration::ZERO if !self.can_fail_over(snapshot, health, attempt, now) => RECHECK,
@@ -218,8 +230,11 @@ impl Plan {
     ) -> Check {
         let settings = snapshot.settings();
         let waited = now.since(watch.since);
-        let overdue_after = self.overdue_after(watch.baseline, settings);
-        let first_check = self.first_check(watch.baseline, settings);
+        if self.is_replaceable(watch, settings, health, attempt, now) {
+            return Check::Abandon(Abandoned::Timeout);
+        }
+        let overdue_after = self.start_overdue_after(watch, settings, health, attempt);
+        let first_check = self.first_check(watch.baseline, settings).min(overdue_after);
         if waited >= overdue_after {
             self.count_overdue(watch, snapshot, health, attempt, Phase::Start, now);
             let lost_after = if self.intent.needs.buffered || watch.is_kept_alive { LOST_AFTER } else { FIRST_TOKEN_LOST_AFTER };
@@ -247,6 +262,10 @@ impl Plan {
         }
         let next = if waited < first_check { first_check } else { overdue_after };
         if waited < next { Check::Wait((next - waited).min(MIN_OVERDUE)) } else { Check::Overdue(RECHECK) }
+    }
+
+    fn start_overdue_after(&self, watch: &Watch, settings: &Settings, health: &Health, attempt: &AttemptPlan) -> Duration {
+        self.overdue_after(watch.baseline, settings).min(self.head_overdue_after(watch, settings, health, attempt).unwrap_or(Duration::MAX))
     }
 
     fn check_stream(
@@ -308,14 +327,18 @@ impl Plan {
         if !std::mem::replace(&mut watch.is_overdue, true) {
             let evidence = self.evidence(&scopes, attempt, OutageReason::NotResponding, phase, now);
             self.count_silence(&scopes, evidence, snapshot.settings());
+            if let Some(cell) = health.cell(attempt.endpoint).filter(|_| phase == Phase::Start) {
+                cell.with(|state| state.unanswered = state.unanswered.saturating_add(1));
+            }
         }
         let wait = match alternative {
             Alternative::Healthy if phase == Phase::Stream => Duration::ZERO,
-            Alternative::Healthy => self.overdue_after(watch.baseline, snapshot.settings()),
+            Alternative::Healthy if watch.is_kept_alive => PINGING_PROBE,
+            Alternative::Healthy => self.start_overdue_after(watch, snapshot.settings(), health, attempt),
             Alternative::None | Alternative::Troubled => without_baseline(snapshot.settings()),
         };
         if watch.is_probe
-            && !watch.is_kept_alive
+            && (!watch.is_kept_alive || alternative == Alternative::Healthy)
             && now.since(watch.since) >= wait
             && !scopes.domain.responds_late(STILL_SLOW, now)
             && self.is_fair_probe(health, &scopes, alternative, now)
@@ -449,7 +472,8 @@ impl Plan {
             }
             AttemptEnd::Cancelled | AttemptEnd::FirstTokenTimeout if phase == Phase::Start => {
                 let waited = now.since(watch.since);
-                let is_overdue = waited >= self.overdue_after(watch.baseline, settings);
+                let is_overdue = waited >= self.start_overdue_after(watch, settings, health, attempt);
+                let has_hung = self.head_overdue_after(watch, settings, health, attempt).is_some_and(|after| waited >= 2 * after);
                 let alternative =
                     if is_overdue { self.count_overdue(watch, snapshot, health, attempt, phase, now) } else { Alternative::None };
                 // Clients may give up before a long response is overdue. Then no probe would ever fail.
@@ -462,8 +486,10 @@ impl Plan {
                 }
                 let is_timeout = match end {
                     AttemptEnd::FirstTokenTimeout if !self.intent.is_shortened && !self.is_impatient(waited, settings) => true,
+                    // The loser of a race may only be slow.
+                    _ if (self.running.is_some() || self.waiting.is_some()) && waited < LOST_AFTER => false,
                     // A client that gives up this late has seen what a timeout would have shown.
-                    _ => waited >= self.usual_timeout(watch.baseline, settings) && alternative != Alternative::Troubled,
+                    _ => has_hung || (waited >= self.usual_timeout(watch.baseline, settings) && alternative != Alternative::Troubled),
                 };
                 return if is_timeout && self.is_everyones(&scopes, now) { AttemptEnd::FirstTokenTimeout } else { AttemptEnd::Cancelled };
             }
@@ -555,6 +581,8 @@ impl Plan {
 const STILL_SLOW: Duration = Duration::from_secs(10);
 /// OpenAI sends a keep-alive event every 30 s.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(45);
+/// A probe that only pings has failed after this long, if it is overdue and other endpoints are not.
+const PINGING_PROBE: Duration = Duration::from_secs(60);
 /// One or two attempts can be overdue by chance.
 const LONG_REQUESTS: usize = 3;
 /// An overdue attempt counts in the failure rate after this long. Pauses, whole responses and waits with keep-alive events vary more.

@@ -3,8 +3,8 @@
 //! | the attempt | who pays | in which record |
 //! |---|---|---|
 //! | the client has left, or its deadline has passed | the client | that of the request |
-//! | it has lost the race of a hedge | the client | one of its own |
-//! | the gateway has given it up, or its response was unusable | the operator | one of its own, under the key `(abandoned:REASON)` |
+//! | it has lost against a hedge, or as one | the client | one of its own |
+//! | it has lost a race, the gateway has given it up, or its response was unusable | the operator | one of its own, under the key `(abandoned:REASON)` |
 //!
 //! Such a record waits until the response has been read to its end, if the provider finishes it. Otherwise it has an estimate.
 
@@ -37,6 +37,8 @@ pub(super) struct Stops {
     extra: Option<ReservationGuard>,
     /// A provider bills some attempt that has failed.
     has_cost: bool,
+    /// The gateway has begun a second attempt, and not the client's hedging.
+    pub(super) is_race: bool,
 }
 
 struct Stopped {
@@ -118,6 +120,7 @@ impl Generation {
         match note.end {
             _ if self.worker.draining.is_over() => Some("shutdown"),
             AttemptEnd::FirstTokenTimeout if self.has_time_left() => Some("timeout"),
+            _ if self.current.is_some() && self.stops.as_ref().is_some_and(|stops| stops.is_race) => Some("race"),
             AttemptEnd::Cancelled if self.deferred.is_some() && self.current.is_none() => Some("lost_result"),
             _ => None,
         }

@@ -72,9 +72,32 @@ impl Generation {
         let now = self.now();
         let plan = self.plan.as_mut()?.hedge(&self.context.state.snapshot, &self.context.state.health, now)?;
         self.worker.shared.metrics.hedges.inc();
-        let hedge = Current { plan, sent: now, first_token: None, trace: self.admission.trace.attempt(), held: None, changes: None };
-        self.other_attempt = self.current.replace(hedge).map(Box::new);
+        self.take_up_beside(plan);
         Some(plan)
+    }
+
+    /// Asks the plan for a second attempt beside one that is overdue. Nobody waits for the gateway's own requests, or for a batch's line.
+    pub(crate) fn propose_race(&mut self, first: &AttemptPlan) -> Option<AttemptPlan> {
+        let now = self.now();
+        let state = &self.context.state;
+        // A late head from an own server means a queue, which a second request would only lengthen.
+        let may_repeat = state.target(first.endpoint).provider.server.is_none();
+        let plan = self.plan.as_mut().filter(|_| !self.context.is_internal && self.deferred.is_none())?;
+        plan.race(&state.snapshot, &state.health, first, may_repeat, now)
+    }
+
+    /// Makes that attempt the current one.
+    pub(crate) fn take_up_race(&mut self, first: &AttemptPlan, second: AttemptPlan) {
+        self.worker.shared.metrics.retry("race");
+        self.worker.pool.distrust(&self.context.state.target(first.endpoint).provider.origin);
+        self.stops.get_or_insert_default().is_race = true;
+        self.take_up_beside(second);
+    }
+
+    fn take_up_beside(&mut self, plan: AttemptPlan) {
+        let second =
+            Current { plan, sent: plan.started, first_token: None, trace: self.admission.trace.attempt(), held: None, changes: None };
+        self.other_attempt = self.current.replace(second).map(Box::new);
     }
 
     /// Some limits of the client may apply to single attempts: see [`Generation::reserve_attempt`].
@@ -151,6 +174,9 @@ impl Generation {
             if self.context.streamed
                 && let Some(plan) = &mut self.plan
             {
+                if let Some([head, _]) = self.context.live.signs_of_life(&current.plan) {
+                    plan.heard(&current.plan, head);
+                }
                 plan.first_token(&self.context.state.snapshot, &self.context.state.health, &current.plan, after, now);
             }
             tell_recovery(&self.context.state, &current.plan, known);

@@ -233,6 +233,13 @@ impl Gateway for Tidegate<'_> {
         Some((provider_of(attempt.endpoint), attempt.check_after))
     }
 
+    fn race(&mut self, (id, number): AttemptId, now: Timestamp) -> Option<(usize, Duration)> {
+        let Running { request, plan, attempts } = self.running.get_mut(&id)?;
+        let second = plan.race(&self.snapshot, &self.edges[request.edge].health, &attempts[number], true, now)?;
+        attempts.push(second);
+        Some((provider_of(second.endpoint), second.check_after))
+    }
+
     fn heard(&mut self, (id, number): AttemptId, now: Timestamp) {
         let Some(Running { plan, attempts, .. }) = self.running.get_mut(&id) else { return };
         let attempt = &attempts[number];
@@ -255,7 +262,7 @@ impl Gateway for Tidegate<'_> {
     }
 
     fn check(&mut self, (id, number): AttemptId, last_chunk: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
-        let Some(Running { request, plan, attempts }) = self.running.get_mut(&id) else { return None };
+        let Running { request, plan, attempts } = self.running.get_mut(&id)?;
         let attempt = &attempts[number];
         let progress =
             last_chunk.map_or(Progress::Waiting, |last_chunk| Progress::Streaming { last_chunk, idle_timeout: attempt.idle_timeout });

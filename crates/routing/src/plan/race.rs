@@ -1,0 +1,201 @@
+//! Races: a second attempt beside one that is overdue. Nothing is cut on a guess, because both run until one has content.
+
+use std::time::Duration;
+
+use super::timeouts::seconds;
+use super::watch::Watch;
+use super::{AttemptPlan, Fallbacks, Next, Plan};
+use crate::gate::Gate;
+use crate::record::Considered;
+use crate::{EndpointIndex, Health, LimitScope, ProviderIndex, ReasoningEffort, Settings, Snapshot, Timestamp};
+
+/// The races of one request.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Races {
+    count: u8,
+    not_before: Timestamp,
+}
+
+/// The attempt that a second one is to run beside.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Beside {
+    pub(super) endpoint: EndpointIndex,
+    pub(super) provider: ProviderIndex,
+    /// The position of the only model that may serve.
+    pub(super) model: Option<u8>,
+    /// Whether the same provider may get the second attempt.
+    pub(super) may_repeat: bool,
+}
+
+impl Beside {
+    /// Leaves the healthy endpoints of other providers, or else those of the same one, or else the same endpoint.
+    #[cold]
+    pub(super) fn narrow(self, considered: &mut [Considered]) {
+        let closeness = |one: &Considered| match one.gate {
+            _ if self.model.is_some_and(|model| model != one.model) => None,
+            Gate::Open if one.provider != self.provider => Some(0),
+            Gate::Open if one.endpoint != self.endpoint => Some(1),
+            _ => (one.endpoint == self.endpoint && self.may_repeat).then_some(2),
+        };
+        let best = considered.iter().filter_map(closeness).min();
+        considered.iter_mut().filter(|one| best.is_none() || closeness(one) != best).for_each(|one| one.gate = Gate::Tried);
+    }
+}
+
+impl Plan {
+    /// Begins a race if one is due for the only running attempt. Call it after [`Plan::check`]. `may_repeat` allows its own endpoint.
+    #[cold]
+    pub fn race(
+        &mut self,
+        snapshot: &Snapshot,
+        health: &Health,
+        attempt: &AttemptPlan,
+        may_repeat: bool,
+        now: Timestamp,
+    ) -> Option<AttemptPlan> {
+        let settings = snapshot.settings();
+        let watch = self.running_mut(attempt)?.watch;
+        if !self.may_race(settings) || now < self.races.not_before || !watch.is_overdue {
+            return None;
+        }
+        let is_failing = self.is_failing(health, attempt, now);
+        if now.since(watch.since) < self.race_after(&watch, is_failing, settings, health, attempt, now)? {
+            return None;
+        }
+        self.races.not_before = now + RECONSIDER;
+        let budget = health.budget(self.intent.models[0]).filter(|budget| budget.balance(settings, now) >= 1.0)?;
+        // The client of a whole response notices a hang by itself.
+        let may_repeat =
+            may_repeat && !self.intent.needs.buffered && health.cell(attempt.endpoint)?.with(|state| state.may_repeat(settings));
+        let model = self.candidates.iter().find(|one| one.endpoint == attempt.endpoint && !is_failing).map(|one| one.model);
+        let beside = Beside { endpoint: attempt.endpoint, provider: snapshot.endpoint(attempt.endpoint).provider(), model, may_repeat };
+        // A race leaves the request all of its failovers.
+        let max_attempts = self.max_attempts;
+        self.max_attempts = max_attempts.saturating_add(1);
+        let Some(second) = self.start_beside(beside, snapshot, health, now) else {
+            self.max_attempts = max_attempts;
+            return None;
+        };
+        budget.withdraw(settings, now);
+        self.races = Races { count: self.races.count + 1, not_before: now + AGAIN_AFTER };
+        Some(second)
+    }
+
+    /// Takes back the attempt that [`Plan::race`] has just returned.
+    pub fn cancel_race(&mut self, now: Timestamp) {
+        self.take_back();
+        self.running = self.waiting.take();
+        self.max_attempts -= 1;
+        self.races = Races { count: self.races.count - 1, not_before: now + RECONSIDER };
+    }
+
+    /// Chooses a second attempt, outside the retry budget. If there is none, it leaves no trace.
+    pub(super) fn start_beside(&mut self, beside: Beside, snapshot: &Snapshot, health: &Health, now: Timestamp) -> Option<AttemptPlan> {
+        let choices = self.decision.attempts.len();
+        let considered = self.decision.considered.len();
+        self.waiting = self.running.take().or(self.waiting.take());
+        self.skips_retry_budget = true;
+        if let Next::Attempt(attempt) = self.choose(Some(beside), snapshot, health, now) {
+            return Some(attempt);
+        }
+        self.decision.attempts.truncate(choices);
+        self.decision.considered.truncate(considered);
+        self.decision.stopped = None;
+        self.running = self.waiting.take();
+        None
+    }
+
+    /// Whether this second attempt has no head either, and is to make room for a third. The first one stays, because it may only be slow.
+    pub(super) fn is_replaceable(
+        &self,
+        watch: &Watch,
+        settings: &Settings,
+        health: &Health,
+        attempt: &AttemptPlan,
+        now: Timestamp,
+    ) -> bool {
+        self.waiting.as_ref().is_some_and(|first| first.number != attempt.number)
+            && self.may_race(settings)
+            && self
+                .head_overdue_after(watch, settings, health, attempt)
+                .is_some_and(|after| now.since(watch.since) >= after.max(AGAIN_AFTER))
+    }
+
+    /// When a stream should have had its response head, if it has none and that can be known.
+    pub(super) fn head_overdue_after(
+        &self,
+        watch: &Watch,
+        settings: &Settings,
+        health: &Health,
+        attempt: &AttemptPlan,
+    ) -> Option<Duration> {
+        let needs = &self.intent.needs;
+        let cell = health.cell(attempt.endpoint).filter(|_| watch.heard.is_none() && !needs.buffered && !needs.has_server_tools)?;
+        let least = settings.first_token_timeout_least.as_secs_f32();
+        let after = cell.with(|state| state.heads.overdue_after(needs.scope.api, self.thinks(), self.prefill() as f32, least))?;
+        // The flex tier waits for spare capacity.
+        (needs.scope.tier != LimitScope::FLEX).then(|| seconds(after.into()))
+    }
+
+    /// Whether the request asks the model to think.
+    pub(super) fn thinks(&self) -> bool {
+        self.intent.needs.effort >= ReasoningEffort::Medium
+    }
+
+    fn may_race(&self, settings: &Settings) -> bool {
+        settings.early_failover
+            && self.races.count < MOST_RACES
+            && self.max_attempts > 1
+            && self.fallbacks == Fallbacks::Allowed
+            && self.intent.preferences.fallbacks_allowed()
+            && !self.intent.needs.has_server_tools
+            && !self.intent.is_unobserved
+    }
+
+    /// How long an overdue attempt runs alone. The more its silence could be work, the more evidence it takes.
+    fn race_after(
+        &self,
+        watch: &Watch,
+        is_failing: bool,
+        settings: &Settings,
+        health: &Health,
+        attempt: &AttemptPlan,
+        now: Timestamp,
+    ) -> Option<Duration> {
+        let is_down = health.outage(attempt.endpoint, now).is_some_and(|outage| outage.is_confirmed && outage.affects(self.intent.tenant));
+        // A probe shows whether its endpoint is only slow.
+        let least = if attempt.probe { PROBE_ALONE } else { settings.first_token_timeout_least };
+        if watch.is_kept_alive && !is_down {
+            return is_failing.then_some(LONG_THOUGHT);
+        }
+        let is_slow = !is_down && health.scopes(attempt.endpoint).is_some_and(|scopes| scopes.domain.responds_late(STILL_SLOW, now));
+        let with_evidence =
+            is_failing.then(|| if is_slow { self.usual_timeout(watch.baseline, settings).min(LONG_RESPONSE) } else { least });
+        let without_head = self.head_overdue_after(watch, settings, health, attempt).map(|after| after.max(least));
+        let without_reason = (!self.thinks() && self.intent.needs.scope.tier != LimitScope::FLEX)
+            .then(|| LONG_RESPONSE.max(self.usual_timeout(watch.baseline, settings)));
+        [with_evidence, without_head, without_reason].into_iter().flatten().min()
+    }
+
+    /// Whether other attempts show a fault at the endpoint that the other candidates do not share.
+    fn is_failing(&self, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
+        let rate = |endpoint| health.cell(endpoint).map_or(0, |cell| cell.with(|state| state.failing));
+        let elsewhere = self.candidates.iter().filter(|one| one.endpoint != attempt.endpoint).map(|one| rate(one.endpoint)).min();
+        rate(attempt.endpoint) > elsewhere.unwrap_or(0).saturating_mul(2).saturating_add(TOLERATED_PERCENT)
+            || health.outage(attempt.endpoint, now).is_some_and(|outage| outage.is_confirmed && outage.affects(self.intent.tenant))
+    }
+}
+
+/// With the first attempt, as many as an SDK makes.
+const MOST_RACES: u8 = 2;
+/// By then the client has its 200, and no longer retries by itself.
+const AGAIN_AFTER: Duration = Duration::from_secs(45);
+/// After a race has found no endpoint or no budget.
+const RECONSIDER: Duration = Duration::from_secs(2);
+const PROBE_ALONE: Duration = Duration::from_secs(15);
+/// Nearly every response of a model that is not asked to think is complete by then.
+const LONG_RESPONSE: Duration = Duration::from_secs(360);
+const LONG_THOUGHT: Duration = Duration::from_secs(420);
+/// A provider whose overdue attempt has succeeded this recently may only be slow.
+const STILL_SLOW: Duration = Duration::from_secs(30);
+const TOLERATED_PERCENT: u8 = 2;
