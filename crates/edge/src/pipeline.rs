@@ -100,7 +100,6 @@ pub(crate) async fn call(
     id: &mut Arc<str>,
     http: Request,
 ) -> Result<Reply, EdgeError> {
-    let api = arrived.api;
     let framing = arrived.path.framing;
     // Boxed, because it nearly always ends without waiting: the next request then gets the same memory, which is still in the core's cache.
     // Memory of the connection's own would be cold each time.
@@ -109,8 +108,8 @@ pub(crate) async fn call(
         Begun::Responded(reply) => return Ok(*reply),
     };
     next_stage_with(body_bytes).await;
-    let reply = if streamed {
-        settle::stream(attempts, worker, api, framing).await
+    let reply = if let Some(context) = streamed {
+        settle::stream(attempts, context, worker, framing).await
     } else {
         settle::whole(prefetching(attempts, |attempts| prefetch(&**attempts)).await)
     };

@@ -72,6 +72,8 @@ pub struct Plan {
     /// The first attempt, while `running` is its hedge or races it.
     waiting: Option<Running>,
     races: Races,
+    /// See [`Plan::start_over`].
+    restarts: u8,
     /// Whether the next attempt costs nothing from the retry budget.
     skips_retry_budget: bool,
     /// Whether an attempt after a provider's failure was made already.
@@ -203,6 +205,7 @@ impl Plan {
             running: None,
             waiting: None,
             races: Races::default(),
+            restarts: 0,
             skips_retry_budget: false,
             has_retried: false,
             rejected_model: None,

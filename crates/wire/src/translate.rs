@@ -7,6 +7,7 @@ pub mod adapter;
 mod api;
 mod call;
 mod dialect;
+pub(crate) mod ping;
 mod restore;
 mod stream;
 mod stream_writer;

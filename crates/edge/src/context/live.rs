@@ -1,6 +1,6 @@
 //! The progress of a running response, which the journal's thread can read at any time.
 
-use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::BoxFuture;
@@ -25,6 +25,8 @@ pub(crate) struct Live {
     finished: AtomicU32,
     /// Of the latest attempts, by the remainder of their numbers.
     signs: [Signs; 4],
+    /// The client has the head of a stream, so its SDK retries nothing any more.
+    has_head: AtomicBool,
     /// One bit for each attempt that has reached its provider and not failed.
     reached: AtomicU32,
     /// The attempt whose provider has reported the counts above before its first token.
@@ -110,6 +112,20 @@ impl Live {
     pub(crate) fn signs_of_life(&self, attempt: &AttemptPlan) -> Option<[Timestamp; 2]> {
         let Signs { head, latest } = self.signs_of(attempt.number);
         Some([head, latest].map(|at| Timestamp(at.load(Ordering::Relaxed)))).filter(|[head, _]| *head > attempt.started)
+    }
+
+    /// The last sign of life of any attempt; 0 for none.
+    pub(crate) fn last_heard(&self) -> Timestamp {
+        Timestamp(self.signs.iter().map(|signs| signs.latest.load(Ordering::Relaxed)).max().unwrap_or(0))
+    }
+
+    /// The client gets the head of a stream before any content.
+    pub(crate) fn send_head(&self) {
+        self.has_head.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_sent_head(&self) -> bool {
+        self.has_head.load(Ordering::Relaxed)
     }
 
     fn signs_of(&self, attempt: u8) -> &Signs {

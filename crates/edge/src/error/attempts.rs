@@ -91,6 +91,10 @@ impl FailedAttempts {
         self.tried.push(Tried { end: failed.end, model: Some(model), provider, failure: failed.failure, param: failed.param });
     }
 
+    pub(crate) fn last_retry_after(&self) -> Option<Duration> {
+        self.tried.last()?.failure.retry_after
+    }
+
     /// The only endpoints that are left have no room.
     pub(crate) fn without_capacity(self, full: NoCapacity, models: Vec<String>) -> EdgeError {
         EdgeError::Attempts(Box::new(Self { no_capacity: Some(full), models, ..self }))

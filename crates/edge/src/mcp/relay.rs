@@ -270,7 +270,7 @@ impl Streaming {
                         request = self.server_requests.next() => Ok(Some((Event::default(), request))),
                     }
                 };
-                let event = pin!(tokio::time::timeout(left.min(shared.config.limits.keep_alive_comment), next));
+                let event = pin!(tokio::time::timeout(left.min(shared.config.limits.progress_interval()), next));
                 if is_listening { client.worker.draining.or(event).await } else { Some(event.await) }
             };
             if shared.revoked_keys.includes(|| &client.principal.public_id, &mut self.revocations_seen) {

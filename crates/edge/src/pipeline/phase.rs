@@ -248,7 +248,8 @@ pub(crate) enum Begun {
 /// A request that goes to a provider.
 pub(crate) struct Attempting {
     pub(super) attempts: Attempts,
-    pub(super) streamed: bool,
+    /// Set if the response is a stream.
+    pub(super) streamed: Option<Arc<RequestContext>>,
     pub(super) body_bytes: usize,
     pub(super) headers: ResponseHeaders,
 }

@@ -4,6 +4,8 @@
 //! slows the provider down, and a client that leaves drops the relay, which stops the attempt. A chunk that came in one
 //! network read goes out in one write.
 
+mod waiting;
+
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
@@ -13,9 +15,11 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use tidegate_ledger::Ending;
 use tidegate_routing::{AttemptEnd, Check, Plan, RateHint, Timestamp};
-use tidegate_wire::{Api, ClientApi, Closing, Facts, Failure, FailureKind, Stamp, StreamReader, prefetch};
+use tidegate_wire::{Api, ClientApi, Closing, Facts, Failure, FailureKind, StreamReader, prefetch, skip_opening, write_ping};
 use tokio::time::{Instant, Sleep, sleep_until};
 
+pub(crate) use self::waiting::Waiting;
+use self::waiting::stamp_without_provider;
 use crate::active_config::auth::AuthFailure;
 use crate::context::Remainder;
 use crate::error::EdgeError;
@@ -48,7 +52,7 @@ pub(crate) type Attempts = Pin<Box<dyn Future<Output = Result<Committed, (Box<Ge
 #[expect(clippy::large_enum_variant, reason = "a relay is boxed, and a second box is a further wait for memory with each piece")]
 enum Phase {
     /// The client has the head already, because the first token takes long; failing over is still possible.
-    Waiting(Attempts),
+    Waiting(Waiting),
     Relaying(Relaying),
     /// The client has everything; the upstream's last bytes are read so that its connection can be used again.
     Lingering(ResponseBody),
@@ -68,8 +72,8 @@ struct Relaying {
     finished: bool,
     /// When the provider last sent anything.
     last: Timestamp,
-    /// When the client last got a keep-alive.
-    kept_alive: Timestamp,
+    /// When the client last got anything.
+    sent: Timestamp,
     burst: Burst,
     steady: Steady,
     /// See [`crate::active_config::auth::RevokedKeys::includes`].
@@ -84,8 +88,9 @@ impl Relay {
     }
 
     /// Sends keep-alives to the client until the attempts have ended.
-    pub(crate) fn waiting(attempts: Attempts, keep_alive: Duration, api: Api) -> Self {
-        Self { phase: Phase::Waiting(attempts), timer: None, keep_alive, api }
+    pub(crate) fn waiting(waiting: Waiting) -> Self {
+        waiting.context().live.send_head();
+        Self { timer: None, keep_alive: waiting.keep_alive, api: waiting.context().arrived.api, phase: Phase::Waiting(waiting) }
     }
 }
 
@@ -132,10 +137,11 @@ impl ChunkStream for Relay {
                     }
                     self.phase = Phase::Done;
                 }
-                Phase::Waiting(attempts) => match attempts.as_mut().poll(context) {
+                Phase::Waiting(waiting) => match waiting.attempts.as_mut().poll(context) {
                     Poll::Ready(outcome) => {
                         self.timer = None;
-                        if let Some(bytes) = self.begin(outcome) {
+                        let has_pinged = waiting.has_pinged();
+                        if let Some(bytes) = self.begin(outcome, has_pinged) {
                             return Poll::Ready(Some(bytes));
                         }
                     }
@@ -170,9 +176,12 @@ impl ChunkStream for Relay {
 
 impl Relay {
     /// The attempts ended after the client got the head: there is a stream to relay, or an error to send as an event.
-    fn begin(&mut self, outcome: Result<Committed, (Box<Generation>, EdgeError)>) -> Option<Bytes> {
+    fn begin(&mut self, outcome: Result<Committed, (Box<Generation>, EdgeError)>, has_pinged: bool) -> Option<Bytes> {
         match outcome {
-            Ok(Committed { generation, response: UpstreamResponse::Stream(stream) }) => {
+            Ok(Committed { generation, response: UpstreamResponse::Stream(mut stream) }) => {
+                if has_pinged {
+                    skip_opening(&mut stream.first);
+                }
                 // The head went out before the changes were known, so a comment in the stream names them.
                 let changed = generation.changed();
                 let mut note = BytesMut::new();
@@ -189,19 +198,23 @@ impl Relay {
             }
             Err((mut generation, error)) => {
                 self.phase = Phase::Done;
-                Some(error_event(&mut generation, &error))
+                let mut events = error_event(&mut generation, &error);
+                if has_pinged {
+                    skip_opening(&mut events);
+                }
+                Some(events.freeze())
             }
         }
     }
 
     fn poll_keep_alive(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
-        let every = self.keep_alive;
-        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(Instant::now())));
-        if timer.as_mut().poll(context).is_pending() {
-            return Poll::Pending;
+        let Phase::Waiting(waiting) = &mut self.phase else { return Poll::Pending };
+        while !waiting.is_due() {
+            let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(waiting.next_look())));
+            ready!(timer.as_mut().poll(context));
+            self.timer = None;
         }
-        timer.as_mut().reset(Instant::now() + every);
-        Poll::Ready(Some(Bytes::from_static(self.api.keep_alive())))
+        Poll::Ready(Some(waiting.take_due()))
     }
 
     /// Nothing came from upstream. One timer serves the keep-alive, routing's checks, the deadline and the drain; they are checked when it fires, so that a
@@ -232,14 +245,11 @@ impl Relay {
             self.phase = Phase::Done;
             return Poll::Ready(Some(bytes));
         };
-        let is_due = now - relaying.last.max(relaying.kept_alive) >= self.keep_alive;
-        if is_due {
-            relaying.kept_alive = now;
-        }
-        let next = next.min(relaying.last.max(relaying.kept_alive) + self.keep_alive - now).min(relaying.generation.deadline() - now);
+        let due = relaying.sign_of_life(self.api, self.keep_alive, now);
+        let next = next.min(relaying.sent + self.keep_alive - now).min(relaying.generation.deadline() - now);
         let next = next.min(drain_left.unwrap_or(Plan::MIN_OVERDUE_PAUSE));
         timer.as_mut().reset(Instant::now() + next.max(Duration::from_millis(1)));
-        Poll::Ready(is_due.then(|| Bytes::from_static(self.api.keep_alive())))
+        Poll::Ready(due)
     }
 }
 
@@ -271,7 +281,7 @@ impl Relaying {
             rate,
             finished,
             last,
-            kept_alive: last,
+            sent: last,
             burst: Burst::default(),
             steady: Steady::default(),
             revocations_seen: 0,
@@ -362,7 +372,21 @@ impl Relaying {
         }
     }
 
+    /// A ping if the provider has sent only what the client does not get, or a keep-alive if it has sent nothing. Audio can have neither.
+    fn sign_of_life(&mut self, api: Api, keep_alive: Duration, now: Timestamp) -> Option<Bytes> {
+        let is_working = self.last > self.sent && self.reader.audio_type().is_none();
+        if now - self.sent < if is_working { self.generation.worker.shared.config.limits.progress_interval() } else { keep_alive } {
+            return None;
+        }
+        self.sent = now;
+        let Some(target) = self.generation.target().filter(|_| is_working) else { return Some(Bytes::from_static(api.keep_alive())) };
+        let mut ping = BytesMut::new();
+        write_ping(api, &self.generation.stamp(target), false, &mut ping);
+        Some(ping.freeze())
+    }
+
     fn take_out(&mut self) -> Bytes {
+        self.sent = self.last;
         let bytes = self.out.split().freeze();
         self.generation.worker.shared.metrics.response_bytes.inc_by(bytes.len() as u64);
         bytes
@@ -479,25 +503,17 @@ fn with_echoes(generation: &Generation, echoes: &[Bytes], first: &[u8]) -> Bytes
 }
 
 /// A failed request as a stream with nothing but the error.
-fn error_event(generation: &mut Generation, error: &EdgeError) -> Bytes {
+fn error_event(generation: &mut Generation, error: &EdgeError) -> BytesMut {
     let fault = explain::fault(error, generation);
     generation.count_failure(error, &fault);
     let context = &generation.context;
-    let stamp = match generation.target() {
-        Some(target) => generation.stamp(target),
-        None => Stamp {
-            generation_id: context.arrived.id.clone(),
-            model: context.state.model(context.model).slug.clone(),
-            provider: "".into(),
-            created: context.arrived.created_ms / 1000,
-        },
-    };
+    let stamp = generation.target().map_or_else(|| stamp_without_provider(context), |target| generation.stamp(target));
     let mut out = BytesMut::new();
     fault.with_body(|body| context.arrived.api.write_stream_error(context.arrived.path.framing, &stamp, body, &mut out));
     let facts = Facts::default();
     let bill = generation.bill(Ending::Failed, &facts);
     generation.settle(End { ending: Ending::Failed, status: 200, error_type: fault.label() }, &facts, &bill);
-    out.freeze()
+    out
 }
 
 /// Bytes that go out without looking for more: what a client's socket takes in one write.

@@ -7,6 +7,7 @@ use super::{AttemptPlan, Plan};
 use crate::gate::Gate;
 use crate::health::{EndpointCell, Health, RequestKind, State};
 use crate::id::mix;
+use crate::record::Chosen;
 use crate::{AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Settings, Snapshot, Timestamp};
 
 /// An account of a candidate's provider that may be used now.
@@ -106,7 +107,8 @@ impl Plan {
         health: &Health,
         now: Timestamp,
     ) -> Result<CredentialIndex, Gate> {
-        let mut here = self.decision.attempts.iter().filter(|choice| choice.chosen.is_some_and(|chosen| chosen.endpoint == endpoint));
+        let is_spent = |chosen: Chosen| chosen.endpoint == endpoint && self.tried_credentials.contains(&(endpoint, chosen.credential));
+        let mut here = self.decision.attempts.iter().filter(|choice| choice.chosen.is_some_and(is_spent));
         if self.intent.probed.is_some() || here.any(|choice| choice.end == Some(AttemptEnd::RateLimited)) {
             return Err(Gate::Denied { until, reason });
         }

@@ -7,7 +7,7 @@ use super::{AttemptPlan, Fallbacks, Plan};
 use crate::gate::Gate;
 use crate::outcome::NextStep;
 use crate::record::Considered;
-use crate::{AttemptEnd, AttemptOutcome, EndpointIndex, Snapshot};
+use crate::{AttemptEnd, AttemptOutcome, EndpointIndex, Snapshot, Timestamp};
 
 impl Plan {
     /// Moves on after an attempt.
@@ -64,6 +64,23 @@ impl Plan {
         if end.next_step() == NextStep::SecondOpinion {
             self.over = self.candidates.iter().all(|one| one.state != CandidateState::Untried);
         }
+    }
+
+    /// Gives an exhausted plan one more attempt where one has failed in passing, as an SDK's retry would. Returns the pause before it.
+    pub fn start_over(&mut self, retry_after: Option<Duration>, now: Timestamp) -> Option<Duration> {
+        let backoff = FIRST_BACKOFF * (1 << self.restarts);
+        let pause = retry_after.filter(|asked| *asked <= LONGEST_BACKOFF).unwrap_or(backoff);
+        let passing = self.decision.attempts.iter().filter(|choice| choice.end.is_some_and(AttemptEnd::is_transient));
+        let failed: Vec<_> = passing.filter_map(|choice| choice.chosen).collect();
+        if self.over || failed.is_empty() || self.restarts >= SDK_RETRIES || now + pause >= self.intent.deadline {
+            return None;
+        }
+        self.restarts += 1;
+        for chosen in failed {
+            self.candidates.iter_mut().filter(|one| one.endpoint == chosen.endpoint).for_each(|one| one.state = CandidateState::Untried);
+            self.reopen(chosen.endpoint, chosen.credential);
+        }
+        Some(pause)
     }
 
     fn is_running_at(&self, endpoint: EndpointIndex) -> bool {
@@ -140,3 +157,7 @@ fn was_turned_away(outcome: &AttemptOutcome) -> bool {
 }
 
 const QUICK_FAILURE: Duration = Duration::from_secs(2);
+/// As in the official SDKs, and so are the next two.
+const SDK_RETRIES: u8 = 2;
+const FIRST_BACKOFF: Duration = Duration::from_millis(500);
+const LONGEST_BACKOFF: Duration = Duration::from_secs(60);

@@ -74,8 +74,9 @@ pub struct Limits {
     /// Failed authentications per minute and address before further attempts get 429; 0 means unlimited.
     #[default(20)]
     pub auth_failures_per_minute: u32,
-    /// Silence after which a streaming client gets a keep-alive comment.
-    #[default(Duration::from_secs(10))]
+    /// Silence after which a streaming client gets a keep-alive comment, and its response head if it has none yet. Keep it below the idle timeout of
+    /// your load balancer.
+    #[default(Duration::from_secs(45))]
     pub keep_alive_comment: Duration,
     /// Time that in-flight requests get to finish after a stop signal.
     #[default(Duration::from_secs(60))]
@@ -86,6 +87,12 @@ pub struct Limits {
 }
 
 impl Limits {
+    /// How often a client is told that work goes on which it cannot see. That hides no hang, so it comes before the shortest usual timeout.
+    #[must_use]
+    pub fn progress_interval(&self) -> Duration {
+        self.keep_alive_comment.min(Duration::from_secs(10))
+    }
+
     /// Those limits that bound the reading of a request.
     #[must_use]
     pub fn read_limits(&self) -> ReadLimits {

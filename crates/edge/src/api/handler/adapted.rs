@@ -109,7 +109,7 @@ async fn serve(
     if reply.status != StatusCode::OK {
         return Ok(reply);
     }
-    let mut reply = rewrite(reply, api, responder, started, shared.config.limits.keep_alive_comment).await;
+    let mut reply = rewrite(reply, api, responder, started, shared.config.limits.progress_interval()).await;
     if !extras.changed.is_empty() {
         let earlier = reply.headers.get_all(CHANGED).iter().filter_map(|names| names.to_str().ok().map(str::to_owned));
         let all = HeaderValue::try_from(earlier.chain(extras.changed).collect::<Vec<_>>().join(", ")).ok();

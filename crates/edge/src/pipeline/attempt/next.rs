@@ -1,5 +1,7 @@
 //! The way to every attempt at a provider: the plan proposes one, and the vendor's limit lets it pass.
 
+use std::pin::pin;
+
 use tidegate_routing::{AttemptPlan, Next};
 
 use crate::error::{EdgeError, FailedAttempts};
@@ -10,6 +12,9 @@ use crate::pipeline::generation::Generation;
 #[inline]
 pub(crate) async fn next(generation: &mut Generation, failures: &mut FailedAttempts, load: Load) -> Result<AttemptPlan, Box<EdgeError>> {
     let mut next = if failures.is_final { None } else { generation.propose() };
+    if matches!(next, Some(Next::Exhausted(_))) && generation.context.live.has_sent_head() {
+        next = Box::pin(retry_for_client(generation, failures)).await.or(next);
+    }
     if let Some(proposed) = next.filter(|next| !capacity::is_unlimited(generation, next)) {
         // Boxed: most requests meet no limit, and every request's future would carry its state.
         next = match Box::pin(capacity::admit(generation, load, proposed)).await {
@@ -23,6 +28,14 @@ pub(crate) async fn next(generation: &mut Generation, failures: &mut FailedAttem
     let Some(Next::Attempt(plan)) = next else { return Err(Box::new(exhausted(generation, failures.take(), next))) };
     generation.take_up(&plan);
     Ok(plan)
+}
+
+/// An SDK retries an error status, but not an error in a stream. So once the client has its 200, the edge does that.
+async fn retry_for_client(generation: &mut Generation, failures: &FailedAttempts) -> Option<Next> {
+    let now = generation.now();
+    let pause = generation.plan()?.start_over(failures.last_retry_after(), now)?;
+    generation.worker.draining.or(pin!(tokio::time::sleep(pause))).await;
+    generation.propose()
 }
 
 #[cold]

@@ -16,9 +16,9 @@ use crate::pipeline::sampling::Sampling;
 /// Opens the request's generation and returns its attempts, which run when they are polled.
 #[inline]
 pub(crate) fn start(request: ModelRequest<'_>, granted: Granted, plan: Box<Plan>) -> Begun {
-    let streamed = request.call.stream();
     let body_bytes = request.call.as_sent().len();
     let (generation, input, headers) = request.open(granted, Some(plan));
+    let streamed = input.call.stream().then(|| Arc::clone(&generation.context));
     // Boxed once: this future is several times larger than the rest, and every connection would carry it from its first request on.
     Begun::Attempting(Attempting { attempts: Box::pin(attempts(generation, input)), streamed, body_bytes, headers })
 }

@@ -42,7 +42,7 @@ pub(crate) async fn start(mut request: ModelRequest<'_>, granted: Granted, plan:
         let error = request.rejected(unavailable(problem), &mut Arc::clone(&id));
         return error.plain_fault(false).into_reply(Api::Responses).with_id(&id);
     }
-    let Attempting { attempts, mut headers, .. } = match attempt::start(request, granted, plan) {
+    let Attempting { attempts, streamed, mut headers, .. } = match attempt::start(request, granted, plan) {
         Begun::Attempting(attempting) => attempting,
         Begun::Responded(reply) => return *reply,
     };
@@ -59,7 +59,10 @@ pub(crate) async fn start(mut request: ModelRequest<'_>, granted: Granted, plan:
     let writer = Writer { log, state, ttl, pending: BytesMut::new(), sequence: 0, error: None };
     worker.spawn_detached(&Handle::current(), "background-response", async move {
         let response = async {
-            let reply = settle::stream(attempts, &runner, Api::Responses, Framing::Events).await;
+            let reply = match streamed {
+                Some(context) => settle::stream(attempts, context, &runner, Framing::Events).await,
+                None => settle::whole(attempts.await),
+            };
             match filter {
                 Some(filter) => filter.apply(reply).await,
                 None => reply,

@@ -85,7 +85,11 @@ pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<
     let Begun::Attempting(Attempting { attempts, streamed, .. }) = attempt::start(request, (original.permit, held), plan) else {
         return Ok(());
     };
-    let mut reply = if streamed { settle::stream(attempts, worker, api, Framing::Events).await } else { settle::whole(attempts.await) };
+    let mut reply = if let Some(context) = streamed {
+        settle::stream(attempts, context, worker, Framing::Events).await
+    } else {
+        settle::whole(attempts.await)
+    };
     while reply.body.next_chunk().await.is_some() {}
     Ok(())
 }

@@ -4,16 +4,17 @@
 
 mod audio;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tidegate_ledger::{Ending, Usage};
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::{Api, ClientApi, Closing, Completion, Facts, Framing, Media};
-use tokio::time::Instant;
 
 use super::cache::Hit;
 use super::{Granted, ModelRequest};
+use crate::context::RequestContext;
 use crate::error::{EdgeError, FailedAttempts};
 use crate::health::failure::AttemptDetails;
 use crate::net::deadline::before;
@@ -21,27 +22,30 @@ use crate::net::reply::{Content, Reply};
 use crate::pipeline::attempt::{Committed, UpstreamResponse};
 use crate::pipeline::explain;
 use crate::pipeline::generation::Generation;
-use crate::pipeline::relay::{Attempts, Relay};
+use crate::pipeline::relay::{Attempts, Relay, Waiting};
 use crate::records::finished::End;
 use crate::spend::bill::Bill;
 use crate::spend::money::CostText;
 use crate::worker::Worker;
 
-/// Responds with a stream. The head is sent with the first token, or with the first keep-alive comment if the token takes long.
-pub(crate) async fn stream(mut attempts: Attempts, worker: &Worker, api: Api, framing: Framing) -> Reply {
-    let keep_alive = worker.shared.config.limits.keep_alive_comment;
-    if api == Api::Media(Media::Speech) {
-        return Box::pin(speech(attempts, keep_alive)).await;
+/// Responds with a stream. The head is sent with the first token, or with the first ping or keep-alive if the token takes long.
+pub(crate) async fn stream(attempts: Attempts, context: Arc<RequestContext>, worker: &Worker, framing: Framing) -> Reply {
+    let limits = &worker.shared.config.limits;
+    if context.arrived.api == Api::Media(Media::Speech) {
+        return Box::pin(speech(attempts, limits.keep_alive_comment)).await;
     }
-    let relay = match before(Instant::now() + keep_alive, attempts.as_mut()).await {
-        None => Relay::waiting(attempts, keep_alive, api),
-        Some(Ok(Committed { generation, response: UpstreamResponse::Stream(stream) })) => {
-            let changed = generation.changed();
-            return Reply::stream(Relay::of(generation, *stream, keep_alive), framing).with_changes(changed);
+    let mut waiting = Waiting::new(attempts, context, limits);
+    loop {
+        match before(waiting.next_look(), waiting.attempts.as_mut()).await {
+            None if waiting.is_due() => return Reply::stream(Relay::waiting(waiting), framing),
+            None => {}
+            Some(Ok(Committed { generation, response: UpstreamResponse::Stream(stream) })) => {
+                let changed = generation.changed();
+                return Reply::stream(Relay::of(generation, *stream, limits.keep_alive_comment), framing).with_changes(changed);
+            }
+            Some(other) => return whole(other),
         }
-        Some(other) => return whole(other),
-    };
-    Reply::stream(relay, framing)
+    }
 }
 
 async fn speech(attempts: Attempts, keep_alive: Duration) -> Reply {

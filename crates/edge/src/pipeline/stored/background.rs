@@ -126,7 +126,7 @@ impl Reader {
             if !out.is_empty() {
                 return Some(out.freeze());
             }
-            if began.elapsed() >= self.shared.config.limits.keep_alive_comment {
+            if began.elapsed() >= self.shared.config.limits.progress_interval() {
                 return Some(Bytes::from_static(Api::Responses.keep_alive()));
             }
         }

@@ -112,7 +112,7 @@ impl Filtering {
         let mut out = BytesMut::new();
         let is_last = self.is_last(chunk.as_ref());
         let chunk = chunk.filter(|chunk| *chunk != keep_alive);
-        let is_idle = chunk.is_none() || now - self.sent_at >= self.filter.worker.shared.config.limits.keep_alive_comment;
+        let is_idle = chunk.is_none() || now - self.sent_at >= self.filter.worker.shared.config.limits.progress_interval();
         let passed = self.pass(chunk.unwrap_or_default(), is_last, &mut out).await;
         self.has_begun |= !out.is_empty();
         if let Err(error) = passed {

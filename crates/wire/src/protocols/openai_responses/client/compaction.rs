@@ -92,6 +92,9 @@ impl Compaction {
         let mut out = BytesMut::new();
         for data in event::data_of_each(chunk).flatten().filter_map(|data| Body::check(data).ok()) {
             let [kind, response] = data.checked().pick(["type", "response"]);
+            if kind == "\"keepalive\"" {
+                event::write(&mut out, b"keepalive", br#"{"type":"keepalive"}"#);
+            }
             let Some(kind) = kind.text().filter(|_| response.starts_with('{')) else { continue };
             let (response, item) = rewrite(response)?;
             if let Some(item) = item {

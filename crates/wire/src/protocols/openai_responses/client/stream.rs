@@ -223,7 +223,7 @@ impl StreamWriter {
     }
 
     /// Writes the first two events; clients ignore all events that come before them.
-    fn begin(&mut self, stamp: &Stamp, out: &mut BytesMut) {
+    pub(crate) fn begin(&mut self, stamp: &Stamp, out: &mut BytesMut) {
         if self.events.sequence > 0 || !self.events.wanted {
             return;
         }
