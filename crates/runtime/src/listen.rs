@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
 
-use socket2::{Domain, Protocol, SockRef, Socket, Type};
+use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::TcpListener;
 
 /// Listens on `address` with the backlog and options that every Tidegate listener uses. The socket is non-blocking and not yet
@@ -95,6 +95,9 @@ enum Port {
     Shared,
 }
 
+/// Load balancers forget a silent connection, some after a minute, and a client may wait for much longer.
+const KEEP_ALIVE: std::time::Duration = std::time::Duration::from_secs(45);
+
 fn open(address: SocketAddr, port: Port) -> io::Result<StdListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     // A restarted process must not wait for the old connections' TIME_WAIT.
@@ -102,8 +105,9 @@ fn open(address: SocketAddr, port: Port) -> io::Result<StdListener> {
     if port == Port::Shared {
         socket.set_reuse_port(true)?;
     }
-    // What is accepted inherits it.
+    // What is accepted inherits both.
     socket.set_tcp_nodelay(true)?;
+    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEP_ALIVE).with_interval(KEEP_ALIVE))?;
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
@@ -185,6 +189,7 @@ mod tests {
         let (client, accepted) = tokio::join!(tokio::net::TcpStream::connect(address), listener.accept());
         let (accepted, peer) = accepted.unwrap();
         assert_eq!(client.unwrap().local_addr().unwrap(), peer);
+        assert!(socket2::SockRef::from(&accepted).keepalive().unwrap());
         assert!(accepted.nodelay().unwrap(), "nothing written waits for an acknowledgement");
     }
 }
