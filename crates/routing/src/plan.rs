@@ -187,7 +187,7 @@ impl Plan {
             considered: Vec::with_capacity(candidates.len()),
             stopped: None,
         };
-        Ok(Plan {
+        let mut plan = Plan {
             class: prompt_class(intent.needs.prompt_tokens),
             hashed: hashed_conversation(snapshot, &intent, strategy, &candidates),
             intent,
@@ -210,7 +210,12 @@ impl Plan {
             has_retried: false,
             rejected_model: None,
             decision,
-        })
+        };
+        if plan.has_cache() && !plan.has_cache_to_lose() {
+            // Output speeds are not compared for a conversation, so their guess would only hide the times to first token.
+            plan.decision.expected_output = 0;
+        }
+        Ok(plan)
     }
 
     /// Decides the next attempt and takes a place for it among the endpoint's requests in flight. [`ended`](Self::ended) gives the place back, or
@@ -251,7 +256,7 @@ impl Plan {
                 sticky: self.decision.sticky,
                 same_endpoint: choice.same_endpoint,
                 may_probe: choice.may_probe,
-                expected_output: self.intent.needs.expected_output,
+                expected_output: self.decision.expected_output,
                 used_providers: &self.used_providers,
             };
             let ruling = decide(&scene, &mut self.decision.considered[first..]);
@@ -326,7 +331,7 @@ impl Plan {
         if let Some(choice) = choices.find(|choice| choice.number == attempt.number && choice.chosen.is_some()) {
             choice.end = Some(outcome.end);
         }
-        self.step(snapshot, attempt, outcome);
+        self.step(snapshot, health, attempt, outcome, now);
     }
 
     /// What the request needs.

@@ -73,7 +73,7 @@ pub struct Choice {
     pub first: u16,
     /// How many there are.
     pub count: u16,
-    /// The endpoint that had to be used again, because only its credential had failed.
+    /// The endpoint that had to be used again.
     pub same_endpoint: Option<EndpointIndex>,
     /// Whether a half-open endpoint could be probed: its failure could still have been retried.
     pub may_probe: bool,
@@ -109,7 +109,7 @@ pub enum Pick {
     Strategy,
     /// The conversation's endpoint.
     Sticky,
-    /// Another credential of the same endpoint.
+    /// The same endpoint again: with another credential, or for its prompt cache.
     OtherCredential,
     /// A half-open endpoint that had to show whether it works again.
     Probe,

@@ -120,7 +120,7 @@ fn reason(pick: Pick) -> &'static str {
     match pick {
         Pick::Strategy => "by strategy",
         Pick::Sticky => "because the conversation was there",
-        Pick::OtherCredential => "again, with another credential",
+        Pick::OtherCredential => "again, with another credential or for its prompt cache",
         Pick::Probe => "as a probe",
         Pick::Exploration => "to learn about it",
     }

@@ -78,7 +78,7 @@ fn why(decision: &Decision, choice: &Choice, pick: Pick) -> String {
     let open = choice.considered(decision).iter().filter(|one| matches!(one.gate, Gate::Open | Gate::HalfOpen)).count();
     let rule = match pick {
         Pick::Sticky => return "because the conversation was there, with its prompt cache".to_owned(),
-        Pick::OtherCredential => return "again, with another credential".to_owned(),
+        Pick::OtherCredential => return "again, with another credential or for its prompt cache".to_owned(),
         Pick::Probe => return "to find out whether it works again".to_owned(),
         Pick::Exploration => return "because too little was known about it".to_owned(),
         Pick::Strategy if choice.hedge => return "as a hedge, because the first token was late".to_owned(),

@@ -8,13 +8,13 @@ use smallvec::SmallVec;
 use super::Plan;
 use super::candidate::Candidate;
 use crate::gate::Gate;
-use crate::health::{Access, BreakerState, EndpointCell, Health, OutageReason, Percentiles, Quality, Scopes, State};
+use crate::health::{Access, BreakerState, EndpointCell, Health, OutageReason, Percentiles, Quality, Scopes, State, WaitKind};
 use crate::id::mix;
 use crate::preferences::Cutoffs;
 use crate::record::Considered;
 use crate::strategy::affinity;
 use crate::thompson;
-use crate::{Mode, Price, Settings, Snapshot, Timestamp};
+use crate::{Mode, Placement, Price, ReasoningEffort, Settings, Snapshot, Timestamp};
 
 impl Plan {
     /// Appends one entry per candidate to the record.
@@ -141,7 +141,13 @@ impl Plan {
         if self.has_cache() {
             // One long response says nothing about the endpoint, so only the median counts. With the time of a cache miss in every cost, an
             // endpoint that is twice as fast saves more than that.
-            entry.first_token = state.tails(self.class).map(|tail| (tail.p50 + self.prefill()) as f32);
+            // Of requests that think, the quick ones show the endpoint's part.
+            let usual = match self.intent.needs.effort {
+                ReasoningEffort::Unset => state.tails(self.class).map(|tail| tail.p50),
+                _ if self.has_cache_to_lose() => None,
+                _ => state.baselines.as_ref().and_then(|all| all.usual(WaitKind::of(&self.intent.needs))).map(|tail| tail.p10),
+            };
+            entry.first_token = usual.map(|usual| (usual + self.prefill()) as f32);
             entry.speed = None;
         }
         if self.strategy.mode == Mode::Exacto
@@ -172,8 +178,13 @@ impl Plan {
     }
 
     /// Whether the request belongs to a conversation that is placed for its prompt cache, and is long enough to have one.
-    fn has_cache(&self) -> bool {
+    pub(super) fn has_cache(&self) -> bool {
         self.class > 0 && self.hashed.is_some()
+    }
+
+    /// Whether the conversation has been served before. An edge with peers cannot know, and assumes it of prompts above 8,192 tokens.
+    pub(super) fn has_cache_to_lose(&self) -> bool {
+        self.intent.affinity.is_some_and(|one| if one.placement == Placement::Hash { self.class > 1 } else { one.endpoint.is_some() })
     }
 
     /// Replaces quick estimates by percentiles if the strategy wants them. Returns whether the endpoint misses the client's bounds.

@@ -7,21 +7,27 @@ use super::{AttemptPlan, Fallbacks, Plan};
 use crate::gate::Gate;
 use crate::outcome::NextStep;
 use crate::record::Considered;
-use crate::{AttemptEnd, AttemptOutcome, EndpointIndex, Snapshot, Timestamp};
+use crate::{AttemptEnd, AttemptOutcome, EndpointIndex, Health, Placement, Snapshot, Timestamp};
 
 impl Plan {
     /// Moves on after an attempt.
-    pub(super) fn step(&mut self, snapshot: &Snapshot, attempt: &AttemptPlan, outcome: &AttemptOutcome) {
+    pub(super) fn step(&mut self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan, outcome: &AttemptOutcome, now: Timestamp) {
         let end = outcome.end;
         let Some(at) = self.candidates.iter().position(|one| one.endpoint == attempt.endpoint) else {
             return;
         };
         let model = self.candidates[at].model;
         self.skips_retry_budget = !end.is_providers_failure();
+        let is_glitch = was_turned_away(outcome) && fails_rarely(snapshot, health, attempt.endpoint, now);
         match end.next_step() {
             NextStep::Stop => self.over = true,
             // The connection has been retired, and another one may lead to a sound backend.
-            NextStep::Elsewhere if was_turned_away(outcome) && self.is_last_resort(attempt.endpoint) => {}
+            NextStep::Elsewhere if is_glitch && self.is_last_resort(attempt.endpoint) => {}
+            NextStep::Elsewhere if is_glitch && self.pays_to_keep_cache(snapshot, health, attempt, now) => {
+                self.same_endpoint = Some(attempt.endpoint);
+                self.max_attempts = self.max_attempts.saturating_add(1);
+                self.skips_retry_budget = true;
+            }
             // The other attempt of a race is still there.
             NextStep::Elsewhere if self.is_running_at(attempt.endpoint) => {}
             NextStep::Elsewhere => {
@@ -81,6 +87,20 @@ impl Plan {
             self.reopen(chosen.endpoint, chosen.credential);
         }
         Some(pause)
+    }
+
+    /// Takes a retry from the budget if this was the first attempt of a conversation whose prompt is cached there. Some is left for a failover.
+    fn pays_to_keep_cache(&self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
+        // An edge with peers may not have served the last turn.
+        let is_home = self
+            .intent
+            .affinity
+            .is_some_and(|one| one.endpoint == Some(attempt.endpoint) || (one.placement == Placement::Hash && self.has_cache_to_lose()));
+        let may_retry = self.attempts == 1 && self.max_attempts > 1 && self.intent.preferences.fallbacks_allowed();
+        let budget = health.budget(self.intent.models[0]).filter(|_| may_retry && is_home && self.has_cache());
+        budget.is_some_and(|budget| {
+            budget.balance(snapshot.settings(), now) >= f64::from(self.max_attempts) && budget.withdraw(snapshot.settings(), now)
+        })
     }
 
     fn is_running_at(&self, endpoint: EndpointIndex) -> bool {
@@ -154,6 +174,12 @@ fn was_turned_away(outcome: &AttemptOutcome) -> bool {
         && outcome.elapsed < QUICK_FAILURE
         && outcome.retry_after.is_none()
         && !outcome.has_worked
+}
+
+/// In an outage or at a vendor's limit, a second attempt would only add to the load.
+fn fails_rarely(snapshot: &Snapshot, health: &Health, endpoint: EndpointIndex, now: Timestamp) -> bool {
+    let (samples, failures) = health.window(endpoint, now);
+    failures <= 3.0 + 0.1 * samples && health.cell(endpoint).is_some_and(|cell| cell.with(|state| state.may_repeat(snapshot.settings())))
 }
 
 const QUICK_FAILURE: Duration = Duration::from_secs(2);
