@@ -58,6 +58,8 @@ pub struct EndpointSpec {
     pub model: Arc<str>,
     /// The provider is an aggregator, which passes requests on to other providers.
     pub is_aggregated: bool,
+    /// The provider has made the model, and so has all of its features.
+    pub is_of_author: bool,
 }
 
 impl EndpointSpec {
@@ -79,6 +81,7 @@ impl EndpointSpec {
             inputs: ModalitySet::TEXT,
             tier: Tier::Default,
             is_aggregated: false,
+            is_of_author: false,
             drained: false,
             pinned: false,
             provisioned: false,

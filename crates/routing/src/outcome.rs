@@ -229,7 +229,7 @@ pub(crate) enum NextStep {
     OtherCredential,
     /// An endpoint of another provider. Nothing was sent to this one, so it counts neither as an attempt nor against the retry budget.
     OtherProvider,
-    /// One other provider of the model, because providers reject different things. If that one rejects as well, the next model.
+    /// One other provider of the model, because providers reject different things. If that one rejects as well, its author, and then the next model.
     SecondOpinion,
 }
 

@@ -180,6 +180,20 @@ impl ProviderInfo {
         matches!(self.vendor(), "openai" | "azure")
     }
 
+    /// Whether this is the API of the company that has made the model with this slug.
+    pub fn is_author_of(&self, model: &str) -> bool {
+        let author = match self.vendor() {
+            "google-ai-studio" | "google-vertex" => "google",
+            "amazon-bedrock" => "amazon",
+            "alibaba" => "qwen",
+            "mistral" => "mistralai",
+            "moonshot" => "moonshotai",
+            "xai" => "x-ai",
+            same => same,
+        };
+        model.split_once('/').is_some_and(|(prefix, _)| prefix == author)
+    }
+
     /// Whether the quirks of this model are known, from the shipped table or from an operator. They are not needed for a router, which adapts
     /// requests by itself.
     pub fn knows(&self, model: ModelName<'_>) -> bool {

@@ -70,7 +70,10 @@ impl Plan {
             return entry;
         };
         let reading = cell.with(|state| self.read(state, &mut entry, snapshot, health, now));
-        if self.rejected_model == Some(candidate.model) && (entry.gate.is_ejected() || matches!(entry.gate, Gate::Blocked { .. })) {
+        if self.rejected_model == Some(candidate.model)
+            && !endpoint.is_of_author
+            && (entry.gate.is_ejected() || matches!(entry.gate, Gate::Blocked { .. }))
+        {
             // A second rejection would add nothing, so an ejected endpoint is not tried for it, even if no other endpoint is left.
             entry.gate = Gate::ModelClosed;
         }

@@ -57,7 +57,10 @@ impl Plan {
                 self.leave_provider(snapshot, attempt.endpoint, model);
                 self.used_providers.push(snapshot.endpoint(attempt.endpoint).provider());
                 if self.rejected_model.replace(model) == Some(model) {
-                    self.close_model(model);
+                    // Two hosts may lack the same feature, so the model's author is still asked.
+                    let hosts =
+                        self.candidates.iter_mut().filter(|one| one.model == model && !snapshot.endpoint(one.endpoint).is_of_author);
+                    hosts.for_each(|host| host.state = CandidateState::ModelClosed);
                 } else {
                     self.max_attempts = self.max_attempts.saturating_add(1);
                 }

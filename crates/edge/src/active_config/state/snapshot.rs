@@ -52,6 +52,7 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
         distillable: model.distillable,
         first_token_timeout: model.first_token_timeout,
     });
+    let infos: HashMap<&str, &ProviderInfo> = config.providers.iter().map(|one| (one.info.slug.as_str(), &one.info)).collect();
     let mut texts = Texts::default();
     let endpoints = config.endpoints.iter().zip(quirks).map(|(endpoint, quirks)| EndpointSpec {
         tag: texts.share(&endpoint.tag),
@@ -68,6 +69,7 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
         pinned: endpoint.pinned,
         provisioned: endpoint.provisioned,
         is_aggregated: quirks.aggregator,
+        is_of_author: infos.get(endpoint.provider.as_str()).is_some_and(|info| info.is_author_of(&endpoint.model)),
         jurisdictions: jurisdictions_of(config, endpoint).map(|name| texts.share(name)).collect(),
         max_concurrency: endpoint.max_concurrency,
         cache_lifetime: endpoint.cache_lifetime,
