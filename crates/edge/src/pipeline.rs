@@ -34,6 +34,7 @@ pub(crate) mod explain;
 pub(crate) mod generation;
 pub(crate) mod guarding;
 mod inspection;
+mod large_event;
 pub(crate) mod load_shedding;
 pub(crate) mod model_name;
 mod phase;

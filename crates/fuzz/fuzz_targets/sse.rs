@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidegate_json::sse::{Event, SseParser, TooLong};
+use tidegate_json::sse::{Event, SseParser};
 
 fuzz_target!(|input: (u16, &[u8])| {
     let (split, body) = input;
@@ -23,12 +23,12 @@ fn parse(chunks: &[&[u8]]) -> Vec<Owned> {
     let mut events = Vec::new();
     let mut keep = |event: Event<'_>| {
         events.push((event.name.to_vec(), event.data.to_vec(), event.id.to_vec()));
-        Ok::<(), TooLong>(())
+        Ok::<(), ()>(())
     };
     for chunk in chunks {
-        parser.push(chunk, &mut keep).expect("inputs are far below the bound");
+        parser.push(chunk, &mut keep).expect("`keep` never fails");
     }
-    parser.finish(&mut keep).expect("inputs are far below the bound");
+    parser.finish(&mut keep).expect("`keep` never fails");
     events
 }
 

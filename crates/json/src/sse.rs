@@ -1,11 +1,8 @@
 //! Server-sent events: an incremental parser that borrows from the chunk that it gets.
 //!
 //! It follows the event stream format of the HTML standard (any of CR, LF and CRLF ends a line, comments, multi-line data, a leading byte order
-//! mark), with two differences: an event has a size limit, and [`SseParser::finish`] still delivers a last event that has no blank line after it,
+//! mark), with one difference: [`SseParser::finish`] still delivers a last event that has no blank line after it,
 //! because several vendors end with `data: [DONE]` and nothing more. Events that lie within one chunk are not copied.
-
-/// Largest event in bytes, its field names included.
-pub const MAX_EVENT: usize = 1 << 20;
 
 /// One event with data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,11 +16,6 @@ pub struct Event<'a> {
     /// The `id` field; empty when absent.
     pub id: &'a [u8],
 }
-
-/// An event is larger than [`MAX_EVENT`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a stream event is larger than {MAX_EVENT} bytes")]
-pub struct TooLong;
 
 /// The parser's state between two chunks.
 #[derive(Debug, Default)]
@@ -49,7 +41,7 @@ struct Progress {
 
 impl SseParser {
     /// Reads a chunk and delivers every event that it completes. Stops at the first error of `on_event`.
-    pub fn push<E: From<TooLong>>(&mut self, mut chunk: &[u8], mut on_event: impl FnMut(Event<'_>) -> Result<(), E>) -> Result<(), E> {
+    pub fn push<E>(&mut self, mut chunk: &[u8], mut on_event: impl FnMut(Event<'_>) -> Result<(), E>) -> Result<(), E> {
         if chunk.is_empty() {
             return Ok(());
         }
@@ -64,9 +56,18 @@ impl SseParser {
             buffer.extend_from_slice(chunk);
             let consumed = self.blocks(&buffer, &mut on_event)?;
             buffer.drain(..consumed);
+            if consumed > KEPT_CAPACITY {
+                buffer.shrink_to_fit();
+            }
             self.pending = buffer;
         }
-        if self.pending.len() > MAX_EVENT { Err(TooLong.into()) } else { Ok(()) }
+        Ok(())
+    }
+
+    /// Bytes of the event that is not complete yet. The caller limits them.
+    #[inline]
+    pub fn pending(&self) -> usize {
+        self.pending.len()
     }
 
     /// The body has ended: delivers the last event if it had no blank line after it.
@@ -77,7 +78,7 @@ impl SseParser {
     }
 
     /// Delivers the complete events of `buffer`, and returns how many bytes they cover.
-    fn blocks<E: From<TooLong>>(&mut self, buffer: &[u8], on_event: &mut impl FnMut(Event<'_>) -> Result<(), E>) -> Result<usize, E> {
+    fn blocks<E>(&mut self, buffer: &[u8], on_event: &mut impl FnMut(Event<'_>) -> Result<(), E>) -> Result<usize, E> {
         let mut start = 0;
         let Progress { mut line_start, mut searched } = self.progress;
         while let Some(index) = memchr::memchr2(b'\n', b'\r', &buffer[searched..]) {
@@ -91,9 +92,6 @@ impl SseParser {
                 }
             }
             if line_end == line_start {
-                if line_start - start > MAX_EVENT {
-                    return Err(TooLong.into());
-                }
                 self.block(&buffer[start..line_start], on_event)?;
                 start = next;
             }
@@ -163,6 +161,9 @@ fn field<'a>(line: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
         _ => None,
     }
 }
+
+/// The buffer of a larger event is given back.
+const KEPT_CAPACITY: usize = 256 << 10;
 
 #[cfg(test)]
 mod tests;

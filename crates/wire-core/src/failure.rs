@@ -270,11 +270,5 @@ fn build(status: Option<u16>, said: ErrorFields, retry_after: Option<Duration>, 
     }
 }
 
-impl From<tidegate_json::sse::TooLong> for Failure {
-    fn from(error: tidegate_json::sse::TooLong) -> Self {
-        Self { error_type: ErrorType::ProviderUnavailable, ..Self::seen(FailureKind::Malformed, error.to_string()) }
-    }
-}
-
 #[cfg(test)]
 mod tests;

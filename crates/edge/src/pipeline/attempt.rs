@@ -33,6 +33,7 @@ use crate::net::upstream::{Outgoing, ResponseBody};
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::cpu_prefetch::prefetching;
 use crate::pipeline::generation::Generation;
+use crate::pipeline::large_event::{EventRoom, TOO_LARGE};
 use crate::pipeline::race;
 use crate::pipeline::sampling::Sampling;
 use crate::worker::Worker;
@@ -69,6 +70,7 @@ pub(crate) struct OpenStream {
     pub(crate) reader: StreamReader,
     /// Rewritten events up to and including the first token.
     pub(crate) first: BytesMut,
+    pub(crate) room: EventRoom,
     pub(crate) idle_timeout: Duration,
     pub(crate) rate: Option<RateHint>,
     /// The end of the provider's stream was seen already.
@@ -195,7 +197,7 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
     failures.push(&provider.name, attempt.model, failed);
 }
 
-/// Whether no other provider may respond after this failure: that would bypass the operator's own content filter.
+/// Whether no other provider may respond after this failure: that would bypass the operator's own content filter, or buy another response that is too large.
 pub(crate) fn is_final(target: &Target, failed: &AttemptFailure) -> bool {
-    target.quirks.final_filter && failed.failure.is_by_customer_filter()
+    (target.quirks.final_filter && failed.failure.is_by_customer_filter()) || failed.failure.provider_code.as_deref() == Some(TOO_LARGE)
 }

@@ -34,6 +34,7 @@ use crate::pipeline::coalescing::Burst;
 use crate::pipeline::delayed_ack::Steady;
 use crate::pipeline::explain;
 use crate::pipeline::generation::Generation;
+use crate::pipeline::large_event::EventRoom;
 use crate::records::finished::End;
 use crate::spend::money::CostText;
 
@@ -66,6 +67,7 @@ struct Relaying {
     reader: StreamReader,
     /// What is ready to be sent.
     out: BytesMut,
+    room: EventRoom,
     idle_timeout: Duration,
     rate: Option<RateHint>,
     /// The end of the provider's stream came together with the first token.
@@ -265,7 +267,7 @@ impl Relaying {
     fn new(mut generation: Box<Generation>, stream: OpenStream) -> Self {
         generation.committed();
         generation.worker.shared.metrics.streams.inc();
-        let OpenStream { body, reader, first, idle_timeout, rate, finished, sampling: _ } = stream;
+        let OpenStream { body, reader, first, room, idle_timeout, rate, finished, sampling: _ } = stream;
         let last = generation.now();
         generation.delivered(reader.facts(), &first);
         let out = match generation.take_echoes() {
@@ -277,6 +279,7 @@ impl Relaying {
             body: Some(body),
             reader,
             out,
+            room,
             idle_timeout,
             rate,
             finished,
@@ -306,6 +309,10 @@ impl Relaying {
         ready!(self.burst.poll_pause(context));
         let mut now = None;
         loop {
+            let Generation { worker, context: request, .. } = &*self.generation;
+            if let Err(failure) = ready!(self.room.poll_fit(self.reader.pending(), &worker.shared, request, context)) {
+                return Poll::Ready(Step::Broken(self.fail(*failure, AttemptEnd::Rejected(502))));
+            }
             let Some(body) = &mut self.body else { return Poll::Ready(Step::Broken(self.take_out())) };
             let data = match body.poll_data(context) {
                 Poll::Pending if self.out.is_empty() => return Poll::Pending,
@@ -389,7 +396,11 @@ impl Relaying {
         self.sent = self.last;
         let bytes = self.out.split().freeze();
         self.generation.worker.shared.metrics.response_bytes.inc_by(bytes.len() as u64);
-        bytes
+        if bytes.len() > 16 * BATCH {
+            // The rest of the buffer would keep all of it.
+            self.out = BytesMut::new();
+        }
+        self.room.hand_to(bytes)
     }
 
     /// The stream ended well: usage, cost, metadata and the end mark, at once with whatever is left.

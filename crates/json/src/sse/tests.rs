@@ -4,7 +4,7 @@ use super::*;
 
 type Owned = (Vec<u8>, Vec<u8>, Vec<u8>);
 
-fn events(chunks: &[&[u8]]) -> Result<Vec<Owned>, TooLong> {
+fn events(chunks: &[&[u8]]) -> Result<Vec<Owned>, ()> {
     let mut parser = SseParser::default();
     let mut seen = Vec::new();
     let mut keep = |event: Event<'_>| {
@@ -46,13 +46,19 @@ fn names_and_ids_belong_to_their_event() {
 }
 
 #[test]
-fn an_event_may_not_outgrow_the_bound() {
-    let fits = [b"data: ".to_vec(), vec![b'x'; MAX_EVENT - 7], b"\n\n".to_vec()].concat();
-    assert_eq!(events(&[&fits]).unwrap().len(), 1);
-    let long = [b"data: ".to_vec(), vec![b'x'; MAX_EVENT], b"\n\n".to_vec()].concat();
-    assert_eq!(events(&[&long]), Err(TooLong));
-    let chunks: Vec<&[u8]> = long.chunks(1000).collect();
-    assert_eq!(events(&chunks), Err(TooLong));
+fn an_event_of_megabytes_is_pending_until_its_end_and_then_gives_its_buffer_back() {
+    let mut parser = SseParser::default();
+    let mut lengths = Vec::new();
+    let image = vec![b'x'; 4 << 20];
+    for (chunk, pending) in [(&b"data: "[..], 6), (&image, 6 + image.len()), (b"\n\n", 0)] {
+        let keep = |event: Event<'_>| {
+            lengths.push(event.data.len());
+            Ok::<(), ()>(())
+        };
+        parser.push(chunk, keep).unwrap();
+        assert_eq!(parser.pending(), pending);
+    }
+    assert_eq!((lengths, parser.pending.capacity()), (vec![image.len()], 0));
 }
 
 proptest! {

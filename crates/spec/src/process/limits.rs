@@ -67,7 +67,7 @@ pub struct Limits {
     /// Time after which a stream is aborted if the client reads nothing.
     #[default(Duration::from_secs(30))]
     pub write_stall: Duration,
-    /// Maximum size of a non-streaming upstream response.
+    /// Maximum size of a provider's whole response, or of one event of its stream.
     #[serde(rename = "answer_bytes", with = "As::<Size>")]
     #[default(64 * 1024 * 1024)]
     pub response_bytes: usize,

@@ -32,6 +32,11 @@ impl<D: DecodeEvents> SseDecoder<D> {
         self.parser.push(chunk, |event| decode(&mut self.events, event, at))
     }
 
+    /// See [`SseParser::pending`].
+    pub(crate) fn pending(&self) -> usize {
+        self.parser.pending()
+    }
+
     /// Decodes a last event that has no blank line after it.
     pub(crate) fn finish(&mut self, at: &mut Position<'_>) -> Result<(), Failure> {
         self.parser.finish(|event| decode(&mut self.events, event, at))

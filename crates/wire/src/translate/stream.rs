@@ -129,7 +129,7 @@ impl StreamReader {
         }
     }
 
-    /// Reads a chunk and appends to `out` the events for the client that it completes. A part of an event is kept for the next chunk, up to 1 MiB.
+    /// Reads a chunk and appends to `out` the events for the client that it completes. A part of an event is kept for the next chunk; see [`Self::pending`].
     ///
     /// After an error the stream is over: `out` has everything before the error, and no more chunks may be pushed.
     pub fn push(&mut self, chunk: Bytes, out: &mut BytesMut) -> Result<Progress, Failure> {
@@ -147,6 +147,18 @@ impl StreamReader {
             facts.check_delivered(facts.content_seen)?;
         }
         Ok(self.progress())
+    }
+
+    /// Bytes of an event that is not complete yet, which the caller limits. Binary frames and media have limits of their own.
+    #[inline]
+    pub fn pending(&self) -> usize {
+        match &self.decoder {
+            Decoder::OpenaiChat(decoder) => decoder.pending(),
+            Decoder::OpenaiResponses(decoder) => decoder.pending(),
+            Decoder::AnthropicMessages(decoder) => decoder.pending(),
+            Decoder::Gemini(decoder) => decoder.pending(),
+            Decoder::Bedrock(_) | Decoder::Media(_) => 0,
+        }
     }
 
     /// The upstream's body has ended. A finish reason counts as the end even without the dialect's end marker; without both, the response was cut

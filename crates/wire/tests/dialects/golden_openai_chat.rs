@@ -15,7 +15,6 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use serde_json::Value;
-use tidegate_json::sse::MAX_EVENT;
 use tidegate_wire::{
     Api, ClientApi, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ReadLimits, Stamp, StreamReader, Target, encode,
     read_completion,
@@ -76,7 +75,6 @@ fn responses_are_read_as_expected() {
 fn streams_are_rewritten_as_expected() {
     for path in cases("sse") {
         let stream = fs::read(&path).unwrap();
-        assert!(stream.len() < MAX_EVENT);
         let whole = run(&[&stream]);
         let bytes: Vec<&[u8]> = stream.chunks(1).collect();
         assert_eq!(run(&bytes), whole, "{} byte by byte", path.display());

@@ -1,5 +1,6 @@
 //! Sends the request of an attempt, and reads the response up to its first token or its end.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -7,7 +8,7 @@ use tidegate_http::{Fields, ResponseHead};
 use tidegate_routing::{AttemptEnd, AttemptPlan, RateHint, Timestamp};
 use tidegate_wire::{Call, Dialect, Facts, Failure, FailureKind, StreamReader, classify, rate_limits, read_completion};
 
-use super::failure::{billed, empty, not_sent, with_details};
+use super::failure::{billed, empty, not_sent, over_own_limit, with_details};
 use super::response_body::{Collect, ERROR_BYTES, collect, read_up_to};
 use super::{Found, OpenStream, Prepared, UpstreamResponse, balanced, media, signed};
 use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
@@ -16,6 +17,7 @@ use crate::net::memory::Urgency;
 use crate::net::offload::{LARGE_DOCUMENT, offload};
 use crate::net::upstream::ResponseBody;
 use crate::pipeline::attempt_input::AttemptInput;
+use crate::pipeline::large_event::{EventRoom, too_large};
 use crate::pipeline::sampling::Sampling;
 use crate::shared::Shared;
 use crate::worker::Worker;
@@ -74,7 +76,12 @@ async fn open_stream(
         reader.gather_calls();
     }
     let mut first = BytesMut::new();
+    let mut room = EventRoom::default();
     let finished = loop {
+        let pending = reader.pending();
+        poll_fn(|context| room.poll_fit(pending, shared, &prepared.context, context))
+            .await
+            .map_err(|failure| over_own_limit(*failure, rate))?;
         let Some(data) = body.data().await else {
             let ended = reader.end_into(&mut first);
             // A response without content is only a response when the provider says why it is empty.
@@ -112,6 +119,7 @@ async fn open_stream(
         body,
         reader,
         first,
+        room,
         idle_timeout: attempt.idle_timeout,
         rate,
         finished,
@@ -132,10 +140,7 @@ async fn read_whole(
     let empty_room = || shared.room(prepared.context.principal.membership.workspace.as_deref(), Urgency::Foreground);
     let (bytes, room) = match collect(body, limit, empty_room).await {
         Ok(collected) => collected,
-        Err(Collect::TooLarge) => {
-            let failure = seen(FailureKind::Malformed, format!("the response is larger than {limit} bytes"));
-            return Err(billed(with_details(failure, AttemptEnd::Malformed, rate), &Facts::default()));
-        }
+        Err(Collect::TooLarge) => return Err(over_own_limit(too_large(shared), rate)),
         Err(Collect::Broken(error)) => {
             tracing::debug!(%error, endpoint = %target.name, "the response was cut off");
             let mut failed = with_details(seen(FailureKind::Cut, "the response was cut off"), AttemptEnd::Server(502), rate);

@@ -55,6 +55,13 @@ pub(super) fn not_encodable(error: RequestError) -> Box<AttemptFailure> {
     Box::new(AttemptFailure { param: error.param, ..*with_details(failure, AttemptEnd::Rejected(error.status), None) })
 }
 
+/// The provider bills a response that is over the gateway's limit, and is not to blame for it.
+pub(super) fn over_own_limit(failure: Failure, rate: Option<RateHint>) -> Box<AttemptFailure> {
+    let mut failed = with_details(failure, AttemptEnd::Rejected(502), rate);
+    failed.details.billed = Some(Box::default());
+    failed
+}
+
 pub(super) fn empty(facts: &Facts, rate: Option<RateHint>) -> Box<AttemptFailure> {
     billed(with_details(seen(FailureKind::Empty, "the response was empty"), AttemptEnd::Empty, rate), facts)
 }

@@ -51,7 +51,7 @@ pub(super) async fn open_stream(
     };
     let is_image = prepared.context.arrived.api.task() == Task::Draw;
     let idle_timeout = prepared.attempt.idle_timeout.max(if is_image { BETWEEN_IMAGES } else { Duration::ZERO });
-    let stream = OpenStream { body, reader, first, idle_timeout, rate, finished, sampling: Default::default() };
+    let stream = OpenStream { body, reader, first, room: Default::default(), idle_timeout, rate, finished, sampling: Default::default() };
     Ok(Found { response: UpstreamResponse::Stream(Box::new(stream)), at: Timestamp(shared.clock.micros()) })
 }
 

@@ -70,9 +70,14 @@ pub(crate) async fn read_stream(mut body: ResponseBody, mut reader: StreamReader
             Some(Err(_)) => None,
             None => reader.end_into(&mut discarded).ok().map(|()| true),
         };
-        let Some(has_ended) = progress else { return Billed::Partial(reader.facts().clone()) };
+        let Some(has_ended) = progress.filter(|_| reader.pending() <= LARGEST_EVENT) else {
+            return Billed::Partial(reader.facts().clone());
+        };
         is_finished = has_ended;
         discarded.clear();
     }
     Billed::Whole(reader.facts().clone())
 }
+
+/// Enough for an image. Nobody waits for these streams, so they take nothing from the memory budget, and a larger event leaves an estimate.
+const LARGEST_EVENT: usize = 8 << 20;

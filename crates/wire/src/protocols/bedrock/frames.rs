@@ -110,8 +110,8 @@ fn with_headers<'a>(mut headers: &'a [u8], payload: &'a [u8]) -> Option<Frame<'a
 
 /// Both lengths and their checksum.
 const PRELUDE: usize = 12;
-/// An event of 1 MiB, the limit of other streams, in base64.
-const LARGEST: usize = 3 << 19;
+/// Room for an event with a generated image, in base64.
+const LARGEST: usize = 16 << 20;
 
 #[cfg(test)]
 pub(super) mod tests {
