@@ -138,7 +138,9 @@ async fn read_whole(
     let target = prepared.target();
     let limit = shared.config.limits.response_bytes;
     let empty_room = || shared.room(prepared.context.principal.membership.workspace.as_deref(), Urgency::Foreground);
-    let (bytes, room) = match collect(body, limit, empty_room).await {
+    // As it comes, and as the client gets it. Vectors in base64 may become numbers.
+    let copies = if matches!(ask.call, Call::Embeddings(_)) { 4 } else { 2 };
+    let (bytes, room) = match collect(body, limit, copies, empty_room).await {
         Ok(collected) => collected,
         Err(Collect::TooLarge) => return Err(over_own_limit(too_large(shared), rate)),
         Err(Collect::Broken(error)) => {

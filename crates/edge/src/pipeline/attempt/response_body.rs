@@ -15,8 +15,13 @@ pub(super) enum Collect {
     Broken(Broken),
 }
 
-/// Reads a body to its end; one that came at once is not copied. A large one is read as the memory budget has room for it.
-pub(super) async fn collect(mut body: ResponseBody, limit: usize, empty_room: impl Fn() -> Room) -> Result<(Bytes, Option<Room>), Collect> {
+/// Reads a body to its end; one that came at once is not copied. A large one is read as the memory budget has room for `copies` of it.
+pub(super) async fn collect(
+    mut body: ResponseBody,
+    limit: usize,
+    copies: usize,
+    empty_room: impl Fn() -> Room,
+) -> Result<(Bytes, Option<Room>), Collect> {
     let mut room = None;
     let mut first = Bytes::new();
     let mut rest = BytesMut::new();
@@ -27,8 +32,7 @@ pub(super) async fn collect(mut body: ResponseBody, limit: usize, empty_room: im
             return Err(Collect::TooLarge);
         }
         if length >= LARGE_RESPONSE {
-            // As it comes, and as the client gets it.
-            Box::pin(room.get_or_insert_with(&empty_room).grow(2 * length.next_multiple_of(LARGE_RESPONSE))).await;
+            Box::pin(room.get_or_insert_with(&empty_room).grow(copies * length.next_multiple_of(LARGE_RESPONSE))).await;
         }
         if first.is_empty() && rest.is_empty() {
             first = data;

@@ -28,12 +28,13 @@ pub(crate) enum FieldAction {
     Remove,
 }
 
-/// Rewrites the client's bytes for an upstream of nearly the same shape. `fate` gets each field that chat completions do not have, and says what
-/// happens to it.
+/// Rewrites the client's bytes for an upstream of nearly the same shape. `action` gets each field that chat completions do not have, and says what
+/// happens to it. `added` are further fields, each with a leading comma.
 pub(crate) fn rewrite(
     call: &RequestFacts,
     target: &Target<'_>,
     path: String,
+    added: &[u8],
     mut action: impl FnMut(&str, &JsonField) -> Result<FieldAction, RequestError>,
 ) -> Result<UpstreamRequest, RequestError> {
     let body = call.outlined();
@@ -56,7 +57,7 @@ pub(crate) fn rewrite(
         }
     }
     remove(fields, &removed, &mut edits);
-    let mut appended = Vec::new();
+    let mut appended = added.to_vec();
     if call.model().is_none() {
         Json::continuing(&mut appended).string_at("model", target.model);
     }

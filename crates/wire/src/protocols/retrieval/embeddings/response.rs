@@ -126,7 +126,7 @@ pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -
     let counted = Counted { usage: response.usage, meta: response.meta, usage_metadata: response.usage_metadata, tokens };
     let facts = counted.facts(response.id.and_then(|id| tidegate_json::from_str(id.get()).ok()));
     // Leaves room for the fields that are appended at the end.
-    let mut head = Vec::with_capacity(body.len() + 1024);
+    let mut head = Vec::with_capacity(body.len() * vectors.first().map_or(1, |vector| vector.growth(format)) + 1024);
     head.push(b'{');
     let mut fields = Json::new(&mut head);
     fields.string_at("id", &stamp.generation_id);

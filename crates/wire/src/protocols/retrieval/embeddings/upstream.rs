@@ -39,8 +39,11 @@ pub(crate) fn encode(call: &EmbeddingsCall, target: &Target<'_>) -> Result<Upstr
 
 fn for_openai(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let path = target.provider.embeddings_path.clone().unwrap_or_else(|| "/embeddings".to_owned());
-    texts::rewrite(&call.facts, target, path, |name, _| {
+    // OpenAI writes each number on a line of its own: 140 MB for its longest list, and 34 MB in base64.
+    let is_packed = call.input.count() > LONG_LIST && target.provider.is_of_openai() && !rejects(target, ENCODING_FORMAT);
+    texts::rewrite(&call.facts, target, path, if is_packed { br#","encoding_format":"base64""# } else { b"" }, |name, _| {
         Ok(match name {
+            ENCODING_FORMAT if is_packed => FieldAction::Remove,
             INPUT if call.batch_start.is_some() => FieldAction::Value(format!("[{}]", texts_of(call)?.join(",")).into_bytes()),
             INPUT => FieldAction::Keep,
             DIMENSIONS => match target.quirks.dimensions_field {
@@ -55,6 +58,9 @@ fn for_openai(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
         })
     })
 }
+
+/// Texts. The numbers for fewer take at most 20 MB.
+const LONG_LIST: usize = 256;
 
 /// Google's `batchEmbedContents`, for one text as well as for many.
 fn for_gemini(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {

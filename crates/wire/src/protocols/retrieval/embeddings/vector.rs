@@ -32,6 +32,11 @@ impl<'a> Vector<'a> {
         }
     }
 
+    /// At most how many times longer it becomes in this form.
+    pub(super) fn growth(self, format: Format) -> usize {
+        if matches!((self, format), (Self::Base64(_), Format::Numbers)) { 3 } else { 1 }
+    }
+
     /// Appends the vector as JSON in the form that was asked for; `None` if it cannot be read.
     pub(super) fn write(self, format: Format, out: &mut Vec<u8>) -> Option<()> {
         match (self, format) {

@@ -144,7 +144,7 @@ pub(crate) fn encode(call: &RerankCall, target: &Target<'_>) -> Result<UpstreamR
     }
     let path = target.provider.rerank_path.clone().unwrap_or_else(|| "/rerank".to_owned());
 
-    texts::rewrite(&call.facts, target, path, |name, _| {
+    texts::rewrite(&call.facts, target, path, b"", |name, _| {
         Ok(match name {
             DOCUMENTS if call.documents.iter().any(|document| document.object.is_some()) => FieldAction::Value(as_texts(call)),
             QUERY | DOCUMENTS => FieldAction::Keep,
