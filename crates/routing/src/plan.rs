@@ -28,7 +28,6 @@ use std::time::Duration;
 use fastrand::Rng;
 use smallvec::SmallVec;
 
-use self::accounts::credential_id;
 use self::candidate::{Candidate, CandidateState, Rank, hashed_conversation, is_comparable, sticky_endpoint, strategy_of};
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
@@ -361,7 +360,7 @@ impl Plan {
         let context = Context {
             wait,
             probe: running.slot.is_probe(),
-            credential: credential_id(snapshot, attempt),
+            credential: attempt.credential_id(snapshot),
             client: self.intent.client,
             scope: self.intent.needs.scope,
             started: attempt.started,

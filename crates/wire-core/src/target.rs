@@ -80,12 +80,14 @@ pub struct ResponseForm {
     pub cloud_api: CloudApi,
     /// See [`Quirks::total_has_more_input`].
     pub total_has_more_input: bool,
+    /// The account that the encrypted reasoning of the Responses API is to be marked with.
+    pub account_mark: Option<u32>,
 }
 
 impl From<Dialect> for ResponseForm {
     /// For an upstream that accepts everything in its API.
     fn from(dialect: Dialect) -> Self {
-        Self { dialect, fits: true, cloud_api: CloudApi::None, total_has_more_input: false }
+        Self { dialect, fits: true, cloud_api: CloudApi::None, total_has_more_input: false, account_mark: None }
     }
 }
 

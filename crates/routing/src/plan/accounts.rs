@@ -127,7 +127,7 @@ impl Plan {
 
     /// The end of a `Retry-After` that this attempt would disregard.
     pub fn retry_at(&self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan) -> Option<Timestamp> {
-        let named = |state: &mut State| Some(state.allowance(credential_id(snapshot, attempt), self.intent.needs.scope)?.retry_at);
+        let named = |state: &mut State| Some(state.allowance(attempt.credential_id(snapshot), self.intent.needs.scope)?.retry_at);
         health.cell(attempt.endpoint)?.with(named).filter(|at| *at > attempt.started)
     }
 
@@ -157,10 +157,13 @@ impl Plan {
     }
 }
 
-pub(super) fn credential_id(snapshot: &Snapshot, attempt: &AttemptPlan) -> u64 {
-    let provider = snapshot.provider(snapshot.endpoint(attempt.endpoint).provider());
-    let mut credentials = provider.credentials();
-    credentials.find(|(index, _)| *index == attempt.credential).map_or(0, |(_, credential)| credential.id())
+impl AttemptPlan {
+    /// The stable id of its credential, which is the same on every edge.
+    pub fn credential_id(&self, snapshot: &Snapshot) -> u64 {
+        let provider = snapshot.provider(snapshot.endpoint(self.endpoint).provider());
+        let mut credentials = provider.credentials();
+        credentials.find(|(index, _)| *index == self.credential).map_or(0, |(_, credential)| credential.id())
+    }
 }
 
 /// Makes the draws for accounts independent of those for endpoints.

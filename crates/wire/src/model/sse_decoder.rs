@@ -12,6 +12,11 @@ use crate::model::{
 
 /// Decodes the events of one dialect.
 pub(crate) trait DecodeEvents {
+    /// Other data for an event, before it is decoded or forwarded.
+    fn rewritten(&self, _data: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Passes the deltas of an event to `at`, and updates the facts that deltas do not carry, such as usage.
     fn push_event(&mut self, event: Event<'_>, at: &mut Position<'_>) -> Result<(), Failure>;
 
@@ -54,6 +59,8 @@ fn decode(events: &mut impl DecodeEvents, event: Event<'_>, at: &mut Position<'_
         let data = on_one_line(event.data);
         return decode(events, Event { data: &data, several_lines: false, ..event }, at);
     }
+    let rewritten = events.rewritten(event.data);
+    let event = Event { data: rewritten.as_deref().unwrap_or(event.data), ..event };
     at.choice = 0;
     events.push_event(event, at)?;
     if at.writer.accepts == Accepts::Events {

@@ -142,6 +142,9 @@ pub fn read_completion(form: impl Into<ResponseForm>, body: Bytes, call: Option<
         }
         (Dialect::BedrockConverse, _) => bedrock::to_message(&body)?,
         (_, CloudApi::BedrockInvoke) => bedrock::with_guardrail_reason(body),
+        _ if let Some(account) = form.account_mark => {
+            openai_responses::provider::account_mark::marked(&body, account).map_or(body, Bytes::from)
+        }
         _ => body,
     };
     match form.dialect {

@@ -84,12 +84,21 @@ impl StreamReader {
         stream.audio_type.as_deref()
     }
 
-    fn wanted(wanted: &ResponseOptions, ResponseForm { dialect, cloud_api, .. }: ResponseForm, stamp: Stamp, expect_usage: bool) -> Self {
+    fn wanted(
+        wanted: &ResponseOptions,
+        ResponseForm { dialect, cloud_api, account_mark, .. }: ResponseForm,
+        stamp: Stamp,
+        expect_usage: bool,
+    ) -> Self {
         let decoder = match dialect {
             Dialect::BedrockConverse => Decoder::Bedrock(Box::new((bedrock::EventConverter::new(wanted.forwards), Default::default()))),
             _ if cloud_api == CloudApi::BedrockInvoke => Decoder::Bedrock(Box::default()),
             Dialect::OpenaiChat => Decoder::OpenaiChat(Box::default()),
-            Dialect::OpenaiResponses => Decoder::OpenaiResponses(Box::default()),
+            Dialect::OpenaiResponses => {
+                let mut decoder = Box::<openai_responses::provider::StreamDecoder>::default();
+                decoder.events.account_mark = account_mark;
+                Decoder::OpenaiResponses(decoder)
+            }
             Dialect::AnthropicMessages => Decoder::AnthropicMessages(Box::default()),
             Dialect::Gemini => Decoder::Gemini(Box::default()),
         };

@@ -9,8 +9,8 @@ use secrecy::{ExposeSecret, SecretString};
 use smallvec::SmallVec;
 use tidegate_routing::{AttemptPlan, Endpoint, ParameterSet};
 use tidegate_wire::{
-    Api, Call, CloudApi, Dialect, ErrorType, Quirks, RequestError, ResponseForm, UpstreamRequest, adapt_to_cloud, encode,
-    to_text_completion,
+    Api, Call, CloudApi, Dialect, ErrorType, Quirks, RequestError, ResponseForm, Task, UpstreamRequest, adapt_to_cloud, encode,
+    keep_readable_reasoning, to_text_completion,
 };
 
 use super::failure::not_encodable;
@@ -86,12 +86,17 @@ pub(super) fn encode_attempt(
     let for_fallback = ask.policy.for_fallback(endpoint.model(), &ask.call, state);
     let call = for_fallback.as_ref().unwrap_or(&ask.call);
     let dialect = target.dialect_with(quirks, call);
-    let encoded = encode_for(ask, call, target, quirks, dialect, endpoint, adaptation)?;
+    let mut encoded = encode_for(ask, call, target, quirks, dialect, endpoint, adaptation)?;
+    let account =
+        (dialect == Dialect::OpenaiResponses && call.api().task() == Task::Converse).then(|| attempt.credential_id(&state.snapshot) as u32);
+    let account_mark =
+        account.filter(|account| keep_readable_reasoning(&mut encoded, *account) || ask.without_reasoning.load(Ordering::Relaxed));
     let form = ResponseForm {
         dialect,
         fits: encoded.response_fits,
         cloud_api: quirks.cloud_api,
         total_has_more_input: quirks.total_has_more_input,
+        account_mark,
     };
     Ok((encoded, form))
 }

@@ -159,7 +159,8 @@ fn default_parameters<'a>(state: &'a RoutingState, call: &Call) -> Option<&'a st
     state.default_parameters(|| first_model(call).map(|name| ModelName::parse(name).slug)).filter(|_| call.api().task() == Task::Converse)
 }
 
-/// Whether OpenAI gets the request as it was sent, whichever endpoint serves it. Its own compaction keeps more than a summary does.
+/// Whether one account at OpenAI gets the request as it was sent, whichever endpoint serves it. Its own compaction keeps more than a summary does, but no
+/// other account can read it.
 fn compacts_by_itself(call: &Call, state: &RoutingState) -> bool {
     let name =
         call.model().map(ModelName::parse).filter(|name| name.preset.is_none() && call.preset().is_none() && call.models().is_empty());
@@ -168,7 +169,9 @@ fn compacts_by_itself(call: &Call, state: &RoutingState) -> bool {
         let target = state.target(*endpoint);
         target.provider.info.is_of_openai() && target.quirks.custom_tools && target.dialect_for(call) == Dialect::OpenaiResponses
     };
-    model.is_some_and(|model| state.snapshot.endpoints_of(model).iter().all(is_openais))
+    let endpoints = model.map_or(&[][..], |model| state.snapshot.endpoints_of(model));
+    let mut accounts = endpoints.iter().flat_map(|endpoint| state.snapshot.provider(state.endpoint(*endpoint).provider()).credentials());
+    accounts.next().is_some_and(|(first, _)| accounts.all(|(other, _)| other == first)) && endpoints.iter().all(is_openais)
 }
 
 /// The model as the client names it, before aliases, variants and presets are looked up; `None` when it is left to the configuration.

@@ -7,6 +7,7 @@
 //! The API lists reasoning, texts and calls in the order in which they were made, but a chat message cannot express that order. They are
 //! sent back as reasoning, text, calls, which is the order of nearly every response.
 
+pub(crate) mod account_mark;
 mod input;
 mod request;
 mod response;

@@ -35,6 +35,8 @@ pub(crate) struct EventDecoder {
     images: usize,
     has_ended_item: bool,
     ended: bool,
+    /// See [`crate::ResponseForm::account_mark`].
+    pub(crate) account_mark: Option<u32>,
 }
 
 /// An item that was written at least in part.
@@ -67,6 +69,10 @@ struct Event<'a> {
 }
 
 impl DecodeEvents for EventDecoder {
+    fn rewritten(&self, data: &[u8]) -> Option<Vec<u8>> {
+        super::account_mark::marked(data, self.account_mark?)
+    }
+
     fn push_event(&mut self, event: sse::Event<'_>, at: &mut Position<'_>) -> Result<(), Failure> {
         // This is not part of the API, but several copies of it end a stream like chat completions.
         if event.data == b"[DONE]" {
