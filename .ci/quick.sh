@@ -14,7 +14,9 @@ quick_tests() {
     "${command[@]}" --no-run
     section 'Pure crates and journeys'
     "${command[@]}" --no-fail-fast -- --format terse | tee "$target/ci/quick.log" ||
-        fail 'the failed tests are listed above'
+        fail "$(sed -n 's/^---- \(.*\) stdout ----$/\1/p' "$target/ci/quick.log" | xargs): the output is above. To run one again without another build:
+
+    ${command[*]} NAME"
     close_section
     cat <<TEXT
 

@@ -1,4 +1,4 @@
-//! What a user does with the real binary, once of each kind. `bash .ci/test rust` runs these, so they need no other program and no root.
+//! What a user does with the real binary, once of each kind. `bash .ci/test` runs these, so they need no other program and no root.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
