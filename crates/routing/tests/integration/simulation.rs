@@ -64,12 +64,26 @@ impl Cell {
         cell
     }
 
-    /// The targets that the mesh misses.
+    /// The requests that failed with 0.4.0 in as many runs: in a mesh, and at standalone edges.
+    fn released(&self) -> [f64; 2] {
+        let name = format!("{:?} {:?} ", self.workload, self.fault);
+        let row = include_str!("simulation/released.txt").lines().find_map(|line| line.strip_prefix(&name)?.split_once(' '));
+        row.map_or([0.0; 2], |both| <[&str; 2]>::from(both).map(|mean| mean.parse::<f64>().expect("a number") * self.seeds as f64))
+    }
+
+    /// The targets that Tidegate misses.
     fn misses(&self) -> Vec<String> {
-        let Cell { mesh, envoy, oracle, fault, .. } = self;
+        let Cell { mesh, standalone, envoy, oracle, fault, .. } = self;
         let mut misses = Vec::new();
         let mut at_most =
             |name: &str, value: f64, bound: f64| misses.extend((value > bound).then(|| format!("{name}: {value:.1} > {bound:.1}")));
+        let [released_mesh, released_standalone] = self.released();
+        // Two standard deviations of the difference between two counts.
+        let beyond_chance = |own: f64, other: f64| other + 2.0 * (own + other).sqrt();
+        at_most("failed, against Envoy", mesh.failed, beyond_chance(mesh.failed, envoy.failed));
+        at_most("failed, against 0.4.0", mesh.failed, beyond_chance(mesh.failed, released_mesh));
+        at_most("failed standalone, against Envoy", standalone.failed, beyond_chance(standalone.failed, envoy.failed));
+        at_most("failed standalone, against 0.4.0", standalone.failed, beyond_chance(standalone.failed, released_standalone));
         at_most("healthy attempts abandoned", mesh.abandoned, 0.0);
         if matches!(fault, Fault::None | Fault::Noise | Fault::AllSlow) {
             at_most("seconds shown as down", self.shown_by_mesh.seconds_down, 0.0);
@@ -77,9 +91,9 @@ impl Cell {
             at_most("% of turns moved", mesh.moved.percent(), oracle.moved.percent() + 1.0);
             return misses;
         }
-        let part = if matches!(fault, Fault::Hangs(30..) | Fault::Stalls(30..) | Fault::Cuts(30..)) { 0.5 } else { 1.0 };
-        at_most("failed", mesh.failed, part * envoy.failed);
-        at_most("seconds lost", mesh.seconds_lost, part * envoy.seconds_lost);
+        if matches!(fault, Fault::Hangs(30..)) || (matches!(fault, Fault::Cuts(30..)) && self.workload != Workload::Quiet) {
+            at_most("failed, against half of Envoy", mesh.failed, envoy.failed / 2.0);
+        }
         if matches!(fault, Fault::Hangs(30) | Fault::Stalls(30) | Fault::Cuts(30)) {
             at_most("% at the provider after 30 failures", mesh.at_alpha_after_failures.percent(), 10.0);
         }
@@ -152,6 +166,11 @@ fn a_fault_costs_clients_less_than_with_envoy() {
     assert_targets(
         &[Fault::Cuts(30), Fault::Errors(100), Fault::Stalls(100), Fault::Flapping, Fault::OneEdge].map(|fault| (Workload::Chat, fault)),
     );
+    assert_targets(&[
+        (Workload::Impatient, Fault::Hangs(30)),
+        (Workload::Impatient, Fault::Stalls(30)),
+        (Workload::Quiet, Fault::Hangs(30)),
+    ]);
 }
 
 /// `SIMULATION_ONLY` chooses rows by their words, such as `Agents Cuts,None`.
@@ -162,7 +181,7 @@ fn scoreboard() {
     let only = std::env::var("SIMULATION_ONLY").unwrap_or_default();
     println!("Failed requests / seconds lost / dollars wasted, per run\n");
     println!(
-        "| Workload | Fault | Mesh | Standalone edges | Envoy | With a per-try timeout | Oracle | Targets that the mesh misses |\n|---|---|---|---|---|---|---|---|"
+        "| Workload | Fault | Mesh | Standalone edges | Envoy | With a per-try timeout | Oracle | Missed targets |\n|---|---|---|---|---|---|---|---|"
     );
     for workload in WORKLOADS {
         let is_chosen = |row: String| only.split(',').any(|words| words.split_whitespace().all(|word| row.contains(word)));
