@@ -24,6 +24,7 @@ mod rejections;
 mod remote;
 mod ring;
 mod self_test;
+mod silence;
 mod sketch;
 mod slot;
 mod slowness;
@@ -55,6 +56,7 @@ pub use outage::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, P
 pub(crate) use outages::Scopes;
 pub use remote::{RegionEvidence, RemoteEvidence, RemoteVerdict, combine};
 pub use self_test::{SelfTest, SelfVerdict, Sight};
+pub(crate) use silence::{AvoidedBy, Silence};
 pub use sketch::Percentiles;
 pub(crate) use slot::Slot;
 pub use slowness::SlowEndpoints;

@@ -161,6 +161,9 @@ pub struct Considered {
     /// Its failure rate in percent, if that is notable.
     #[serde(default)]
     pub failing: u8,
+    /// Whether so many streams are silent there that this request avoids it.
+    #[serde(default)]
+    pub silent: bool,
     /// Percent of such requests that it gives up because its responses are poor.
     #[serde(default)]
     pub poor: u8,

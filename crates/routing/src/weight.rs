@@ -156,6 +156,7 @@ pub(crate) mod tests {
             degraded: false,
             slow: 0,
             failing: 0,
+            silent: false,
             poor: 0,
             stale: false,
             quality: Quality::default(),

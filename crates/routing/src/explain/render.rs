@@ -98,6 +98,9 @@ impl Text<'_> {
         if one.failing > 0 {
             write!(out, "  failure rate {} %", one.failing)?;
         }
+        if one.silent {
+            write!(out, "  silent streams")?;
+        }
         if one.poor > 0 {
             write!(out, "  poor quality, gives up {} %", one.poor)?;
         }

@@ -22,6 +22,7 @@ use super::limiter::Limiter;
 use super::observed::UptimeWindow;
 use super::outage::Scope;
 use super::remote::RemoteEvidence;
+use super::silence::{AvoidedBy, Silence};
 use super::speed::{Assessed, Quality};
 use super::tail::{CLASS_RATIO, CLASSES, Tail, prompt_class};
 use super::window::{Counts, Window};
@@ -62,6 +63,8 @@ pub(crate) struct State {
     pub(super) is_slow: bool,
     /// Its failure rate in percent; set by [`FailureRates`](super::FailureRates).
     pub(crate) failing: u8,
+    /// Set with it.
+    pub(crate) avoided_by: AvoidedBy,
     /// Output tokens per second between the first and the last token.
     pub(crate) speed: Ewma,
     pub(crate) remote: RemoteEvidence,
@@ -87,6 +90,7 @@ pub(crate) struct Measured {
     /// Counts that were not reported yet.
     pub(crate) pending: Pending,
     pub(super) unjudged: Unjudged,
+    pub(super) silences: Vec<Silence>,
     assessed: Assessed,
     /// When the provider last responded with a 429.
     throttled: Option<Timestamp>,
@@ -115,6 +119,7 @@ impl EndpointCell {
                 slow: 0,
                 is_slow: false,
                 failing: 0,
+                avoided_by: AvoidedBy::None,
                 speed: Ewma::default(),
                 remote: RemoteEvidence::default(),
                 breaker: Breaker::default(),

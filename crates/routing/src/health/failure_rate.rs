@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
+use super::silence::{AvoidedBy, Silences};
 use super::{Health, ResponseCounts};
 use crate::id::stable_hash;
 use crate::{AttemptEnd, EndpointIndex, Snapshot, Timestamp};
@@ -89,17 +90,30 @@ impl FailureRates {
     pub fn judge(&mut self, snapshot: &Snapshot, health: &Health, region: &[FailureRate], now: Timestamp) {
         let endpoints = || {
             let indexed = (0..).map(EndpointIndex::new).zip(snapshot.endpoints());
-            indexed.filter_map(|(index, endpoint)| Some((health.domain_of(index)?, endpoint.hash, health.cell(index)?)))
+            indexed.filter_map(|(index, endpoint)| Some((index, health.domain_of(index)?, endpoint.hash, health.cell(index)?)))
         };
-        for (domain, endpoint, cell) in endpoints() {
-            let tally = cell.with(|state| state.measured.as_mut().map(|all| all.unjudged.take(all.history.total())));
+        let mut silences = BTreeMap::<u64, Silences>::new();
+        for (_, domain, endpoint, cell) in endpoints() {
+            let tally = cell.with(|state| {
+                let all = state.measured.as_mut()?;
+                if !all.silences.is_empty() {
+                    silences.entry(domain).or_default().add(endpoint, &mut all.silences, now);
+                }
+                Some(all.unjudged.take(all.history.total()))
+            });
             tally.into_iter().filter(|tally| *tally != Tally::default()).for_each(|tally| self.add(domain, endpoint, "", tally));
         }
         let by_scope = |rates: &[FailureRate]| rates.iter().map(|rate| (rate.scope, rate.percent)).collect::<HashMap<u64, u8>>();
         let sources = [by_scope(&self.notable(1, now)), by_scope(region)];
-        for (domain, endpoint, cell) in endpoints() {
+        let attempts_at = |domain| self.domains.get(&domain).map_or(0.0, |all| all.endpoints.values().map(|counts| counts.attempts).sum());
+        for (index, domain, endpoint, cell) in endpoints() {
+            let is_shared = |tenant| health.scopes(index).is_some_and(|scopes| scopes.domain.is_shared(tenant, now));
+            let avoided_by = silences.get(&domain).map_or(AvoidedBy::None, |all| all.avoided_by(endpoint, attempts_at(domain), is_shared));
             let percent = sources.iter().filter_map(|rates| rates.get(&endpoint).or_else(|| rates.get(&domain))).max();
-            cell.with(|state| state.failing = percent.copied().unwrap_or(0));
+            cell.with(|state| {
+                state.failing = percent.copied().unwrap_or(0);
+                state.avoided_by = avoided_by;
+            });
         }
     }
 }

@@ -59,7 +59,7 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
     }
     let table = Table { settings: scene.settings, considered };
     let mut rng = Rng::with_seed(mix(scene.seed ^ u64::from(scene.number).wrapping_mul(CHOICE_STRIDE)));
-    if shortlist.iter().any(|at| considered[*at].poor | considered[*at].failing > 0) {
+    if shortlist.iter().any(|at| considered[*at].poor | considered[*at].failing | u8::from(considered[*at].silent) > 0) {
         shortlist = without_worse(considered, &shortlist, &mut rng, given_up_for_quality);
         if !scene.strategy.is_strict() {
             shortlist = without_worse(considered, &shortlist, &mut rng, given_up_for_failures);
@@ -197,7 +197,8 @@ fn given_up_for_quality(one: &Considered, other: &Considered) -> f64 {
 /// Only a failure rate far above that of the `other` counts, because failures that all providers share are no reason to move. A probe stays.
 fn given_up_for_failures(one: &Considered, other: &Considered) -> f64 {
     let excess = f64::from(one.failing) - 2.0 * f64::from(other.failing);
-    let part = (excess - TOLERATED_FAILURES) / (INTOLERABLE_FAILURES - TOLERATED_FAILURES);
+    let is_quieter = one.silent && !other.silent && f64::from(other.failing) <= TOLERATED_FAILURES;
+    let part = if is_quieter { 1.0 } else { (excess - TOLERATED_FAILURES) / (INTOLERABLE_FAILURES - TOLERATED_FAILURES) };
     if one.gate == Gate::Open && Rank::is_alike(one.rank, other.rank) { MOST_GIVEN_UP * part.clamp(0.0, 1.0) } else { 0.0 }
 }
 

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use super::Plan;
 use super::candidate::Candidate;
 use crate::gate::Gate;
-use crate::health::{Access, BreakerState, EndpointCell, Health, OutageReason, Percentiles, Quality, Scopes, State, WaitKind};
+use crate::health::{Access, AvoidedBy, BreakerState, EndpointCell, Health, OutageReason, Percentiles, Quality, Scopes, State, WaitKind};
 use crate::id::mix;
 use crate::preferences::Cutoffs;
 use crate::record::Considered;
@@ -53,6 +53,7 @@ impl Plan {
             degraded: false,
             slow: 0,
             failing: 0,
+            silent: false,
             poor: 0,
             stale: false,
             quality: Quality::default(),
@@ -126,6 +127,7 @@ impl Plan {
         entry.failures = counts.failed as f32;
         entry.slow = state.slow;
         entry.failing = state.failing;
+        entry.silent = state.avoided_by != AvoidedBy::None && (state.avoided_by == AvoidedBy::All || !self.has_cache_to_lose());
         entry.limit = entry.limit.min(state.limiter.limit());
         entry.ramp = state.ramp(settings, now) as f32;
         entry.degraded = !snapshot.endpoint(entry.endpoint).pinned && state.remote.is_degraded(settings, now);

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use super::timeouts::{FailoverTimeout, MIN_OVERDUE, OVERDUE_FACTOR, seconds, without_baseline};
 use super::{AttemptPlan, CandidateState, Plan, Running};
-use crate::health::{Access, Baseline, Evidence, Health, NOTICED, Outage, OutageReason, Phase, Response, Scopes, Wait, WaitKind, loss_of};
+use crate::health::{
+    Access, Baseline, Evidence, Health, NOTICED, Outage, OutageReason, Phase, Response, Scopes, Silence, Wait, WaitKind, loss_of,
+};
 use crate::id::mix;
 use crate::{AttemptEnd, AttemptOutcome, Settings, Snapshot, Timestamp};
 
@@ -78,6 +80,8 @@ pub(super) struct Watch {
     pub(super) is_overdue: bool,
     /// It has been silent for so long that it counts in the failure rate.
     is_lost: bool,
+    /// It counts among the silent streams.
+    is_silent: bool,
     /// It has outlasted the median, and counts as weak evidence.
     is_past_median: bool,
     /// It is the probe of an outage, and has not shown anything yet.
@@ -114,6 +118,7 @@ impl Watch {
             has_alternative,
             is_overdue: false,
             is_lost: false,
+            is_silent: false,
             is_past_median: false,
             is_probe,
             longest_pause: 0.0,
@@ -211,12 +216,14 @@ impl Plan {
     /// A stream has continued after a pause of at least [`Plan::NOTABLE_PAUSE`]. If it was overdue, that is taken back.
     #[cold]
     pub fn resumed(&mut self, health: &Health, attempt: &AttemptPlan, pause: Duration, now: Timestamp) {
-        let Some(running) = self.running_mut(attempt) else { return };
-        running.watch.longest_pause = running.watch.longest_pause.max(pause.as_secs_f32());
-        running.watch.set_lost(false, health, attempt, now);
-        if std::mem::take(&mut running.watch.is_overdue) {
+        let Some(mut watch) = self.running_mut(attempt).map(|running| running.watch) else { return };
+        watch.longest_pause = watch.longest_pause.max(pause.as_secs_f32());
+        watch.set_lost(false, health, attempt, now);
+        if std::mem::take(&mut watch.is_overdue) {
             health.scopes(attempt.endpoint).iter().flat_map(Scopes::both).for_each(|scope| scope.flowing(attempt.started, now));
         }
+        self.set_silent(&mut watch, None, health, attempt);
+        self.store(attempt, watch);
     }
 
     fn check_start(
@@ -233,6 +240,8 @@ impl Plan {
         if self.is_replaceable(watch, settings, health, attempt, now) {
             return Check::Abandon(Abandoned::Timeout);
         }
+        let lacks_head = self.head_overdue_after(watch, settings, health, attempt).is_some_and(|after| waited >= after);
+        self.set_silent(watch, lacks_head.then_some(now), health, attempt);
         let overdue_after = self.start_overdue_after(watch, settings, health, attempt);
         let first_check = self.first_check(watch.baseline, settings).min(overdue_after);
         if waited >= overdue_after {
@@ -264,6 +273,14 @@ impl Plan {
         if waited < next { Check::Wait((next - waited).min(MIN_OVERDUE)) } else { Check::Overdue(RECHECK) }
     }
 
+    /// Counts the attempt as silent `since` then, or takes that back.
+    fn set_silent(&self, watch: &mut Watch, since: Option<Timestamp>, health: &Health, attempt: &AttemptPlan) {
+        if std::mem::replace(&mut watch.is_silent, since.is_some()) != since.is_some() {
+            let silence = Silence { attempt: self.attempt_id(attempt), tenant: self.intent.tenant, since: since.unwrap_or_default() };
+            health.set_silent(attempt.endpoint, silence, since.is_some());
+        }
+    }
+
     fn start_overdue_after(&self, watch: &Watch, settings: &Settings, health: &Health, attempt: &AttemptPlan) -> Duration {
         self.overdue_after(watch.baseline, settings).min(self.head_overdue_after(watch, settings, health, attempt).unwrap_or(Duration::MAX))
     }
@@ -287,6 +304,8 @@ impl Plan {
         let usual = health.baseline(attempt.endpoint, WaitKind::PAUSE).filter(|_| !self.intent.needs.buffered);
         let overdue_after =
             usual.map_or(idle_timeout, |usual| seconds(usual.p95 * OVERDUE_FACTOR).max(Self::MIN_OVERDUE_PAUSE).min(idle_timeout));
+        let silent_after = if usual.is_none() && !self.intent.needs.buffered { overdue_after.min(UNKNOWN_PAUSE) } else { overdue_after };
+        self.set_silent(watch, (silent >= silent_after).then_some(last_chunk), health, attempt);
         if silent < overdue_after {
             if silent < Self::NOTABLE_PAUSE && last_chunk.since(watch.since) >= Self::NOTABLE_PAUSE {
                 scopes.both().iter().for_each(|scope| scope.flowing(attempt.started, now));
@@ -295,7 +314,7 @@ impl Plan {
                     self.responded(&scopes, attempt, Phase::Stream, false, snapshot.settings(), now);
                 }
             }
-            return Check::Wait(overdue_after - silent);
+            return Check::Wait((overdue_after - silent).min(Self::MIN_OVERDUE_PAUSE));
         }
         let alternative = self.count_overdue(watch, snapshot, health, attempt, Phase::Stream, now);
         watch.set_lost(
@@ -388,6 +407,7 @@ impl Plan {
         let Some(scopes) = health.scopes(attempt.endpoint) else { return wait };
         self.responded(&scopes, attempt, Phase::Start, std::mem::take(&mut watch.is_overdue), settings, now);
         watch.since = now;
+        self.set_silent(watch, None, health, attempt);
         watch.heard = None;
         watch.is_kept_alive = false;
         watch.set_lost(false, health, attempt, now);
@@ -583,6 +603,8 @@ const STILL_SLOW: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(45);
 /// A probe that only pings has failed after this long, if it is overdue and other endpoints are not.
 const PINGING_PROBE: Duration = Duration::from_secs(60);
+/// Without a baseline, a stream counts as silent after this long.
+const UNKNOWN_PAUSE: Duration = Duration::from_secs(10);
 /// One or two attempts can be overdue by chance.
 const LONG_REQUESTS: usize = 3;
 /// An overdue attempt counts in the failure rate after this long. Pauses, whole responses and waits with keep-alive events vary more.
