@@ -47,12 +47,13 @@ def drawn(seed: int) -> Scenario:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("scenarios", nargs="*", default=NAMED, help=f"seeds of random scenarios, or any of: {', '.join(NAMED)}")
+    parser.add_argument("--random", type=int, default=0, metavar="N", help="add the seeds 1 to N")
     parser.add_argument("--real", action="store_true", help="use the real clock and the official SDKs: 8 minutes or more for each run")
     parser.add_argument("--jobs", type=int, default=1, metavar="N", help="runs at the same time (default: 1)")
     options = parser.parse_args()
     if unknown := [name for name in options.scenarios if name not in NAMED and not name.isdecimal()]:
         parser.error(f"there is no scenario `{unknown[0]}`: --help lists them")
-    scenarios = {name: NAMED.get(name) or drawn(int(name)) for name in options.scenarios}
+    scenarios = {name: NAMED.get(name) or drawn(int(name)) for name in [*options.scenarios, *map(str, range(1, options.random + 1))]}
     failures = 0
     print("| Scenario | Calls | Failed | Seconds per call | Attempts at the vendor |\n|---|---|---|---|---|", flush=True)
     with ProcessPoolExecutor(options.jobs) as pool:
