@@ -24,9 +24,8 @@ struct Block {
     /// The first rejection since the last success.
     since: Timestamp,
     until: Timestamp,
-    last_trial: Timestamp,
-    /// The latest rejections.
-    rejected: Vec<RequestKind>,
+    /// The latest rejections, each with the time of its kind's next trial.
+    rejected: Vec<(RequestKind, Timestamp)>,
 }
 
 /// Requests that a vendor probably treats alike: those of one client, in one scope, at one endpoint.
@@ -42,10 +41,10 @@ impl AccountCell {
     /// Blocks for as long as the rejections have lasted, up to `longest`. So those that were in flight together count once.
     pub(crate) fn rejected(&self, reason: BlockReason, kind: RequestKind, longest: Duration, now: Timestamp) {
         let mut guard = self.block.lock();
-        let block = guard.get_or_insert(Block { reason, since: now, until: now, last_trial: now, rejected: Vec::new() });
+        let block = guard.get_or_insert(Block { reason, since: now, until: now, rejected: Vec::new() });
         block.reason = reason;
         block.until = now + now.since(block.since).max(TRIAL_INTERVAL).min(longest);
-        block.rejected.insert(0, kind);
+        block.rejected.insert(0, (kind, now + TRIAL_INTERVAL));
         block.rejected.truncate(MAX_REJECTIONS);
         self.has_block.store(true, Ordering::Relaxed);
     }
@@ -58,12 +57,12 @@ impl AccountCell {
     /// Admits a request that has no other account. Once the account is known to reject its kind, the error is the time of the next trial.
     pub(crate) fn admit_as_last_resort(&self, kind: RequestKind, now: Timestamp) -> Result<(), Timestamp> {
         let admit = |block: &mut Block| {
-            let next_trial = block.last_trial + TRIAL_INTERVAL;
             let is_certain = block.rejected.len() >= CERTAIN_REJECTIONS && now.since(block.since) >= TRIAL_INTERVAL;
-            if is_certain && block.rejected.contains(&kind) && now < next_trial {
-                return Err(next_trial);
+            match block.rejected.iter_mut().find(|(rejected, _)| is_certain && *rejected == kind) {
+                Some((_, next_trial)) if now < *next_trial => return Err(*next_trial),
+                Some((_, next_trial)) => *next_trial = now + TRIAL_INTERVAL,
+                None => {}
             }
-            block.last_trial = now;
             Ok(())
         };
         self.with(admit).unwrap_or(Ok(()))
