@@ -250,11 +250,15 @@ impl<'a> History<'a> {
     }
 
     async fn renew(&mut self, _what: &str) {
-        if let Some((memory, redis)) = self.random.choice(&self.open) {
+        if let Some(at) = self.random.choice(0..self.open.len()) {
+            let longer = self.random.u64(0..2) * 90_000_000;
+            self.open[at].0.expires_at += longer;
+            self.open[at].1.expires_at += longer;
+            let (memory, redis) = &self.open[at];
             self.memory.renew(memory).await.unwrap();
             self.redis.renew(redis).await.unwrap();
             let rows = self.rows_of(memory);
-            self.reference.renew(self.hand.now(), memory.id, &rows);
+            self.reference.renew(self.hand.now(), memory.id, memory.expires_at, &rows);
         }
     }
 

@@ -149,12 +149,13 @@ impl Reference {
         word
     }
 
-    pub fn renew(&mut self, now: u64, id: Ulid, rows: &[usize]) {
+    pub fn renew(&mut self, now: u64, id: Ulid, expires_at: u64, rows: &[usize]) {
         let now = i128::from(now);
-        let Some((until, Some(held))) = self.reservations.get(&id) else { return };
+        let Some((until, Some(held))) = self.reservations.get_mut(&id) else { return };
         if *until <= now {
             return;
         }
+        *until = i128::from(expires_at).max(*until);
         let until = *until;
         let costs: Vec<i128> = held.values().copied().collect();
         for (at, &row) in rows.iter().enumerate() {

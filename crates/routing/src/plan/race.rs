@@ -199,3 +199,6 @@ const LONG_THOUGHT: Duration = Duration::from_secs(420);
 /// A provider whose overdue attempt has succeeded this recently may only be slow.
 const STILL_SLOW: Duration = Duration::from_secs(30);
 const TOLERATED_PERCENT: u8 = 2;
+
+#[cfg(test)]
+mod tests;

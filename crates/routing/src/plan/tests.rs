@@ -293,21 +293,16 @@ fn where_a_provider_does_not_serve_its_other_accounts_come_last() {
 
 #[test]
 fn a_new_configuration_lets_one_request_try_a_dead_account() {
-    let world = World::of(spec(vec![endpoint("a", 1_000)], 1));
+    let mut world = three();
+    let ordered = preferring(&world, 1, r#"{"order":["a","b"]}"#);
     world.observe("a", AttemptEnd::CreditExhausted, 1);
-    let mut plan = world.plan(world.intent(1));
-    assert!(matches!(world.exhausted(&mut plan).reason, Reason::Blocked { .. }));
-    let health = Health::new(&world.snapshot, Some(&world.health));
-    let next = |seed| {
-        let mut plan = world.plan(world.intent(seed));
-        let next = plan.next(&world.snapshot, &health, world.now);
-        (plan, next)
-    };
-    let (mut trial, Next::Attempt(attempt)) = next(2) else { panic!("one may try") };
-    assert!(matches!(next(3).1, Next::Exhausted(_)), "the others wait for it");
-    trial.ended(&world.snapshot, &health, &attempt, &outcome(AttemptEnd::Success), world.now);
-    assert!(matches!(next(4).1, Next::Attempt(_)) && matches!(next(5).1, Next::Attempt(_)));
-    assert_eq!(health.block_reason(attempt.credential), None);
+    assert_eq!(world.first(ordered.clone()), "b");
+    world.health = Health::new(&world.snapshot, Some(&world.health));
+    let mut trial = world.plan(ordered.clone());
+    let attempt = world.attempt(&mut trial);
+    assert_eq!([world.name(attempt.endpoint), world.first(ordered.clone())], ["a", "b"]);
+    world.end(&mut trial, &attempt, AttemptEnd::Success);
+    assert_eq!((world.first(ordered), world.health.block_reason(attempt.credential)), ("a", None));
 }
 
 #[test]
@@ -350,28 +345,65 @@ fn a_bad_credential_is_replaced_before_the_endpoint_is() {
     assert_eq!(world.name(third.endpoint), "b");
 
     let view = world.health.credential_view(first.credential, world.now);
-    assert_eq!(view.blocked_until, Some(world.now + Duration::from_secs(600)));
+    assert_eq!(view.blocked_until, Some(world.now + Duration::from_secs(5)));
     assert_eq!(view.reason, Some(BlockReason::Unauthorized));
     assert_eq!(world.health.endpoint_view(first.endpoint, world.now).success, 0.95, "not the endpoint's fault");
 }
 
 #[test]
-fn a_blocked_account_is_blocked_everywhere_and_a_busy_one_only_here() {
-    let mut endpoints = vec![endpoint("p/one", 1_000), other_model(endpoint("p/two", 1_000), "author/other")];
-    endpoints[1].provider = "p".into();
+fn a_blocked_account_is_avoided_everywhere_and_a_busy_one_only_for_what_it_rejected() {
+    for (end, elsewhere) in [(AttemptEnd::RateLimited, "p"), (AttemptEnd::CreditExhausted, "q")] {
+        let other = |name| other_model(endpoint(name, 1_000), "author/other");
+        let world = World::new(vec![endpoint("p/one", 1_000), endpoint("q/one", 1_000), other("p/two"), other("q/two")]);
+        world.observe("p/one", end, 1);
+        let provider = |model, api, tier| {
+            let mut intent = with_models(&world, preferring(&world, 1, r#"{"order":["p"]}"#), &[model]);
+            intent.needs.scope = crate::LimitScope { api, tier };
+            &world.first(intent)[..1]
+        };
+        assert_eq!(provider(MODEL, 0, 0), "q");
+        assert_eq!([provider("author/other", 0, 0), provider(MODEL, 1, 0), provider(MODEL, 0, 1)], [elsewhere; 3]);
+        assert_eq!(world.run(preferring(&world, 1, r#"{"only":["p"]}"#), |_| end), ["p/one"], "sent once, as it would be directly");
+    }
+}
+
+#[test]
+fn the_author_is_asked_after_two_hosts_have_rejected() {
+    let mut endpoints = three_endpoints();
+    endpoints.push(EndpointSpec { is_of_author: true, ..endpoint("author", 9_000_000) });
     let world = World::new(endpoints);
-    let other = |seed| with_models(&world, world.intent(seed), &["author/other"]);
-    world.observe("p/one", AttemptEnd::RateLimited, 1);
-    let mut busy = world.plan(world.intent(1));
-    assert!(matches!(world.exhausted(&mut busy).reason, Reason::Blocked { .. }));
-    assert_eq!(world.first(other(1)), "p/two");
-    let mut exhausting = world.plan(other(1));
-    let attempt = world.attempt(&mut exhausting);
-    world.end(&mut exhausting, &attempt, AttemptEnd::CreditExhausted);
-    let mut blocked = world.plan(other(2));
-    let exhausted = world.exhausted(&mut blocked);
-    assert_eq!(exhausted.reason, Reason::Blocked { until: world.now + Duration::from_secs(300) });
-    assert_eq!(exhausted.blocked_by, Some(BlockReason::CreditExhausted));
+    let tried = |json| world.run(preferring(&world, 1, json), |_| AttemptEnd::Rejected(400));
+    assert_eq!(tried(r#"{"sort":"price"}"#), ["a", "b", "author"]);
+    assert_eq!(tried(r#"{"order":["author","a"]}"#), ["author", "a"]);
+}
+
+#[test]
+fn a_cached_conversation_tries_its_provider_once_more_and_keeps_its_failovers() {
+    for (prompt_tokens, end, at_home) in [(50_000, FAILS, 2), (100, FAILS, 1), (50_000, AttemptEnd::Empty, 1)] {
+        let cached = |name| EndpointSpec { price: Price { cache_read: Some(1), ..endpoint(name, 1_000).price }, ..endpoint(name, 1_000) };
+        let world = World::new(["a", "b", "c"].map(cached).into());
+        let mut intent = world.intent(1);
+        intent.needs.prompt_tokens = prompt_tokens;
+        intent.affinity = Some(Affinity { key: 9, endpoint: Some(world.index("c")), placement: crate::Placement::MemoryThenHash });
+        let tried = world.run(intent, |_| end);
+        assert_eq!((tried.iter().take_while(|name| **name == "c").count(), tried.len()), (at_home, at_home + 2), "{tried:?}");
+    }
+}
+
+#[test]
+fn a_plan_starts_over_as_often_as_an_sdk_retries_and_for_the_same_reasons() {
+    for (end, attempts) in [(AttemptEnd::RateLimited, 3), (AttemptEnd::FirstTokenTimeout, 3), (AttemptEnd::Rejected(400), 1)] {
+        let mut world = World::new(vec![endpoint("a", 1)]);
+        let mut plan = world.plan(world.intent(1));
+        for number in 1..=attempts {
+            let attempt = world.attempt(&mut plan);
+            world.end(&mut plan, &attempt, end);
+            world.exhausted(&mut plan);
+            let pause = plan.start_over(None, world.now);
+            assert_eq!(pause.is_some(), number < attempts, "{end:?}");
+            world.pass(pause.unwrap_or_default());
+        }
+    }
 }
 
 #[test]
@@ -455,21 +487,6 @@ fn a_conversation_leaves_an_endpoint_twice_as_slow_as_the_best() {
     let mut intent = world.intent(1);
     intent.affinity = Some(Affinity { key: 9, endpoint: Some(world.index("c")), placement: crate::Placement::MemoryThenRandom });
     assert_ne!(world.first(intent), "c");
-}
-
-#[test]
-fn the_wait_for_a_first_token_follows_the_deadline() {
-    let world = three();
-    let timeout = |world: &World, seconds: u64, json: &str| {
-        let mut intent = preferring(world, 1, json);
-        intent.deadline = world.now + Duration::from_secs(seconds);
-        let mut plan = world.plan(intent);
-        world.attempt(&mut plan).first_token_timeout
-    };
-    assert_eq!(timeout(&world, 600, "{}"), Duration::from_secs(120), "nothing known");
-    assert_eq!(timeout(&world, 100, "{}"), Duration::from_secs(50), "half of what is left while there is a fallback");
-    assert_eq!(timeout(&world, 100, r#"{"only":["a"]}"#), Duration::from_secs(100));
-    assert_eq!(timeout(&world, 600, r#"{"only":["a"]}"#), Duration::from_secs(600), "with nowhere else to go");
 }
 
 #[test]

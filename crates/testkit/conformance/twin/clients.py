@@ -7,6 +7,7 @@ import re
 from typing import Any
 
 from clock import now
+
 from company import Call
 
 PATHS = {"chat": "chat/completions", "responses": "responses", "messages": "messages"}

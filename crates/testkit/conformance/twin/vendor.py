@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 import dialects
 from clock import CONNECTIONS, now
+
 from company import ODD_ONE, TOKENS_PER_SECOND, Call
 
 # When a fault begins, and when a total one ends.

@@ -11,11 +11,12 @@ from contextlib import asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from clock import Clock, VirtualLoop, now
+from dialects import Object
+
 import clients
 import company
-from clock import Clock, VirtualLoop, now
 from company import Call, Client
-from dialects import Object
 from edge import find_binary, free_port
 from vendor import FIRST_CREDENTIAL, Attempt, Fault, Vendor
 

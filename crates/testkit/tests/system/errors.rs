@@ -287,20 +287,7 @@ async fn the_shortest_wait_is_told_in_body_and_headers() {
     assert_eq!((response.header("retry-after"), response.header("retry-after-ms")), ("10", "10000"));
     assert_eq!(response.header("x-should-retry"), "true", "waiting helps");
 
-    // Both are blocked now: nobody is asked, and the response is of the same kind.
-    let again = mesh.post(CHAT, &chat("m", "hello")).await;
-    let blocked = availability_of_blocked(&again);
-    assert_eq!((again.status, again.error_type().as_str()), (429, "rate_limit_exceeded"));
-    assert_eq!(blocked["code"], "capacity_exhausted");
-    assert!((1..=12).contains(&blocked["retry_after"].as_u64().expect("a wait")), "{blocked}");
-    assert_eq!((mesh.hits("a"), mesh.hits("b")), (1, 1));
-}
-
-fn availability_of_blocked(response: &TestResponse) -> Value {
-    let wait = response.header("retry-after").parse::<u64>().expect("a wait in seconds");
-    let availability = availability(response);
-    assert_eq!(availability["retry_after"], wait);
-    availability
+    assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.status, 200, "both are paused, so the next request is sent anyway");
 }
 
 #[tokio::test]
@@ -329,8 +316,7 @@ async fn outages_everywhere_are_temporary() {
     assert_eq!((response.status, response.error_type().as_str()), (503, "provider_overloaded"));
     assert_eq!((&availability["code"], &availability["retryable"]), (&json!("temporarily_unavailable"), &json!(true)));
     assert_eq!(availability["requested_models"], json!(["m", "n"]));
-    assert_eq!((response.header("x-should-retry"), response.header("retry-after")), ("true", "5"), "an outage passes");
-    assert_eq!(availability["retry_after"], 5);
+    assert_eq!((response.header("x-should-retry"), response.header("retry-after")), ("true", ""), "no provider has named a wait");
 }
 
 #[tokio::test]

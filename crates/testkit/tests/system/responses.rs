@@ -2,6 +2,7 @@
 //! reasoning only there.
 
 use serde_json::{Value, json};
+use tidegate_testkit::raw::RawUpstream;
 use tidegate_testkit::{Canned, Event, Mesh, ProviderDraft, Topology, chat};
 
 const CHAT: &str = "/v1/chat/completions";
@@ -84,4 +85,44 @@ async fn reasoning_that_another_account_signed_is_left_out() {
     let response = mesh.post(CHAT, &request).await;
     assert_eq!((canned.hits(), response.status), (2, 200), "{}", response.text());
     assert_eq!(response.json()["choices"][0]["message"]["content"], "Clear.");
+}
+
+/// Serves one turn as an account that reads only its own reasoning. Returns the reasoning that it got, and how often it was asked.
+async fn serve_as(account: &str, upstream: &RawUpstream) -> (usize, usize) {
+    for attempt in 1..=2 {
+        let mut exchange = upstream.accept().await;
+        let request: Value = serde_json::from_slice(&exchange.body).expect("JSON");
+        let encrypted: Vec<_> =
+            request["input"].as_array().expect("items").iter().filter_map(|item| item.get("encrypted_content")).collect();
+        if encrypted.iter().any(|text| *text != account) {
+            exchange.respond("400 Bad Request", "", r#"{"error":{"message":"No.","code":"invalid_encrypted_content"}}"#).await;
+            continue;
+        }
+        let response = json!({ "id": "resp_1", "status": "completed", "output": [
+            { "type": "reasoning", "id": "rs_1", "summary": [], "encrypted_content": account },
+            { "type": "message", "role": "assistant", "content": [{ "type": "output_text", "text": "Clear." }] },
+        ] });
+        exchange.respond("200 OK", "", &response.to_string()).await;
+        return (encrypted.len(), attempt);
+    }
+    panic!("{account} keeps getting another account's reasoning");
+}
+
+#[tokio::test]
+async fn a_conversation_that_moves_between_accounts_keeps_the_reasoning_of_each() {
+    let upstream = RawUpstream::bind().await;
+    let at_upstream = |draft: &mut ProviderDraft| {
+        let url = upstream.url();
+        draft.dialect = tidegate_wire::Dialect::OpenaiResponses;
+        draft.provider = Box::new(move |provider| provider.info.base_url.clone_from(&url));
+    };
+    let mesh = Topology::new().provider("a", at_upstream).provider("b", at_upstream).start().await;
+    let mut input = Vec::new();
+    for (account, expected) in [("a", (0, 1)), ("a", (1, 1)), ("b", (0, 2)), ("b", (1, 1)), ("a", (2, 1)), ("b", (2, 1))] {
+        input.push(json!({ "role": "user", "content": "And then?" }));
+        let request = json!({ "model": "m", "input": input, "provider": { "only": [account] } });
+        let (response, got) = tokio::join!(mesh.post("/v1/responses", &request), serve_as(account, &upstream));
+        assert_eq!(got, expected, "{request}");
+        input.extend(response.json()["output"].as_array().expect("items").clone());
+    }
 }

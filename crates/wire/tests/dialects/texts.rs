@@ -69,6 +69,15 @@ fn cases(api: Api) -> Vec<PathBuf> {
 }
 
 #[test]
+fn a_long_list_is_fetched_from_openai_in_base64() {
+    for (count, expected) in [(256, "float"), (257, "base64")] {
+        let call = read(Api::Embeddings, &json!({ "model": "m", "encoding_format": "float", "input": vec!["a"; count] })).unwrap();
+        let body: Value = serde_json::from_slice(&sent(&call, EMBEDDING_MODELS[0]).unwrap().body.concat()).unwrap();
+        assert_eq!(body["encoding_format"], expected);
+    }
+}
+
+#[test]
 fn every_provider_is_asked_in_its_own_shape() {
     let mut missing = 0;
     for (api, models) in [(Api::Embeddings, &EMBEDDING_MODELS[..]), (Api::Rerank, &RERANK_MODELS[..])] {

@@ -12,7 +12,7 @@ fn the_scripts_are_the_ones_that_were_released() {
         "dbdf52f285e35aac3523ac468c460ce8ee0bf83b",
         "9ccdbc6662c05d70f0a3590e1f7169fccf721a30",
         "d9097ee93cd1280666e685dbcad2a88759b1579c",
-        "9f4332d22ed7c709bfef86b0128ec1c9911490d1",
+        "b73c6389f7f39b0094019c2e85698218bed337ff",
         "d7b588cd204f314e5f8161a68837f732572ac648",
         "d248d3542b0954754671247da836ef2bb66f8b29",
         "8186be9b79aae82c36b5fecf53fc3cebe550998e",

@@ -41,8 +41,11 @@ async fn a_rejected_rate_is_remembered_until_it_may_pass() {
 async fn long_requests_keep_their_slots() {
     bench(async |bench| {
         let limits = set(&[Limit::new(Scope::Key, Dimension::Concurrent, 1)]);
-        let Decision::Allowed(reservation) = bench.gate.reserve(&bench.request(&limits, usage(0))).await else { panic!("refused") };
-        for _ in 0..10 {
+        let Decision::Allowed(mut reservation) = bench.gate.reserve(&bench.request(&limits, usage(0))).await else { panic!("refused") };
+        for step in 1..120 {
+            if step % 10 == 0 {
+                bench.gate.extend(&mut reservation, std::time::Duration::from_secs(600));
+            }
             pause(30_000).await;
             assert_eq!(bench.used(&limits).await, [1]);
         }

@@ -28,7 +28,7 @@ fn intent(world: &World, model: u32, tenant: u64) -> Intent {
     let preferences = Preferences { order: vec!["a".into()], ..Preferences::default() }.into();
     static SEED: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
     let seed = SEED.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-    Intent { preferences, tenant, ..Intent::new(ModelIndex::new(model), world.now + Duration::from_secs(600), seed) }
+    Intent { preferences, tenant, ..Intent::new(ModelIndex::new(model), world.now + Duration::from_hours(1), seed) }
 }
 
 fn start(world: &World, intent: Intent) -> (Plan, AttemptPlan) {
@@ -223,7 +223,7 @@ fn a_wait_with_keep_alive_events_counts_in_the_failure_rate_after_half_a_minute(
     for (seconds, counts) in [(29, false), (1, true)] {
         world.pass(Duration::from_secs(seconds));
         for one in &mut waiting {
-            one.0.kept_alive(&one.1, world.now, world.now);
+            [one.1.started, world.now].into_iter().for_each(|at| one.0.heard(&one.1, at));
             assert!(matches!(check(&world, one, Progress::Waiting), Check::Overdue(_)));
         }
         crate::FailureRates::default().judge(&world.snapshot, &world.health, &[], world.now);
@@ -297,12 +297,12 @@ fn one_tenants_outage_needs_more_probes_with_an_order_or_while_the_provider_serv
 fn outside_an_outage_an_attempt_waits_for_the_timeout_of_its_request_or_its_model() {
     let needs = |effort, buffered| Needs { effort, buffered, ..Needs::default() };
     for (needs, configured, seconds) in [
-        (needs(ReasoningEffort::Unset, false), None, 120),
+        (needs(ReasoningEffort::Unset, false), None, 600),
         (needs(ReasoningEffort::High, false), None, 600),
-        (needs(ReasoningEffort::Unset, true), None, 300),
+        (needs(ReasoningEffort::Unset, true), None, 600),
         (needs(ReasoningEffort::Medium, false), None, 600),
         (needs(ReasoningEffort::High, false), Some(Duration::from_secs(8)), 8),
-        (needs(ReasoningEffort::Unset, false), Some(Duration::from_secs(500)), 500),
+        (needs(ReasoningEffort::Unset, false), Some(Duration::from_secs(900)), 900),
     ] {
         let mut spec = crate::testing::spec(vec![endpoint("a", 1), endpoint("b", 1)], 1);
         spec.models[0].first_token_timeout = configured;
@@ -314,66 +314,37 @@ fn outside_an_outage_an_attempt_waits_for_the_timeout_of_its_request_or_its_mode
 }
 
 #[test]
-fn a_request_that_may_be_long_fails_over_at_half_of_its_time_only_from_a_failing_provider() {
-    let whole = Needs { buffered: true, ..Needs::default() };
-    for (usual_seconds, failing, seconds) in [(200, 0, 600), (200, 5, 300), (100, 0, 300)] {
-        let mut world = usual();
-        for _ in 0..20 {
-            let (mut plan, attempt) = start(&world, Intent { needs: whole, ..intent(&world, 0, 1) });
-            let elapsed = Duration::from_secs(usual_seconds);
-            world.pass(elapsed);
-            plan.ended(&world.snapshot, &world.health, &attempt, &AttemptOutcome::new(AttemptEnd::Success, elapsed), world.now);
-        }
-        world.health.cell(world.index("a/0")).unwrap().with(|state| state.failing = failing);
-        let (mut plan, attempt) = start(&world, Intent { needs: whole, ..intent(&world, 0, 1) });
-        responds_at_b(&world);
-        assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds), "{usual_seconds} {failing}");
+fn a_client_gets_the_whole_time_that_it_has_asked_for() {
+    let world = usual();
+    for (deadline, max_silence, seconds) in [(30, None, 30), (3_600, Some(20), 20), (3_600, Some(1_800), 1_800)] {
+        let deadline = world.now + Duration::from_secs(deadline);
+        let needs = Needs { buffered: true, ..Needs::default() };
+        let max_silence = max_silence.map(Duration::from_secs);
+        let (mut plan, attempt) = start(&world, Intent { needs, deadline, max_silence, ..intent(&world, 0, 1) });
+        assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds));
     }
 }
 
 #[test]
 fn an_attempt_times_out_only_while_another_endpoint_has_a_credential() {
-    for (end, is_before, seconds) in [(AttemptEnd::Unauthorized, false, 600), (AttemptEnd::RateLimited, true, 120)] {
-        let world = World::new(vec![endpoint("a", 1), endpoint("b", 1)]);
-        world.observe("b", end, is_before.into());
+    for (is_paused, seconds) in [(false, 20), (true, 200)] {
+        let settings = Settings { first_token_timeout_most: Duration::from_secs(20), ..Settings::default() };
+        let world = World::with_settings(vec![endpoint("a", 1), endpoint("b", 1)], settings);
         let (mut plan, attempt) = start(&world, intent(&world, 0, 1));
-        world.observe("b", end, (!is_before).into());
-        assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds), "{end:?}");
-    }
-}
-
-#[test]
-fn a_short_deadline_is_not_halved_for_a_prompt_that_takes_longer_to_read() {
-    let world = World::new(vec![endpoint("a", 1), endpoint("b", 1)]);
-    for (prompt_tokens, seconds) in [(1_000, 15), (100_000, 30)] {
-        let needs = Needs { prompt_tokens, ..Needs::default() };
-        let deadline = world.now + Duration::from_secs(30);
-        let (mut plan, attempt) = start(&world, Intent { needs, deadline, ..intent(&world, 0, 1) });
+        let retry_after = is_paused.then_some(Duration::from_secs(200));
+        world.observe_outcome("b", &AttemptOutcome { retry_after, ..outcome(AttemptEnd::RateLimited) });
         assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds));
     }
 }
 
 #[test]
-fn a_request_that_is_late_at_two_providers_is_not_started_a_third_time() {
-    let mut world = World::new(["a", "b", "c"].map(|name| endpoint(name, 1)).into());
-    let mut plan = world.plan(intent(&world, 0, 1));
-    for seconds in [120, 480] {
-        let attempt = world.attempt(&mut plan);
-        assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(seconds));
-        world.pass(Duration::from_secs(seconds));
-        world.end(&mut plan, &attempt, AttemptEnd::FirstTokenTimeout);
-    }
-}
-
-#[test]
-fn keep_alive_events_extend_the_timeout_while_they_come() {
+fn a_silence_counts_from_the_last_sign_of_life() {
     let mut world = usual();
     let mut stream = start(&world, intent(&world, 0, 1));
-    world.pass(Duration::from_secs(150));
-    let last_event = world.now;
-    for (seconds, is_abandoned) in [(29, false), (1, true)] {
+    world.pass(Duration::from_secs(1_500));
+    stream.0.heard(&stream.1, world.now);
+    for (seconds, is_abandoned) in [(599, false), (1, true)] {
         world.pass(Duration::from_secs(seconds));
-        stream.0.kept_alive(&stream.1, last_event, world.now);
         assert_eq!(check(&world, &mut stream, Progress::Waiting) == Check::Abandon(Abandoned::Timeout), is_abandoned);
     }
 }
@@ -420,7 +391,7 @@ fn a_stalled_stream_ends_even_alone() {
     let mut stream = start(&world, intent(&world, 0, 1));
     stream.0.first_token(&world.snapshot, &world.health, &stream.1, Duration::from_millis(300), world.now);
     let progress = Progress::Streaming { last_chunk: world.now, idle_timeout: stream.1.idle_timeout };
-    world.pass(Duration::from_secs(479));
+    world.pass(Duration::from_secs(599));
     assert!(matches!(check(&world, &mut stream, progress), Check::Overdue(_)));
     world.pass(Duration::from_secs(1));
     assert_eq!(check(&world, &mut stream, progress), Check::Abandon(Abandoned::Stalled));

@@ -33,7 +33,16 @@ fn half_may_be_ejected_and_more_may_not() {
     assert!(panics(&[OPEN_BREAKER]), "the last one is always kept");
     let blocked = Gate::Blocked { until: Timestamp(9), reason: crate::BlockReason::RateLimited };
     assert!(!panics(&[Gate::Open, blocked, blocked, blocked]), "rate limits are not health");
-    assert_eq!(decide(&scene(&settings, 1), &mut gated(&[blocked, Gate::Full, Gate::Tried])).pick, None);
+}
+
+#[test]
+fn health_orders_the_last_resorts_and_leaves_one() {
+    let blocked = |reason| Gate::Blocked { until: Timestamp(9), reason };
+    let gates = [Gate::Full, Gate::Tried, blocked(BlockReason::Unauthorized), OPEN_BREAKER, blocked(BlockReason::RateLimited), Gate::Open];
+    for last in 0..gates.len() {
+        let pick = decide(&scene(&Settings::default(), 1), &mut gated(&gates[..=last])).pick;
+        assert_eq!(pick.map(|(at, _)| at), (last > 1).then_some(last));
+    }
 }
 
 #[test]
@@ -124,14 +133,11 @@ proptest! {
             one.rank = rank;
         }
         let ruling = decide(&scene(&settings, seed), &mut all);
-        match ruling.pick {
-            Some((at, _)) => {
-                let gate = all[at].gate;
-                prop_assert!(
-                    matches!(gate, Gate::Open | Gate::HalfOpen | Gate::Crowded) || (ruling.panicked && gate.is_ejected())
-                );
-            }
-            None => prop_assert!(!gates.iter().any(|gate| matches!(gate, Gate::Open | Gate::HalfOpen | Gate::Crowded))),
+        let is_barred = |gate: &Gate| matches!(gate, Gate::Tried | Gate::NoFallback | Gate::Full);
+        match ruling.pick.map(|(at, _)| all[at].gate) {
+            Some(Gate::Open | Gate::HalfOpen) => {}
+            Some(gate) => prop_assert!(!is_barred(&gate) && (ruling.panicked || !gates.contains(&Gate::Open))),
+            None => prop_assert!(gates.iter().all(is_barred)),
         }
     }
 }

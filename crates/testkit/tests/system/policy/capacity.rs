@@ -2,8 +2,6 @@
 
 #![expect(clippy::disallowed_methods, reason = "the clients end with the test's runtime")]
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use tidegate_provider_sim::Script;
 
@@ -134,23 +132,15 @@ async fn a_full_queue_rejects_its_heaviest_user_first() {
 }
 
 #[tokio::test]
-async fn without_a_pool_only_a_light_user_waits_out_a_short_retry_after() {
+async fn without_a_pool_a_single_429_holds_nobody_back() {
     let world = World::new();
     let gateway = world.edge(json!({})).await;
     let ann = gateway.key("ann");
     let eve = gateway.key("eve");
     let request = chat("test/chat", "Hi");
-    for (seconds, of_light) in [(1, 200), (30, 429)] {
-        world.sims["chat"].push_script(format!("status=429; retry-after={seconds}").parse::<Script>().expect("a script"));
-        // On a slow machine, the block can end between the requests.
-        let heavy = futures_util::future::join_all((0..8).map(|_| ann.post(CHAT, &request)));
-        let statuses: Vec<u16> = heavy.await.iter().map(|response| response.status).collect();
-        assert!(statuses.contains(&429), "{statuses:?}");
-        for _ in 0..8 {
-            ann.post(CHAT, &request).await;
-        }
-        let light = tokio::time::timeout(Duration::from_secs(20), eve.post(CHAT, &request)).await.expect("no long wait");
-        assert_eq!(light.status, of_light, "{}", light.text());
+    world.sims["chat"].push_script("status=429; retry-after=30".parse::<Script>().expect("a script"));
+    for (key, status) in [(&ann, 429), (&eve, 200), (&ann, 200)] {
+        assert_eq!(key.post(CHAT, &request).await.status, status);
     }
     gateway.stop().await;
 }

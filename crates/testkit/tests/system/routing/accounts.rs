@@ -99,11 +99,11 @@ async fn when_every_account_is_dead_clients_learn_no_name() {
     let (status, body, _) = dead_accounts()[2].clone();
     let canned = Canned::start(status, &body.to_string()).await;
     let mesh = topology().with(|t| t.key.raw_errors = true).provider("a", |p| p.served_by(&canned)).start().await;
-    for expected in [502, 503] {
+    for _ in 0..2 {
         let response = mesh.post(CHAT, &plain()).await;
-        assert!(response.status == expected && !response.text().contains("acme"), "{}", response.text());
+        assert!(response.status == 502 && !response.text().contains("acme"), "{}", response.text());
     }
-    assert_eq!(canned.hits(), 1, "nobody is asked while it is known");
+    assert_eq!(canned.hits(), 2, "one rejection does not withhold the last credential");
     canned.only_to("nobody", &completion("well"));
     mesh.edge.reload(mesh.config.clone()).expect("the same configuration");
     assert_eq!(mesh.post(CHAT, &plain()).await.status, 200, "whoever has paid reads the configuration again");

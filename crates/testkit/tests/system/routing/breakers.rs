@@ -90,10 +90,18 @@ async fn a_retry_is_drawn_among_the_rest() {
 }
 
 #[tokio::test]
-async fn a_silent_provider_is_left_in_time_for_another() {
-    let mesh = topology().provider("a", |_| {}).provider("b", |_| {}).start().await;
+async fn a_silent_provider_is_left_at_the_operators_timeout() {
+    let timeout = Duration::from_millis(300);
+    let mesh = topology()
+        .change_model("m", |model| model.first_token_timeout = Some(timeout))
+        .provider("a", |_| {})
+        .provider("b", |_| {})
+        .start()
+        .await;
     mesh.sim("a").set_fault(Some(Fault::Hang));
-    let response = mesh.client().with_header("x-request-timeout", "0.6").post(CHAT, &asking(&json!({ "order": ["a", "b"] }))).await;
+    let mut request = asking(&json!({ "order": ["a", "b"] }));
+    request["max_tokens"] = json!(4);
+    let response = mesh.post(CHAT, &request).await;
     assert_eq!((response.status, &response.json()["provider"]), (200, &json!("B")), "{}", response.text());
     mesh.sim("a").wait_until(|stats| stats.disconnects.len() == 1).await;
 }

@@ -1,0 +1,107 @@
+use super::*;
+use crate::testing::{World, endpoint};
+use crate::{AttemptEnd, Check, FailureRates, Intent, Preferences, Progress};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// `a` has served streams with a first token after 2 s, and with a head after `head`.
+fn world(head: Duration, settings: Settings) -> World {
+    let mut world = World::with_settings(vec![endpoint("a", 1_000), endpoint("b", 1_000)], settings);
+    for seed in 0..20 {
+        let (mut plan, attempt) = start(&world, intent(&world, seed, ORDERED));
+        plan.heard(&attempt, world.now + head);
+        world.pass(2 * SECOND);
+        plan.first_token(&world.snapshot, &world.health, &attempt, 2 * SECOND, world.now);
+        world.end(&mut plan, &attempt, AttemptEnd::Success);
+    }
+    world
+}
+
+fn with_early_heads() -> World {
+    world(SECOND / 5, Settings::default())
+}
+
+const ORDERED: &str = r#"{"order":["a"]}"#;
+
+fn intent(world: &World, seed: u64, preferences: &str) -> Intent {
+    Intent { preferences: Preferences::parse(preferences).unwrap().into(), ..world.intent(seed) }
+}
+
+fn start(world: &World, intent: Intent) -> (Plan, AttemptPlan) {
+    let mut plan = world.plan(intent);
+    let attempt = world.attempt(&mut plan);
+    (plan, attempt)
+}
+
+/// The second in which a silent attempt is raced, and where, if that happens within 5 minutes.
+fn race_of<'a>(world: &'a World, (plan, attempt): &mut (Plan, AttemptPlan)) -> Option<(u32, &'a str)> {
+    (1..=300).find_map(|second| {
+        let now = world.now + second * SECOND;
+        assert!(!matches!(plan.check(&world.snapshot, &world.health, attempt, Progress::Waiting, now), Check::Abandon(_)));
+        plan.race(&world.snapshot, &world.health, attempt, true, now).map(|other| (second, world.name(other.endpoint)))
+    })
+}
+
+#[test]
+fn a_stream_without_a_head_is_raced_where_the_client_allows_it() {
+    for (preferences, expected) in
+        [(ORDERED, Some((6, "b"))), (r#"{"only":["a"]}"#, Some((6, "a"))), (r#"{"order":["a","b"],"allow_fallbacks":false}"#, None)]
+    {
+        let world = with_early_heads();
+        assert_eq!(race_of(&world, &mut start(&world, intent(&world, 1, preferences))), expected, "{preferences}");
+    }
+}
+
+#[test]
+fn a_silence_that_may_be_work_is_not_raced() {
+    let usual = crate::Needs::default();
+    let thinks = crate::Needs { effort: ReasoningEffort::Medium, ..usual };
+    for (head, needs, expected) in [
+        (SECOND / 5, thinks, Some(5)),
+        (2 * SECOND, usual, Some(5)),
+        (2 * SECOND, thinks, None),
+        (SECOND / 5, crate::Needs { prompt_tokens: 100_000, ..usual }, Some(30)),
+        (SECOND / 5, crate::Needs { buffered: true, ..usual }, None),
+        (SECOND / 5, crate::Needs { has_server_tools: true, ..usual }, None),
+        (SECOND / 5, crate::Needs { scope: LimitScope { api: 0, tier: LimitScope::FLEX }, ..usual }, None),
+    ] {
+        let world = world(head, Settings::default());
+        let race = race_of(&world, &mut start(&world, Intent { needs, ..intent(&world, 1, ORDERED) }));
+        assert_eq!(race.map(|(second, _)| second), expected, "{head:?} {needs:?}");
+    }
+    let world = with_early_heads();
+    let mut with_head = start(&world, intent(&world, 1, ORDERED));
+    with_head.0.heard(&with_head.1, world.now);
+    assert_eq!(race_of(&world, &mut with_head), None);
+}
+
+#[test]
+fn races_obey_the_switch_and_the_retry_budget() {
+    for settings in [
+        Settings { early_failover: false, ..Settings::default() },
+        Settings { retry_share: 0.0, retry_reserve: 0.0, ..Settings::default() },
+    ] {
+        let world = world(SECOND / 5, settings);
+        assert_eq!(race_of(&world, &mut start(&world, intent(&world, 1, ORDERED))), None);
+    }
+}
+
+#[test]
+fn a_few_silent_streams_move_traffic_until_they_respond() {
+    let mut world = with_early_heads();
+    let mut streams = [1, 2, 3].map(|seed| start(&world, intent(&world, seed, ORDERED)));
+    world.pass(6 * SECOND);
+    let mut rates = FailureRates::default();
+    let mut is_avoided = || {
+        rates.judge(&world.snapshot, &world.health, &[], world.now);
+        start(&world, world.intent(1)).0.decision().considered.iter().any(|one| one.silent)
+    };
+    for ((plan, attempt), expected) in streams.iter_mut().zip([false, false, true]) {
+        plan.check(&world.snapshot, &world.health, attempt, Progress::Waiting, world.now);
+        assert_eq!(is_avoided(), expected);
+    }
+    assert!(world.share("a", 200, |_| ()) < 0.1);
+    let (plan, attempt) = &mut streams[0];
+    plan.first_token(&world.snapshot, &world.health, attempt, 6 * SECOND, world.now);
+    assert!(!is_avoided());
+}
