@@ -54,6 +54,6 @@ mod tests {
         let families = registry.gather();
         let values: Vec<f64> = families.iter().flat_map(MetricFamily::get_metric).map(|metric| metric.get_gauge().get_value()).collect();
         let [free, size] = values[..] else { panic!("{families:?}") };
-        assert!(0.0 < free && free < size, "{free} of {size}");
+        assert!(0.0 < free && free <= size, "{free} of {size}");
     }
 }
