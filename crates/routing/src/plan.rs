@@ -311,7 +311,7 @@ impl Plan {
             state.learn_first_token(wait.seconds, self.intent.needs.prompt_tokens, in_flight, snapshot.settings(), now);
             state.learn_wait(wait);
             let first_token = wait.seconds as f32;
-            state.heads.learn(self.intent.needs.scope.api, self.thinks(), head.unwrap_or(first_token), first_token, self.prefill() as f32);
+            state.heads.learn(self.head_kind(), self.thinks(), head.unwrap_or(first_token), first_token, self.prefill() as f32);
         };
         health.cell(attempt.endpoint).into_iter().for_each(|cell| cell.with(learn));
     }

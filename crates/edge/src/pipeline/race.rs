@@ -71,8 +71,8 @@ pub(crate) async fn wait(
 
 /// Whether a second attempt leaves nothing behind at a provider. An image or a recording is billed in full also when it is cancelled.
 fn is_repeatable(call: &Call) -> bool {
-    let has_state =
-        call.setting("store") == Some("true") || ["container", "cachedContent"].into_iter().any(|name| call.setting(name).is_some());
+    let has_state = call.setting("store") == Some("true")
+        || ["container", "cachedContent", "mcp_servers"].into_iter().any(|name| call.setting(name).is_some());
     call.api().task() == Task::Converse && !has_state
 }
 

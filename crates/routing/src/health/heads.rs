@@ -8,19 +8,19 @@ pub(crate) struct Heads {
     /// The same for long prompts, as a multiple of what they may take.
     slowest_reading: f32,
     samples: u8,
-    /// One bit for each client API in which heads have come well before the first token.
-    early: u8,
+    /// One bit for each kind of request whose heads have come well before the first token.
+    early: u16,
 }
 
 impl Heads {
     /// Learns from a stream. `head` and `first_token` are seconds from its start, and `prefill` is what its prompt may take.
-    pub(crate) fn learn(&mut self, api: u8, thinks: bool, head: f32, first_token: f32, prefill: f32) {
+    pub(crate) fn learn(&mut self, kind: u8, thinks: bool, head: f32, first_token: f32, prefill: f32) {
         if first_token - head > head.max(LEAST_LEAD) {
-            self.early |= 1 << api;
+            self.early |= 1 << kind;
         } else if thinks && head - prefill > LONG_WAIT {
-            self.early &= !(1 << api);
+            self.early &= !(1 << kind);
         }
-        if self.is_early(api) || !thinks {
+        if self.is_early(kind) || !thinks {
             self.longest = (self.longest * KEPT).max(head - prefill);
             let reading = if prefill > LONG_PROMPT { head / prefill } else { 0.0 };
             self.slowest_reading = (self.slowest_reading * KEPT).max(reading);
@@ -29,15 +29,15 @@ impl Heads {
     }
 
     /// The seconds after which a head is overdue, at `least` so many beyond its prompt's. `None` if little is known, or if thinking may delay it.
-    pub(crate) fn overdue_after(&self, api: u8, thinks: bool, prefill: f32, least: f32) -> Option<f32> {
+    pub(crate) fn overdue_after(&self, kind: u8, thinks: bool, prefill: f32, least: f32) -> Option<f32> {
         // Some models think without being asked to.
         let may_think = thinks || self.longest > LONG_WAIT;
         let after = (2.0 * self.longest).max(least) + prefill * (1.25 * self.slowest_reading).clamp(1.0, 3.0);
-        (self.samples >= LEAST_SAMPLES && (self.is_early(api) || !may_think)).then_some(after)
+        (self.samples >= LEAST_SAMPLES && (self.is_early(kind) || !may_think)).then_some(after)
     }
 
-    fn is_early(&self, api: u8) -> bool {
-        self.early & 1 << api != 0
+    fn is_early(&self, kind: u8) -> bool {
+        self.early & 1 << kind != 0
     }
 }
 

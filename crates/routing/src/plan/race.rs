@@ -132,9 +132,14 @@ impl Plan {
         let needs = &self.intent.needs;
         let cell = health.cell(attempt.endpoint).filter(|_| watch.heard.is_none() && !needs.buffered && !needs.has_server_tools)?;
         let least = settings.first_token_timeout_least.as_secs_f32();
-        let after = cell.with(|state| state.heads.overdue_after(needs.scope.api, self.thinks(), self.prefill() as f32, least))?;
+        let after = cell.with(|state| state.heads.overdue_after(self.head_kind(), self.thinks(), self.prefill() as f32, least))?;
         // The flex tier waits for spare capacity.
         (needs.scope.tier != LimitScope::FLEX).then(|| seconds(after.into()))
+    }
+
+    /// The client's API, and whether the request has tools: those may take it to another API of the provider.
+    pub(super) fn head_kind(&self) -> u8 {
+        2 * self.intent.needs.scope.api + u8::from(self.intent.needs.parameters.has_tools())
     }
 
     /// Whether the request asks the model to think.
@@ -169,8 +174,13 @@ impl Plan {
             return is_failing.then_some(LONG_THOUGHT);
         }
         let is_slow = !is_down && health.scopes(attempt.endpoint).is_some_and(|scopes| scopes.domain.responds_late(STILL_SLOW, now));
-        let with_evidence =
-            is_failing.then(|| if is_slow { self.usual_timeout(watch.baseline, settings).min(LONG_RESPONSE) } else { least });
+        // The failure rate counts attempts that still wait, and long thoughts are no evidence against each other.
+        let may_be_thought = self.thinks() && !is_down && health.window(attempt.endpoint, now).1 < LEAST_FAILURES;
+        let with_evidence = is_failing.then(|| match (may_be_thought, is_slow) {
+            (true, _) => LONG_THOUGHT,
+            (false, true) => self.usual_timeout(watch.baseline, settings).min(LONG_RESPONSE),
+            (false, false) => least,
+        });
         let without_head = self.head_overdue_after(watch, settings, health, attempt).map(|after| after.max(least));
         let without_reason = (!self.thinks() && self.intent.needs.scope.tier != LimitScope::FLEX)
             .then(|| LONG_RESPONSE.max(self.usual_timeout(watch.baseline, settings)));
@@ -199,6 +209,7 @@ const LONG_THOUGHT: Duration = Duration::from_secs(420);
 /// A provider whose overdue attempt has succeeded this recently may only be slow.
 const STILL_SLOW: Duration = Duration::from_secs(30);
 const TOLERATED_PERCENT: u8 = 2;
+const LEAST_FAILURES: f64 = 2.0;
 
 #[cfg(test)]
 mod tests;

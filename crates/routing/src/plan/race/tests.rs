@@ -60,6 +60,7 @@ fn a_silence_that_may_be_work_is_not_raced() {
         (SECOND / 5, thinks, Some(5)),
         (2 * SECOND, usual, Some(5)),
         (2 * SECOND, thinks, None),
+        (SECOND / 5, crate::Needs { parameters: crate::ParameterSet::from_names(["tools"]), ..thinks }, None),
         (SECOND / 5, crate::Needs { prompt_tokens: 100_000, ..usual }, Some(30)),
         (SECOND / 5, crate::Needs { buffered: true, ..usual }, None),
         (SECOND / 5, crate::Needs { has_server_tools: true, ..usual }, None),
@@ -73,6 +74,17 @@ fn a_silence_that_may_be_work_is_not_raced() {
     let mut with_head = start(&world, intent(&world, 1, ORDERED));
     with_head.0.heard(&with_head.1, world.now);
     assert_eq!(race_of(&world, &mut with_head), None);
+}
+
+#[test]
+fn a_thought_is_raced_only_after_attempts_have_really_failed() {
+    for failures in [0, 2] {
+        let world = world(2 * SECOND, Settings { first_token_timeout_most: 10 * SECOND, ..Settings::default() });
+        world.observe("a", AttemptEnd::Cut, failures);
+        world.health.cell(world.index("a")).unwrap().with(|state| state.failing = 20);
+        let needs = crate::Needs { effort: ReasoningEffort::High, ..crate::Needs::default() };
+        assert_eq!(race_of(&world, &mut start(&world, Intent { needs, ..intent(&world, 1, ORDERED) })).is_some(), failures > 0);
+    }
 }
 
 #[test]
