@@ -162,7 +162,8 @@ impl AttemptEnd {
     /// from the load of retries: a rejection costs the provider almost nothing, and a faulty request or a dead account must not use up the retries
     /// that the next client needs.
     pub(crate) const fn is_providers_failure(self) -> bool {
-        self.blocks_account().is_none() && !matches!(self, AttemptEnd::TooLargeForAccount | AttemptEnd::Rejected(_) | AttemptEnd::OverLimit)
+        self.blocks_account().is_none()
+            && !matches!(self, AttemptEnd::Forbidden | AttemptEnd::TooLargeForAccount | AttemptEnd::Rejected(_) | AttemptEnd::OverLimit)
     }
 
     /// What the plan does next.
@@ -172,7 +173,6 @@ impl AttemptEnd {
             | AttemptEnd::FirstTokenTimeout
             | AttemptEnd::Server(_)
             | AttemptEnd::Overloaded
-            | AttemptEnd::Forbidden
             | AttemptEnd::ModelNotFound
             | AttemptEnd::Malformed
             | AttemptEnd::Empty => NextStep::Elsewhere,
@@ -182,6 +182,7 @@ impl AttemptEnd {
             | AttemptEnd::AccountDisabled
             | AttemptEnd::KeyLeaked
             | AttemptEnd::WrongRegion
+            | AttemptEnd::Forbidden
             | AttemptEnd::TooLargeForAccount => NextStep::OtherCredential,
             AttemptEnd::Rejected(_) => NextStep::SecondOpinion,
             AttemptEnd::OverLimit => NextStep::OtherProvider,

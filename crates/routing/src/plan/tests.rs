@@ -270,6 +270,7 @@ fn dead_accounts_cost_neither_attempts_nor_retries() {
         AttemptEnd::AccountDisabled,
         AttemptEnd::KeyLeaked,
         AttemptEnd::TooLargeForAccount,
+        AttemptEnd::Forbidden,
     ];
     let world = World::of(crate::SnapshotSpec { settings, ..spec(vec![endpoint("a", 1_000)], ends.len() + 1) });
     let mut plan = world.plan(world.intent(1));
@@ -280,7 +281,7 @@ fn dead_accounts_cost_neither_attempts_nor_retries() {
     let good = world.attempt(&mut plan);
     world.end(&mut plan, &good, AttemptEnd::Success);
     let reason = |credential: u32| world.health.block_reason(crate::CredentialIndex::new(credential));
-    assert_eq!((0..6).filter_map(reason).count(), 4, "one was only too small for this request");
+    assert_eq!((0..7).filter_map(reason).count(), 4, "two have rejected only this request");
 }
 
 #[test]
