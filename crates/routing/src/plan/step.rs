@@ -81,7 +81,7 @@ impl Plan {
         let pause = retry_after.filter(|asked| *asked <= LONGEST_BACKOFF).unwrap_or(backoff);
         let passing = self.decision.attempts.iter().filter(|choice| choice.end.is_some_and(AttemptEnd::is_transient));
         let failed: Vec<_> = passing.filter_map(|choice| choice.chosen).collect();
-        if self.over || failed.is_empty() || self.restarts >= SDK_RETRIES || now + pause >= self.intent.deadline {
+        if self.over || self.max_attempts <= 1 || failed.is_empty() || self.restarts >= SDK_RETRIES || now + pause >= self.intent.deadline {
             return None;
         }
         self.restarts += 1;
