@@ -50,6 +50,7 @@ struct Tried {
     /// None once the stream had begun.
     model: Option<ModelIndex>,
     provider: String,
+    is_of_author: bool,
     failure: Failure,
     param: Option<String>,
 }
@@ -76,10 +77,14 @@ impl FailedAttempts {
 
     /// A stream that failed after its first byte.
     pub(crate) fn midstream(end: AttemptEnd, provider: String, failure: Failure) -> Self {
-        Self { tried: vec![Tried { end, model: None, provider, failure, param: None }], midstream: true, ..Self::new() }
+        Self {
+            tried: vec![Tried { end, model: None, provider, is_of_author: false, failure, param: None }],
+            midstream: true,
+            ..Self::new()
+        }
     }
 
-    pub(crate) fn push(&mut self, provider: &str, model: ModelIndex, failed: AttemptFailure) {
+    pub(crate) fn push(&mut self, provider: &str, model: ModelIndex, is_of_author: bool, failed: AttemptFailure) {
         if let Some(rejected) = failed.rejected {
             let wait = |rejected: &Rejected| rejected.rejection.retry_after.unwrap_or(Duration::MAX);
             if self.rejected.as_ref().is_none_or(|first| wait(&rejected) < wait(first)) {
@@ -88,7 +93,14 @@ impl FailedAttempts {
             return;
         }
         let provider = provider.to_owned();
-        self.tried.push(Tried { end: failed.end, model: Some(model), provider, failure: failed.failure, param: failed.param });
+        self.tried.push(Tried {
+            end: failed.end,
+            model: Some(model),
+            provider,
+            is_of_author,
+            failure: failed.failure,
+            param: failed.param,
+        });
     }
 
     pub(crate) fn last_retry_after(&self) -> Option<Duration> {
@@ -223,10 +235,12 @@ impl FailedAttempts {
         Some(self.decisive(self.tried.last()?).failure.message.as_str()).filter(|message| !message.is_empty())
     }
 
-    /// If a provider of the last model refused the request itself, the client learns that, whatever another provider returned.
+    /// If a provider of the last model refused the request itself, the client learns that, unless the model's author has only failed in passing.
     fn decisive<'a>(&'a self, last: &'a Tried) -> &'a Tried {
         let rejected = self.tried.iter().find(|tried| tried.model == last.model && tried.rejected_as().is_some());
-        rejected.filter(|_| !self.is_final).unwrap_or(last)
+        let of_author = self.tried.iter().rfind(|tried| tried.model == last.model && tried.is_of_author);
+        let passing = of_author.filter(|tried| tried.end.is_transient());
+        rejected.filter(|_| !self.is_final).map_or(last, |rejected| passing.unwrap_or(rejected))
     }
 
     fn rate_limited(&self, retry_after: Option<Duration>) -> Fault {

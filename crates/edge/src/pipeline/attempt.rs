@@ -194,7 +194,7 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
         let credential = state.credential_name(attempt.credential);
         tracing::warn!(%provider, %credential, reason = reason.as_str(), "a provider rejects a credential: correct or replace it");
     }
-    failures.push(&provider.name, attempt.model, failed);
+    failures.push(&provider.name, attempt.model, state.snapshot.endpoint(attempt.endpoint).is_of_author, failed);
 }
 
 /// Whether no other provider may respond after this failure: that would bypass the operator's own content filter, or buy another response that is too large.

@@ -302,6 +302,15 @@ async fn a_long_wait_is_capped_at_a_minute_because_clients_obey_blindly() {
 }
 
 #[tokio::test]
+async fn a_hosts_rejection_does_not_hide_that_the_author_may_soon_serve() {
+    let mesh = Topology::new().model("deepseek/n").provider("deepseek", |_| {}).provider("b", |_| {}).start().await;
+    mesh.sim("deepseek").push_script("status=429".parse().expect("a script"));
+    mesh.sim("b").push_script("status=400".parse().expect("a script"));
+    let response = mesh.post(CHAT, &chat("deepseek/n", "hello")).await;
+    assert_eq!((response.status, response.header("x-should-retry")), (429, "true"));
+}
+
+#[tokio::test]
 async fn outages_everywhere_are_temporary() {
     let mesh = with_long_timeouts(Topology::new().model("n").provider("a", |_| {}).provider("b", |p| p.models = vec!["m".to_owned()]))
         .start()
