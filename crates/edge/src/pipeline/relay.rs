@@ -182,7 +182,7 @@ impl Relay {
         match outcome {
             Ok(Committed { generation, response: UpstreamResponse::Stream(mut stream) }) => {
                 if has_pinged {
-                    skip_opening(&mut stream.first);
+                    skip_opening(self.api, &mut stream.first);
                 }
                 // The head went out before the changes were known, so a comment in the stream names them.
                 let changed = generation.changed();
@@ -202,7 +202,7 @@ impl Relay {
                 self.phase = Phase::Done;
                 let mut events = error_event(&mut generation, &error);
                 if has_pinged {
-                    skip_opening(&mut events);
+                    skip_opening(self.api, &mut events);
                 }
                 Some(events.freeze())
             }

@@ -47,7 +47,7 @@ async fn a_ping_is_an_event_and_a_later_error_is_retried_within_the_same_stream(
     let messages = json!({ "model": "m", "stream": true, "max_tokens": 9, "messages": [{ "role": "user", "content": "hello" }] });
     let responses = json!({ "model": "m", "stream": true, "input": "hello" });
     for (path, request, ping, once, end) in [
-        (CHAT, stream("m", "hello"), r#""delta":{}"#, "served", "[DONE]"),
+        (CHAT, stream("m", "hello"), r#""delta":{"role""#, "assistant", "[DONE]"),
         ("/v1/messages", messages, "event: ping", "event: message_start", "event: message_stop"),
         ("/v1/responses", responses, "event: response.created", "event: response.created", "event: response.completed"),
     ] {

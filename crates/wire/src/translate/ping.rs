@@ -1,5 +1,7 @@
 //! Events that tell a client that its provider is at work. Some clients ignore comments, and give up on a stream without events.
 
+use std::ops::Range;
+
 use bytes::{Buf, BytesMut};
 use tidegate_json::Json;
 
@@ -26,19 +28,55 @@ pub fn write_ping(api: Api, stamp: &Stamp, is_first: bool, out: &mut BytesMut) {
             fields.string_at("object", "chat.completion.chunk");
             fields.integer_at("created", stamp.created);
             fields.string_at("model", &stamp.model);
-            fields.raw_at("choices", br#"[{"index":0,"delta":{},"finish_reason":null}]"#);
+            // Some clients take the type of the message from its first chunk.
+            let role = if is_first { r#""role":"assistant""# } else { "" };
+            fields.raw_at("choices", format!(r#"[{{"index":0,"delta":{{{role}}},"finish_reason":null}}]"#).as_bytes());
             out.extend_from_slice(&[b"data: ", &chunk[..], b"}\n\n"].concat());
         }
         _ => out.extend_from_slice(api.keep_alive()),
     }
 }
 
-/// Removes the event that a stream may have only once, and that its first ping has been.
-pub fn skip_opening(events: &mut BytesMut) {
-    events.advance(opening_length(events));
+/// Removes what a stream may have only once, and what its first ping has had.
+pub fn skip_opening(api: Api, events: &mut BytesMut) {
+    if api != Api::Chat {
+        events.advance(opening_length(events));
+    } else if let Some(role) = role_field(events) {
+        events[role].fill(b' ');
+    }
+}
+
+/// The first `"role":"assistant"`, with one of the commas beside it.
+fn role_field(events: &[u8]) -> Option<Range<usize>> {
+    const NAME: &[u8] = b"\"role\":";
+    let start = memchr::memmem::find(events, NAME)?;
+    let after = events[start + NAME.len()..].trim_ascii_start().strip_prefix(b"\"assistant\"")?;
+    Some(match after.trim_ascii_start().strip_prefix(b",") {
+        Some(rest) => start..events.len() - rest.len(),
+        None => events[..start].trim_ascii_end().strip_suffix(b",").map_or(start, <[u8]>::len)..events.len() - after.len(),
+    })
 }
 
 fn opening_length(events: &[u8]) -> usize {
     let end = || memchr::memmem::find(events, b"\n\n").map_or(0, |at| at + 2);
     if events.starts_with(b"event: response.created\n") { end() } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_role_is_removed_wherever_it_stands() {
+        for (delta, expected) in [
+            (r#"{"role":"assistant"}"#, "{}"),
+            (r#"{"role": "assistant", "content":"a"}"#, r#"{"content":"a"}"#),
+            (r#"{"content":"a", "role":"assistant"}"#, r#"{"content":"a"}"#),
+            (r#"{"content":"\"role\":\"assistant\""}"#, r#"{"content":"\"role\":\"assistant\""}"#),
+        ] {
+            let mut events = BytesMut::from(delta);
+            skip_opening(Api::Chat, &mut events);
+            assert_eq!(String::from_utf8_lossy(&events).replace(' ', ""), expected);
+        }
+    }
 }
