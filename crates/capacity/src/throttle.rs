@@ -1,7 +1,7 @@
 //! Learns the limit of an account that has no pool, to keep one user's flood from crowding out the others.
 //!
 //! A vendor's bucket is empty at each 429, so what it accepted between two of them is its rate. The edge then sends a little less, and more and
-//! more until the next one. A rate is learned only if the vendor rejects most requests, and is dropped if sending less does not help.
+//! more until the next one. A rate is learned only if the vendor rejects a third of the requests, and is dropped if sending less does not help.
 
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ pub(crate) struct Throttle {
     rate: Option<Amounts>,
     /// Rises with each series of 429s at the learned rate, and falls with each accepted request.
     doubt: f64,
+    /// Accepted requests per 429 before the rate was learned. Below a real limit, there are more than twice as many.
+    odds: f64,
     /// The 429s do not depend on the load, so nothing is learned until then.
     disproved_until: Duration,
 }
@@ -60,7 +62,10 @@ impl Throttle {
         // Which limit it was is not known. Requests and all tokens stand for any.
         let [requests, _, _, tokens] = self.sent.0.map(|sent| elapsed.map_or(0.0, |elapsed| sent.max(0.0) / elapsed.as_secs_f64()));
         let measured = Amounts([requests, 0.0, 0.0, tokens]);
-        self.doubt = paced.map_or(0.0, |_| (self.doubt + 1.0 - accepted / ACCEPTED_PER_SERIES).max(0.0));
+        self.doubt = paced.map_or(0.0, |_| (self.doubt + 1.0 - accepted / (2.0 * self.odds + 0.5)).max(0.0));
+        if paced.is_none() {
+            self.odds = accepted / self.rejections;
+        }
         if self.doubt >= MOST_DOUBT {
             self.disproved_until = now + DISPROVED_FOR;
         }
@@ -68,7 +73,7 @@ impl Throttle {
             _ if !is_flooded || now < self.disproved_until => None,
             // Clients may have paused meanwhile.
             Some((rate, _)) => Some(measured.zip(rate * START, f64::max)),
-            None => Some(measured).filter(|_| self.rejections >= accepted && elapsed.is_some()),
+            None => Some(measured).filter(|_| 2.0 * self.rejections >= accepted && elapsed.is_some()),
         };
         // A long block shows a fixed window, which must not be used up early.
         let ramp = (3.0 * block.as_secs_f64()).clamp(SHORTEST_RAMP, LONGEST_RAMP);
@@ -82,11 +87,9 @@ impl Throttle {
 /// The 429s of requests that were on their way together.
 const SERIES: Duration = Duration::from_millis(500);
 const MEMORY: Duration = Duration::from_secs(90);
-const LEAST_REJECTIONS: f64 = 20.0;
+const LEAST_REJECTIONS: f64 = 40.0;
 const LEAST_ACCEPTED: f64 = 3.0;
-/// Below a real limit, a vendor accepts many more between two series of 429s.
-const ACCEPTED_PER_SERIES: f64 = 5.0;
-const MOST_DOUBT: f64 = 3.0;
+const MOST_DOUBT: f64 = 5.0;
 const DISPROVED_FOR: Duration = Duration::from_secs(600);
 const START: f64 = 0.9;
 /// In seconds.

@@ -222,7 +222,7 @@ fn scattered_429s_slow_nobody() {
 
 #[test]
 fn a_limit_that_does_not_exist_holds_back_almost_nothing() {
-    for (share, users, most_held_back) in [(0.2, 2, 0), (0.7, 1, 0), (0.5, 2, 100), (0.7, 2, 100), (0.9, 2, 100)] {
+    for (share, users, most_held_back) in [(0.2, 2, 0), (0.7, 1, 0), (0.3, 2, 100), (0.5, 2, 100), (0.7, 2, 100), (0.9, 2, 100)] {
         let mut limiter = Limiter::<()>::new(Pool::default(), Duration::ZERO);
         let mut rng = fastrand::Rng::with_seed(1);
         let mut held_back = 0;
