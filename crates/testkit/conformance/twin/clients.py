@@ -85,7 +85,9 @@ async def send_by_sdk(call: Call, port: int, secret: str) -> bool:
 
     options: dict[str, Any] = {"api_key": secret, "timeout": call.client.timeout, "max_retries": call.client.retries}
     url = f"http://127.0.0.1:{port}"
-    sdk: Any = anthropic.AsyncAnthropic(base_url=url, **options) if call.api == "messages" else openai.AsyncOpenAI(base_url=f"{url}/v1", **options)
+    sdk: Any = (
+        anthropic.AsyncAnthropic(base_url=url, **options) if call.api == "messages" else openai.AsyncOpenAI(base_url=f"{url}/v1", **options)
+    )
     resource = sdk.chat.completions if call.api == "chat" else getattr(sdk, call.api)
     try:
         async with sdk:

@@ -57,9 +57,9 @@ class Clock(selectors.EpollSelector):
         if self.server is None:
             return True
         try:
-            return all(state_of(self.server, thread) in b"SZ" for thread in os.listdir(f"/proc/{self.server}/task"))
+            return all(state_of(self.server, thread.name) in b"SZ" for thread in list(os.scandir(f"/proc/{self.server}/task")))
         except (FileNotFoundError, ProcessLookupError):
-            return not os.path.exists(f"/proc/{self.server}")
+            return not Path(f"/proc/{self.server}").exists()
 
     def has_unsent_bytes(self) -> bool:
         """The kernel's delayed acknowledgements take real time."""

@@ -85,7 +85,7 @@ async def play(scenario: Scenario, providers: int, folder: Path, clock: Clock | 
     servers = [await asyncio.start_server(vendor.serve, "127.0.0.1", 0, backlog=1024) for vendor in vendors]
     ports = [server.sockets[0].getsockname()[1] for server in servers]
     send = clients.send if clock else clients.send_by_sdk
-    outcomes = {}
+    outcomes: dict[str, Outcome] = {}
 
     async def follow(sequence: list[Call]) -> None:
         for call in sequence:
