@@ -12,7 +12,7 @@ KNOWN = {
     "a client leaves before the response": [Step("chat", leaves=True)],
     "a client leaves a stream that the vendor finishes": [Step("chat stream", leaves=True, moment="within")],
     "failover abandons an attempt": [Step("chat stream", fault="hangs")],
-    "a client's short deadline forces a failover": [Step("impatient", fault="hangs")],
+    "a client's short deadline ends a hang": [Step("impatient", fault="hangs")],
     "the dialect of a vendor's batch changes": [Step("native batch", event="dialect")],
     "a hedge loses": [Step("chat stream", key="hedged", fault="hangs")],
     "a spent key asks for a free model": [Step("free", key="spent")],

@@ -259,7 +259,7 @@ for (const [version, OpenAI, zodResponseFormat] of VERSIONS) {
         await own.fault("none");
       });
 
-      test("when every provider fails the SDK is told how long to wait", async () => {
+      test("when every provider fails the SDK is told to retry", async () => {
         await own.fault("server_error");
         sent.length = 0;
         await assert.rejects(
@@ -268,7 +268,7 @@ for (const [version, OpenAI, zodResponseFormat] of VERSIONS) {
         );
 
         assert.equal(sent[0].headers.get("x-should-retry"), "true");
-        assert.ok(Number(sent[0].headers.get("retry-after-ms")) >= 1000);
+        assert.equal(sent[0].headers.get("retry-after-ms"), null);
       });
     });
   });

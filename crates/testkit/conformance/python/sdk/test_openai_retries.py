@@ -36,7 +36,7 @@ def test_a_request_that_cannot_succeed_is_sent_once(own_edge):
     assert len(counter.sent) == 1
 
 
-def test_an_outage_is_waited_out_and_not_hammered(own_edge):
+def test_an_outage_is_retried_with_the_sdks_own_backoff(own_edge):
     own_edge.fault("server_error")
     counter = Counter(own_edge, max_retries=1)
     with pytest.raises(openai.InternalServerError) as failed:
@@ -44,8 +44,7 @@ def test_an_outage_is_waited_out_and_not_hammered(own_edge):
 
     assert counter.answers[0].headers["x-should-retry"] == "true"
     assert failed.value.body["availability"]["retryable"] is True
-    hint = int(counter.answers[0].headers["retry-after-ms"]) / 1000
-    assert hint >= 1 and counter.sent[1] - counter.sent[0] >= hint * 0.9
+    assert "retry-after-ms" not in counter.answers[0].headers and len(counter.sent) == 2
 
 
 def test_a_short_wait_is_waited_out(own_edge):
