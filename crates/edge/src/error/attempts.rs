@@ -163,7 +163,8 @@ impl FailedAttempts {
             let message = format!("A provider could not be called, because {}. Try again shortly.", short.failure.message);
             Fault { retry_after: Some(SHORTAGE_WAIT), reason: Some(LOCAL_SHORTAGE), ..Fault::of(ErrorType::ProviderOverloaded, message) }
         } else if all(|end| matches!(end, AttemptEnd::RateLimited | AttemptEnd::OverLimit)) {
-            self.rate_limited(retry_after)
+            let of_own_queue = all(|end| end == AttemptEnd::OverLimit).then_some(SHORTAGE_WAIT);
+            self.rate_limited(retry_after.or(of_own_queue))
         } else if all(|end| end == AttemptEnd::ModelNotFound) {
             let date = self.retires.map(|day| format!(" Its retirement date is {}.", UnixMillis(day.saturating_mul(1_000)).date()));
             Fault::of(ErrorType::NotFound, format!("No provider of this model serves it at the moment.{}", date.unwrap_or_default()))
@@ -315,7 +316,7 @@ fn broken_type(failure: &Failure) -> ErrorType {
 
 /// The `Retry-After` when no provider could be asked.
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
-/// The same when this edge is short of connections.
+/// The same when this edge is short of connections, or its queue for a server is full.
 const SHORTAGE_WAIT: Duration = Duration::from_secs(1);
 /// SDKs take a shorter `Retry-After` for none.
 const LEAST_WAIT: Duration = Duration::from_millis(100);
