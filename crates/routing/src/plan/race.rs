@@ -174,7 +174,7 @@ impl Plan {
             return is_failing.then_some(LONG_THOUGHT);
         }
         let is_slow = !is_down && health.scopes(attempt.endpoint).is_some_and(|scopes| scopes.domain.responds_late(STILL_SLOW, now));
-        // The failure rate counts attempts that still wait, and long thoughts are no evidence against each other.
+        // The failure rate counts attempts that still wait, and reasoning requests are no evidence against each other.
         let may_be_thought = self.thinks() && !is_down && health.window(attempt.endpoint, now).1 < LEAST_FAILURES;
         let with_evidence = is_failing.then(|| match (may_be_thought, is_slow) {
             (true, _) => LONG_THOUGHT,
