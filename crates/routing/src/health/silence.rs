@@ -50,7 +50,7 @@ impl Silences {
         // One broken model says nothing about the provider's others.
         let is_affected = self.counts.len() > 1 || self.counts.contains_key(&endpoint);
         let count = |kind: usize| f64::from(self.counts.values().map(|counts| counts[kind]).sum::<u32>());
-        let is_unusual = |kind| is_affected && count(kind) > usual + 2.0 * usual.sqrt() + 1.0;
+        let is_unusual = |kind| is_affected && count(kind) > usual + 3.0 * usual.sqrt() + 1.0;
         match (is_unusual(0), is_unusual(1)) {
             (_, true) if self.has_several_tenants || !self.first_tenant.is_some_and(is_shared) => AvoidedBy::All,
             (true, _) => AvoidedBy::Uncached,

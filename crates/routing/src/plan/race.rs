@@ -14,6 +14,8 @@ use crate::{EndpointIndex, Health, LimitScope, ProviderIndex, ReasoningEffort, S
 pub(super) struct Races {
     count: u8,
     not_before: Timestamp,
+    /// Other attempts have failed while this request was overdue. The fault may be over long before its attempt has waited enough.
+    has_met_fault: bool,
 }
 
 /// The attempt that a second one is to run beside.
@@ -59,6 +61,7 @@ impl Plan {
             return None;
         }
         let is_failing = self.is_failing(health, attempt, now);
+        self.races.has_met_fault |= is_failing;
         if now.since(watch.since) < self.race_after(&watch, is_failing, settings, health, attempt, now)? {
             return None;
         }
@@ -77,7 +80,7 @@ impl Plan {
             return None;
         };
         budget.withdraw(settings, now);
-        self.races = Races { count: self.races.count + 1, not_before: now + AGAIN_AFTER };
+        self.races = Races { count: self.races.count + 1, not_before: now + AGAIN_AFTER, ..self.races };
         Some(second)
     }
 
@@ -86,7 +89,7 @@ impl Plan {
         self.take_back();
         self.running = self.waiting.take();
         self.max_attempts -= 1;
-        self.races = Races { count: self.races.count - 1, not_before: now + RECONSIDER };
+        self.races = Races { count: self.races.count - 1, not_before: now + RECONSIDER, ..self.races };
     }
 
     /// Chooses a second attempt, outside the retry budget. If there is none, it leaves no trace.
@@ -170,21 +173,18 @@ impl Plan {
         let is_down = health.outage(attempt.endpoint, now).is_some_and(|outage| outage.is_confirmed && outage.affects(self.intent.tenant));
         // A probe shows whether its endpoint is only slow.
         let least = if attempt.probe { PROBE_ALONE } else { settings.first_token_timeout_least };
+        let after_fault = self.races.has_met_fault.then_some(LONG_THOUGHT);
         if watch.is_kept_alive && !is_down {
-            return is_failing.then_some(LONG_THOUGHT);
+            return after_fault;
         }
         let is_slow = !is_down && health.scopes(attempt.endpoint).is_some_and(|scopes| scopes.domain.responds_late(STILL_SLOW, now));
         // The failure rate counts attempts that still wait, and reasoning requests are no evidence against each other.
         let may_be_thought = self.thinks() && !is_down && health.window(attempt.endpoint, now).1 < LEAST_FAILURES;
-        let with_evidence = is_failing.then(|| match (may_be_thought, is_slow) {
-            (true, _) => LONG_THOUGHT,
-            (false, true) => self.usual_timeout(watch.baseline, settings).min(LONG_RESPONSE),
-            (false, false) => least,
-        });
+        let with_evidence = (is_failing && !may_be_thought && !is_slow).then_some(least);
         let without_head = self.head_overdue_after(watch, settings, health, attempt).map(|after| after.max(least));
         let without_reason = (!self.thinks() && self.intent.needs.scope.tier != LimitScope::FLEX)
             .then(|| LONG_RESPONSE.max(self.usual_timeout(watch.baseline, settings)));
-        [with_evidence, without_head, without_reason].into_iter().flatten().min()
+        [with_evidence, after_fault, without_head, without_reason].into_iter().flatten().min()
     }
 
     /// Whether other attempts show a fault at the endpoint that the other candidates do not share.

@@ -257,7 +257,12 @@ impl Plan {
         let is_hopeless = outage.filter(|outage| outage.affects(self.intent.tenant)).is_some_and(|outage| {
             // An attempt from before the outage may just be long. A probe needs its time to show a recovery.
             let met_the_silence = outage.reason == OutageReason::NotResponding && attempt.started >= outage.since && !attempt.probe;
-            waited >= if met_the_silence { settings.first_token_timeout_least } else { self.usual_timeout(watch.baseline, settings) }
+            waited
+                >= if met_the_silence && watch.heard.is_none() {
+                    settings.first_token_timeout_least + seconds(self.prefill())
+                } else {
+                    self.usual_timeout(watch.baseline, settings)
+                }
         });
         if is_hopeless
             && settings.early_failover
