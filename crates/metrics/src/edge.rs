@@ -85,7 +85,7 @@ pub(super) const ROUTING: Section = Section {
             &["provider", "endpoint", "outcome"],
             "Requests to providers, by how they ended: `success`, `server_error`, `rate_limited`, `connect`, `cut`, …",
         ),
-        counter("tidegate_edge_retries_total", &["reason"], "Further attempts, by the `outcome` of the one before."),
+        counter("tidegate_edge_retries_total", &["reason"], "Further attempts, by the `outcome` of the one before, or `race`."),
         counter("tidegate_edge_failovers_total", &[], "Requests that succeeded after a failover or retry."),
         counter(
             "tidegate_edge_policy_events_total",

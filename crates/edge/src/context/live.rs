@@ -177,6 +177,11 @@ impl Live {
         self.serving.store(both, Ordering::Relaxed);
     }
 
+    /// The endpoint of the latest attempt.
+    pub(crate) fn endpoint(&self) -> Option<EndpointIndex> {
+        ((self.serving.load(Ordering::Relaxed) >> 32) as u32).checked_sub(1).map(EndpointIndex::new)
+    }
+
     /// Notes how much was delivered.
     pub(crate) fn delivered(&self, facts: &Facts) {
         self.output_bytes.store(facts.output_bytes, Ordering::Relaxed);

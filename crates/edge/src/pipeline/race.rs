@@ -136,3 +136,24 @@ async fn either(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tidegate_wire::{Api, ClientApi, ReadLimits};
+
+    use super::*;
+
+    #[test]
+    fn a_request_that_acts_or_stores_at_its_provider_is_never_repeated() {
+        for (api, fields, expected) in [
+            (Api::Messages, r#""temperature":1"#, true),
+            (Api::Messages, r#""mcp_servers":[{"type":"url","url":"https://mcp.example","name":"a"}]"#, false),
+            (Api::Messages, r#""container":"container_1""#, false),
+            (Api::Chat, r#""store":false"#, true),
+            (Api::Chat, r#""store":true"#, false),
+        ] {
+            let body = format!(r#"{{"model":"m","max_tokens":9,"messages":[{{"role":"user","content":"a"}}],{fields}}}"#);
+            assert_eq!(is_repeatable(&api.read(body.into(), &ReadLimits::default()).unwrap()), expected, "{fields}");
+        }
+    }
+}

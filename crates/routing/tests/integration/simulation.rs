@@ -170,6 +170,7 @@ fn a_fault_costs_clients_less_than_with_envoy() {
         (Workload::Impatient, Fault::Hangs(30)),
         (Workload::Impatient, Fault::Stalls(30)),
         (Workload::Quiet, Fault::Hangs(30)),
+        (Workload::Reasoning, Fault::Hangs(30)),
     ]);
 }
 

@@ -65,9 +65,10 @@ impl Waiting {
 }
 
 pub(super) fn stamp_without_provider(context: &RequestContext) -> Stamp {
+    let model = context.live.endpoint().map_or(context.model, |endpoint| context.state.endpoint(endpoint).model());
     Stamp {
         generation_id: context.arrived.id.clone(),
-        model: context.state.model(context.model).slug.clone(),
+        model: context.state.model(model).slug.clone(),
         provider: "".into(),
         created: context.arrived.created_ms / 1000,
     }

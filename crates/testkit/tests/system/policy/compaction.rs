@@ -67,12 +67,17 @@ async fn a_response_without_text_is_no_compaction() {
 }
 
 #[tokio::test]
-async fn openai_compacts_by_itself() {
+async fn openai_compacts_by_itself_only_if_one_account_serves_the_model() {
     let world = World::new();
-    let gateway = world.edge(json!({ "providers": { "gpt": { "inherits": "openai", "quirks": { "custom_tools": true } } } })).await;
-    gateway.key("ann").post(RESPONSES, &triggered("test/gpt", "a")).await;
-    assert!(world.sent("gpt").contains("compaction_trigger"));
-    gateway.stop().await;
+    let secret = format!("file:{}", world.folder.path().join("secret").display());
+    for names in [&["a"][..], &["a", "b"]] {
+        let credentials: Vec<Value> = names.iter().map(|name| json!({ "name": name, "secret": secret })).collect();
+        let provider = json!({ "inherits": "openai", "quirks": { "custom_tools": true }, "credentials": credentials });
+        let gateway = world.edge(json!({ "providers": { "gpt": provider } })).await;
+        gateway.key("ann").post(RESPONSES, &triggered("test/gpt", "a")).await;
+        assert_eq!(world.sent("gpt").contains("compaction_trigger"), names.len() == 1);
+        gateway.stop().await;
+    }
 }
 
 #[tokio::test]
