@@ -81,9 +81,10 @@ pub(crate) async fn respond(
         format!("{}{}/{}", origin(&shared.config, connection, &head).unwrap_or_default(), Api::PassThrough.path(), route.provider);
     let left = deadline.since(relayed.generation.now());
     let is_shortened = timeout < state.config.defaults.deadline();
+    let silence = state.config.defaults.deadline.unwrap_or(Plan::MAX_SILENCE);
     // A client's own short timeout must not open the circuit breaker for everyone. It ends only the client's wait.
     let (send_timeout, timed_out) =
-        if is_shortened { (left + LONGEST_READ, AttemptEnd::Cancelled) } else { (left, AttemptEnd::FirstTokenTimeout) };
+        if is_shortened { (left + LONGEST_READ, AttemptEnd::Cancelled) } else { (left.min(silence), AttemptEnd::FirstTokenTimeout) };
     let call = async move {
         let sent = tokio::time::timeout(send_timeout, Box::pin(send(&relayed, &attempt, &head, &route.uri, &body))).await;
         match sent

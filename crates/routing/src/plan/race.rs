@@ -6,6 +6,7 @@ use super::timeouts::seconds;
 use super::watch::Watch;
 use super::{AttemptPlan, Fallbacks, Next, Plan};
 use crate::gate::Gate;
+use crate::health::AvoidedBy;
 use crate::record::Considered;
 use crate::{EndpointIndex, Health, LimitScope, ProviderIndex, ReasoningEffort, Settings, Snapshot, Timestamp};
 
@@ -61,7 +62,7 @@ impl Plan {
             return None;
         }
         let is_failing = self.is_failing(health, attempt, now);
-        self.races.has_met_fault |= is_failing;
+        self.races.has_met_fault |= is_failing && self.has_seen_failures(health, attempt, now);
         if now.since(watch.since) < self.race_after(&watch, is_failing, settings, health, attempt, now)? {
             return None;
         }
@@ -178,13 +179,21 @@ impl Plan {
             return after_fault;
         }
         let is_slow = !is_down && health.scopes(attempt.endpoint).is_some_and(|scopes| scopes.domain.responds_late(STILL_SLOW, now));
-        // The failure rate counts attempts that still wait, and reasoning requests are no evidence against each other.
-        let may_be_thought = self.thinks() && !is_down && health.window(attempt.endpoint, now).1 < LEAST_FAILURES;
-        let with_evidence = (is_failing && !may_be_thought && !is_slow).then_some(least);
+        let is_flex = self.intent.needs.scope.tier == LimitScope::FLEX;
+        // The failure rate counts attempts that still wait, and long requests are no evidence against each other.
+        let may_be_work = is_flex || ((self.thinks() || self.intent.needs.buffered) && !self.has_seen_failures(health, attempt, now));
+        let with_evidence = (is_down || (is_failing && !may_be_work && !is_slow)).then_some(least);
         let without_head = self.head_overdue_after(watch, settings, health, attempt).map(|after| after.max(least));
-        let without_reason = (!self.thinks() && self.intent.needs.scope.tier != LimitScope::FLEX)
-            .then(|| LONG_RESPONSE.max(self.usual_timeout(watch.baseline, settings)));
+        let is_patient = is_flex || (self.thinks() && self.intent.max_silence.is_some_and(|most| most >= 2 * LONG_THOUGHT));
+        let long = if self.thinks() { LONG_THOUGHT } else { LONG_RESPONSE };
+        let without_reason = (!is_patient).then(|| long.max(self.overdue_after(watch.baseline, settings)));
         [with_evidence, after_fault, without_head, without_reason].into_iter().flatten().min()
+    }
+
+    /// Whether other attempts have done more than wait: they have failed, or streams are silent that cannot be at work.
+    fn has_seen_failures(&self, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
+        health.window(attempt.endpoint, now).1 >= LEAST_FAILURES
+            || health.cell(attempt.endpoint).is_some_and(|cell| cell.with(|state| state.avoided_by != AvoidedBy::None))
     }
 
     /// Whether other attempts show a fault at the endpoint that the other candidates do not share.

@@ -28,6 +28,9 @@ impl FailoverTimeout {
 }
 
 impl Plan {
+    /// How long a provider may be silent by default, as with the official SDKs.
+    pub const MAX_SILENCE: Duration = Duration::from_secs(600);
+
     /// After this long, the wait for a first token or a whole response is evidence.
     pub(super) fn overdue_after(&self, baseline: Option<Baseline>, settings: &Settings) -> Duration {
         let Some(baseline) = baseline else { return without_baseline(settings) };
@@ -69,7 +72,7 @@ impl Plan {
     /// The silence before a first token that ends any attempt. A longer timeout of the operator's extends the default.
     pub(super) fn max_silence(&self, snapshot: &Snapshot, model: crate::ModelIndex) -> Duration {
         let configured = || snapshot.models()[model.get()].spec.first_token_timeout.unwrap_or(snapshot.settings().first_token_timeout_most);
-        self.intent.max_silence.unwrap_or_else(|| configured().max(MAX_SILENCE))
+        self.intent.max_silence.unwrap_or_else(|| configured().max(Self::MAX_SILENCE))
     }
 
     /// Whether another candidate has a credential that is neither blocked nor paused. That may change while an attempt waits.
@@ -97,8 +100,6 @@ pub(super) fn seconds(seconds: f64) -> Duration {
     Duration::from_micros((seconds * 1e6) as u64)
 }
 
-/// The default timeout of the official SDKs.
-const MAX_SILENCE: Duration = Duration::from_secs(600);
 /// A wait is overdue at this multiple of its p95.
 pub(super) const OVERDUE_FACTOR: f64 = 2.0;
 /// A shorter wait may be a retransmission or a garbage collection, however fast the endpoint usually is.

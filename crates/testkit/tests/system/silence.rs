@@ -83,3 +83,19 @@ async fn a_clients_own_deadline_is_a_504_and_buys_one_attempt() {
     let response = mesh.client().with_header("x-request-timeout", "0.3").post(CHAT, &request).await;
     assert_eq!((response.status, response.header("x-should-retry"), mesh.hits("other")), (504, "false", 0));
 }
+
+#[tokio::test]
+async fn an_sdks_read_timeout_after_the_head_buys_one_attempt() {
+    let upstream = RawUpstream::bind().await;
+    let mesh = Topology::new().raw("raw", &upstream).provider("other", |_| {}).start().await;
+    let mut request = stream("m", "hello");
+    request["provider"] = json!({ "order": ["raw"] });
+    let silent = async {
+        let mut exchange = upstream.accept().await;
+        exchange.begin_stream().await;
+        exchange
+    };
+    let client = mesh.client().with_header("x-stainless-read-timeout", "2");
+    let (response, _open) = tokio::join!(client.post(CHAT, &request), silent);
+    assert!(response.text().contains("timeout") && mesh.hits("other") == 0, "{}", response.text());
+}

@@ -2,7 +2,7 @@
 //!
 //! | the attempt | who pays | in which record |
 //! |---|---|---|
-//! | the client has left, or its deadline has passed | the client | that of the request |
+//! | the client has left, or its deadline or read timeout has passed | the client | that of the request |
 //! | it has lost against a hedge, or as one | the client | one of its own |
 //! | it has lost a race, the gateway has given it up, or its response was unusable | the operator | one of its own, under the key `(abandoned:REASON)` |
 //!
@@ -119,11 +119,17 @@ impl Generation {
     fn operators_reason(&self, note: &AttemptNote) -> Option<&'static str> {
         match note.end {
             _ if self.worker.draining.is_over() => Some("shutdown"),
-            AttemptEnd::FirstTokenTimeout if self.has_time_left() => Some("timeout"),
+            AttemptEnd::FirstTokenTimeout if self.has_time_left() && !self.is_read_timeout(note) => Some("timeout"),
             _ if self.current.is_some() && self.stops.as_ref().is_some_and(|stops| stops.is_race) => Some("race"),
             AttemptEnd::Cancelled if self.deferred.is_some() && self.current.is_none() => Some("lost_result"),
             _ => None,
         }
+    }
+
+    /// Whether the timeout of the client's SDK has ended a stream that had its head. The SDK would not retry that.
+    fn is_read_timeout(&self, note: &AttemptNote) -> bool {
+        let silence = self.context.live.signs_of_life(&note.plan).map(|[_, latest]| self.now().since(latest));
+        silence.zip(self.context.hints.sdk_silence()).is_some_and(|(silence, most)| silence >= most)
     }
 
     fn has_time_left(&self) -> bool {

@@ -77,14 +77,30 @@ fn a_silence_that_may_be_work_is_not_raced() {
 }
 
 #[test]
-fn a_thought_is_raced_only_after_attempts_have_really_failed() {
-    for failures in [0, 2] {
+fn a_long_request_is_raced_early_only_after_attempts_have_really_failed() {
+    let usual = crate::Needs::default();
+    let thinks = crate::Needs { effort: ReasoningEffort::High, ..usual };
+    let whole = crate::Needs { buffered: true, ..usual };
+    let flex = crate::Needs { scope: LimitScope { api: 0, tier: LimitScope::FLEX }, ..usual };
+    for (needs, failures, expected) in [(thinks, 0, false), (thinks, 2, true), (whole, 0, false), (whole, 2, true), (flex, 2, false)] {
         let world = world(2 * SECOND, Settings { first_token_timeout_most: 10 * SECOND, ..Settings::default() });
         world.observe("a", AttemptEnd::Cut, failures);
         world.health.cell(world.index("a")).unwrap().with(|state| state.failing = 20);
-        let needs = crate::Needs { effort: ReasoningEffort::High, ..crate::Needs::default() };
-        assert_eq!(race_of(&world, &mut start(&world, Intent { needs, ..intent(&world, 1, ORDERED) })).is_some(), failures > 0);
+        assert_eq!(is_raced_after(&world, needs, if needs == flex { 9 } else { 11 }), expected, "{needs:?} {failures}");
     }
+}
+
+fn is_raced_after(world: &World, needs: crate::Needs, seconds: u32) -> bool {
+    let (mut plan, attempt) = start(world, Intent { needs, ..intent(world, 1, ORDERED) });
+    let now = world.now + seconds * SECOND;
+    assert!(matches!(plan.check(&world.snapshot, &world.health, &attempt, Progress::Waiting, now), Check::Overdue(_)));
+    plan.race(&world.snapshot, &world.health, &attempt, true, now).is_some()
+}
+
+#[test]
+fn a_lone_silent_thought_is_raced_before_its_sdk_gives_up() {
+    let needs = crate::Needs { effort: ReasoningEffort::Medium, buffered: true, ..crate::Needs::default() };
+    assert_eq!([400, 430].map(|seconds| is_raced_after(&with_early_heads(), needs, seconds)), [false, true]);
 }
 
 #[test]
