@@ -18,7 +18,7 @@ use tidegate_identity::PersonId;
 use tidegate_ledger::{Facet, Money, UnixMillis};
 
 use super::fields::{items, text};
-use super::spenders::Spenders;
+use super::spenders::{Spenders, may_know};
 use super::statement::Month;
 use super::{breakdown, keys};
 use crate::access::{Right, Scope};
@@ -179,7 +179,7 @@ fn owners(cx: &Context<'_>) -> Result<Vec<(Owner, String)>> {
     let mut owners: Vec<(Owner, String)> = teams.map(owner).collect();
     // Whoever sees the totals of a key sees its budget.
     cx.data.source.keys(None, &mut |key| {
-        if cx.scope.contains(&keys::scope_of(&key)) && key.policy.windows(6).any(|text| text == b"spend_") {
+        if may_know(cx, &key) && key.policy.windows(6).any(|text| text == b"spend_") {
             owners.push((Owner::Key(key.id), key.name));
         }
         ControlFlow::Continue(())

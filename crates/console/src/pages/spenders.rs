@@ -12,12 +12,15 @@ use crate::access::Right;
 use crate::context::{Context, forbidden};
 use crate::data::{Group, Groups};
 use crate::params::Link;
+use crate::source::KeyInfo;
 
 #[derive(Default)]
 pub(super) struct Spenders {
     by_key: BTreeMap<String, Spender>,
     /// By the id of the person.
     names: BTreeMap<String, String>,
+    /// The key that the viewer has signed in with.
+    own_key: Option<String>,
 }
 
 impl Spenders {
@@ -30,7 +33,11 @@ impl Spenders {
                 *person = Spender { id: HIDDEN.to_owned(), name: HIDDEN.to_owned() };
             }
         }
-        Self { names: by_key.values().map(|person| (person.id.clone(), person.name.clone())).compact_collect(), by_key }
+        Self {
+            names: by_key.values().map(|person| (person.id.clone(), person.name.clone())).compact_collect(),
+            by_key,
+            own_key: cx.scope.key.clone(),
+        }
     }
 
     /// Of groups that have a key as their name number `at`.
@@ -51,20 +58,36 @@ impl Spenders {
         self.names.get(person_id).map_or("", String::as_str)
     }
 
-    /// The id of a key as it may be shown. That of tokens has the person's subject, which may be their address.
+    /// The id of a key as it may be shown. That of tokens has the person's subject, which may be their address. A personal key's name is often theirs.
     pub(super) fn shown_key<'a>(&'a self, key: &'a str) -> &'a str {
-        self.of(key).filter(|person| person.is_erased() && key.starts_with(PersonId::USAGE_PREFIX)).map_or(key, |person| &person.id)
+        self.of(key)
+            .filter(|person| self.hides(key) || (person.is_erased() && key.starts_with(PersonId::USAGE_PREFIX)))
+            .map_or(key, |person| &person.id)
+    }
+
+    /// Whether it belongs to a person whom the viewer may not know.
+    pub(super) fn hides(&self, key: &str) -> bool {
+        self.person_id(key) == HIDDEN && self.own_key.as_deref() != Some(key)
     }
 }
 
-/// The parameter `key`. The id of tokens has a person's address, so it must not reveal what the rows hide.
+/// The parameter `key`. It must not reveal what the rows hide.
 pub(super) fn key_parameter(cx: &Context<'_>) -> Result<Option<String>> {
     let key = cx.query.text("key");
-    let of_tokens = key.as_deref().filter(|key| key.starts_with(PersonId::USAGE_PREFIX));
-    if of_tokens.is_some_and(|key| Spenders::load(cx, [key]).of(key).is_none_or(Spender::is_erased)) {
+    let reveals = |key: &str| {
+        let people = Spenders::load(cx, [key]);
+        people.hides(key) || (key.starts_with(PersonId::USAGE_PREFIX) && people.of(key).is_none_or(Spender::is_erased))
+    };
+    if key.as_deref().is_some_and(reveals) {
         return Err(forbidden("You may not see what this person has used."));
     }
     Ok(key)
+}
+
+/// Whether the viewer may see the key's name beside what it has spent.
+pub(super) fn may_know(cx: &Context<'_>, key: &KeyInfo) -> bool {
+    let is_own = cx.scope.key.is_some() || key.person.as_ref().is_none_or(|person| cx.viewer.is_person(person));
+    cx.scope.contains(&super::keys::scope_of(key)) && (is_own || cx.rights.has(Right::Names))
 }
 
 /// The same groups with another first name.

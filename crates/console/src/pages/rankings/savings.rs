@@ -18,6 +18,7 @@ use crate::data::{Group, Slice};
 use crate::market::{Market, alternatives};
 use crate::pages::experiments;
 use crate::pages::matrix::Present;
+use crate::pages::spenders::Spenders;
 use crate::ui::{self, format};
 use crate::uptime::{self, Span};
 
@@ -78,6 +79,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     let mut found: Vec<_> = found.into_iter().collect();
     found.compact_sort_by_key(|(_, (saving, ..))| std::cmp::Reverse(*saving));
     found.truncate(6);
+    let people = Spenders::load(cx, found.iter().flat_map(|(_, (.., keys))| keys.iter().map(String::as_str)));
     let names = cx.key_names(found.iter().flat_map(|(_, (.., keys))| keys.iter().cloned()).collect()).await;
     let row = |((endpoint, alternative), (saving, cost, keys)): ((&str, &str), Found)| {
         let used_at = catalog.offer(endpoint)?;
@@ -91,7 +93,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
             provider: used_at.provider_name.to_owned(),
             alternative: alternative.to_owned(),
             alternative_provider: cheaper.provider_name.to_owned(),
-            keys: keys.into_iter().map(|id| names.get(&id).cloned().unwrap_or(id)).collect(),
+            keys: keys.into_iter().filter(|id| !people.hides(id)).map(|id| names.get(&id).cloned().unwrap_or(id)).collect(),
             saving_usd: saving.to_string(),
             cheaper_by: format::usd(saving) / format::usd(cost),
             saving,
