@@ -48,6 +48,10 @@ pub trait Source: Send + Sync + 'static {
     fn usage_versions<'a>(&'a self, query: &'a UsageQuery, ranges: Vec<Range<u32>>) -> BoxFuture<'a, Result<Vec<u64>>>;
     /// The regions that have edges, and how far each has reported its usage.
     fn regions(&self) -> BoxFuture<'_, Result<Vec<RegionProgress>>>;
+    /// The time from each restored backup to its restore, in Unix milliseconds. Usage of then may be lost.
+    fn restores(&self) -> Vec<Range<u64>> {
+        Vec::new()
+    }
     /// Recent requests.
     fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>>;
     /// One recent request.

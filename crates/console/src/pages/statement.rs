@@ -11,7 +11,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::{AdminError, Result};
 use tidegate_compact::{CompactCollect, CompactSort};
-use tidegate_ledger::{Facet, Money, UsageTotals, tags};
+use tidegate_ledger::{Facet, Money, Period, UsageTotals, tags};
 
 pub(super) use self::month::Month;
 use super::spenders::{self, NOBODY, Spenders};
@@ -26,7 +26,7 @@ use crate::ui::{self, Paging, format};
 struct Statement {
     /// Such as `2026-11`.
     month: String,
-    /// Whether the month is over, and no region is behind.
+    /// Whether the month is over, no region is behind, and no restore has left a gap in it.
     complete: bool,
     by: Vec<String>,
     total: Line,
@@ -110,7 +110,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let is_over = month.days().end <= cx.today();
     let data = Statement {
         month: month.to_string(),
-        complete: is_over && cx.regions.iter().all(|region| !region.behind),
+        complete: !note_restores(cx, month) && is_over && cx.regions.iter().all(|region| !region.behind),
         by: by.iter().map(|dimension| dimension.name.clone()).collect(),
         total,
         subtotals,
@@ -132,6 +132,19 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         },
         ..Page::default()
     })
+}
+
+/// Says what restores may have lost of the month. False if nothing.
+fn note_restores(cx: &Context<'_>, month: Month) -> bool {
+    let days = month.days();
+    let mut gaps = cx.data.source.restores();
+    gaps.retain(|gap| Period::day_of(gap.start).number() < days.end && Period::day_of(gap.end).number() >= days.start);
+    for gap in &gaps {
+        let [from, until] = [gap.start, gap.end].map(format::time);
+        let unless = cx.say("", ", unless its edge still had it");
+        cx.lacks(format!("A backup was restored. Usage from {from} to {until} is missing{unless}."));
+    }
+    !gaps.is_empty()
 }
 
 /// Gives the lines the names of their keys and people.

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use super::Admin;
 use super::request::{BackupFile, Write, WriteContext};
 use crate::relay::change_here;
+use crate::state::Audit;
 use crate::usage::{Backup, StagedRestore};
 
 #[derive(Serialize, JsonSchema)]
@@ -229,7 +230,10 @@ pub(super) async fn restore(
     };
     consensus.restore_from(&cluster_id, snapshot).await.map_err(failed)?;
     staged.into_iter().for_each(StagedRestore::keep);
-    let audited = admin.note(&context, format!("restore as {cluster_id}")).await;
+    let state = admin.parts.published.load();
+    // Requests move the time of health. A backup has no time of its own.
+    let as_of_ms = state.audit().entries().next_back().map_or(0, |entry| entry.time_ms).max(state.health().leader_time_ms());
+    let audited = admin.note(&context, Audit::restore_action(&cluster_id, as_of_ms)).await;
     Ok(Json(Restored { cluster_id, node_id: consensus.status().node_id, restored: true, audited: Some(audited) }))
 }
 

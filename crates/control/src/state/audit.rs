@@ -1,14 +1,18 @@
 //! The audit log, as a hash chain: changing or removing an entry invalidates every later hash.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use imbl::Vector;
 use prost::Message;
 use thiserror::Error;
+use tidegate_ledger::UnixMillis;
 use tidegate_proto::v1::AuditEntry;
 
 /// Lines that are kept in the state. Older ones are in the archive that every control node writes beside its data.
 pub const AUDIT_KEPT: usize = 10_000;
+const RESTORE: &str = "restore as ";
+const AS_OF: &str = " from the state of ";
 
 /// The chain's newest lines.
 #[derive(Debug, Clone, Default)]
@@ -34,6 +38,19 @@ impl Audit {
     /// Lines that are kept, oldest first.
     pub fn entries(&self) -> impl DoubleEndedIterator<Item = &Arc<AuditEntry>> {
         self.entries.iter()
+    }
+
+    /// What the log says about a restore of a backup whose state is of that time.
+    pub(crate) fn restore_action(cluster_id: &str, as_of_ms: u64) -> String {
+        format!("{RESTORE}{cluster_id}{AS_OF}{}", UnixMillis(as_of_ms))
+    }
+
+    /// The time from each restored backup to its restore, in Unix milliseconds.
+    pub fn restores(&self) -> impl Iterator<Item = Range<u64>> {
+        self.entries().filter_map(|entry| {
+            let (_, as_of) = entry.action.strip_prefix(RESTORE)?.rsplit_once(AS_OF)?;
+            Some(tidegate_spec::value::unix_seconds(as_of)? * 1_000..entry.time_ms)
+        })
     }
 
     /// How many lines came before those.

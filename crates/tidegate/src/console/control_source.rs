@@ -284,6 +284,10 @@ impl Source for ControlSource {
         Box::pin(self.admin.audit(actor, action))
     }
 
+    fn restores(&self) -> Vec<Range<u64>> {
+        self.published.load().audit().restores().collect()
+    }
+
     fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool {
         let state = self.published.load();
         // The newest entry that matches, or else the first that is too old, decides.
