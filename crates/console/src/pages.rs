@@ -8,6 +8,7 @@ pub(crate) mod changes;
 pub(crate) mod cluster;
 mod diff;
 pub(crate) mod experiments;
+mod expiring_keys;
 mod failures;
 pub(crate) mod fields;
 pub(crate) mod files;

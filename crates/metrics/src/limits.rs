@@ -18,6 +18,7 @@ pub(super) const LIMITS: Section = Section {
             &["notice", "kind"],
             "Requests that a shadow limit would have rejected, or that passed a warning.",
         ),
+        gauge("tidegate_edge_keys_expiring", &[], "API keys that this edge has served, and that expire within 7 days."),
         gauge("tidegate_quota_store_up", &[], "1 while the quota store (Redis) is reachable."),
         histogram("tidegate_quota_store_duration_seconds", &["operation"], "Time of one call to the store, failures included."),
         counter(

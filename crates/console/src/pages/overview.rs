@@ -8,6 +8,7 @@ use tidegate_admin::read::{CredentialRow, FailingRequests, FailureList, FindingR
 use tidegate_compact::CompactSort;
 use tidegate_ledger::UsageTotals;
 
+use super::expiring_keys::{self, ExpiringKey};
 use super::matrix::{self, Present, ProviderRow};
 use super::traffic::{Summary, Traffic};
 use super::troubles::{self, Drain, Trouble};
@@ -35,6 +36,7 @@ struct Overview {
     /// Endpoints whose responses are unusable or overpriced.
     quality_incidents: Vec<FindingRow>,
     drains: Vec<Drain>,
+    expiring_keys: Vec<ExpiringKey>,
     minutes: Vec<Minute>,
     /// Drains and changes of the configuration, newest first. Only for roles of the admin API.
     marks: Vec<Mark>,
@@ -78,6 +80,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         reporting_edges: recent.edges,
         quality_incidents: quality::findings(cx, &health.table.quality, u64::MAX),
         drains: troubles::drains(&catalog, &regions, &present),
+        expiring_keys: expiring_keys::load(cx).await,
         minutes: recent.minutes.clone(),
         marks: marks::since(cx, history.start_ms).await,
         outages,
@@ -172,6 +175,7 @@ fn verdict(cx: &Context<'_>, catalog: &Catalog, data: &Overview, recent: &Failur
             }
         }
         (troubles::drain_notices(cx, &data.drains))
+        (expiring_keys::banner(&data.expiring_keys))
     }
 }
 

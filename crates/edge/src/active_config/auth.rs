@@ -336,6 +336,12 @@ impl Principal {
         std::iter::once(&self.first).chain(self.second.as_deref())
     }
 
+    /// Whether it is a key that works, and expires within a week.
+    #[inline]
+    pub(crate) fn expires_soon(&self, unix_now: u64) -> bool {
+        self.expires_at > unix_now && self.expires_at - unix_now <= 7 * 86_400 && !self.disabled
+    }
+
     /// Whether the secret with this fingerprint still works.
     pub(crate) fn has_secret(&self, fingerprint: u64, unix_now: u64) -> bool {
         self.secrets()

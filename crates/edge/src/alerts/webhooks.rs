@@ -38,6 +38,7 @@ pub(crate) fn start(shared: Arc<Shared>, tasks: &Tasks) {
     let Some(mut alerts) = shared.quotas.alerts.take_receiver() else { return };
     let sender = Arc::new(Sender { shared, pool: ConnectionPool::new(tasks.clone()), claimant: format!("{:032x}", fastrand::u128(..)) });
     super::outages::start(Arc::clone(&sender), tasks);
+    until_shutdown(tasks, "expiring-keys", super::expiring_keys::watch(Arc::clone(&sender.shared)));
     let places = Arc::new(Semaphore::new(AT_ONCE));
     let each = tasks.clone();
     until_shutdown(tasks, "alerts", async move {
@@ -59,6 +60,7 @@ impl Sender {
         let (kind, (text, data)) = match &alert.event {
             Event::Budget(event) => (event.level.as_str(), of_budget(event, region)),
             Event::Spend(spend) => ("spend.unusual", of_spend(spend)),
+            Event::Expiry(key) => ("key.expiring", super::expiring_keys::describe(key)),
         };
         let body = envelope(kind, &id, &text, &data, self.shared.clock.unix_millis());
         if !self.deliver(&alert.webhook, &id, &body, Some(alert.expires_ms)).await {

@@ -1,5 +1,6 @@
 //! Alerts on their way to the task that sends them.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ pub(crate) struct Alerts {
     raised: Cache<String, ()>,
     /// Whose spend to compare with their usual one.
     pub(crate) spenders: Spenders,
+    /// The IDs of API keys that were used in the week before their expiry.
+    pub(crate) expiring: Mutex<HashSet<Arc<str>>>,
 }
 
 /// One event for one webhook.
@@ -34,6 +37,7 @@ pub(crate) struct Alert {
 pub(crate) enum Event {
     Budget(BudgetEvent),
     Spend(Arc<UnusualSpend>),
+    Expiry(Arc<Principal>),
 }
 
 pub(crate) struct BudgetEvent {
@@ -58,7 +62,7 @@ impl Default for Alerts {
     fn default() -> Self {
         let (queue, receiver) = mpsc::channel(QUEUED);
         let raised = Cache::new(Eviction { time_to_idle: Some(MONTH), ..Eviction::above(REMEMBERED) });
-        Self { queue, receiver: Mutex::new(Some(receiver)), raised, spenders: Spenders::default() }
+        Self { queue, receiver: Mutex::new(Some(receiver)), raised, spenders: Spenders::default(), expiring: Mutex::default() }
     }
 }
 
@@ -102,6 +106,27 @@ impl Alerts {
                     event: Event::Spend(Arc::clone(&spend)),
                 });
             }
+        }
+    }
+
+    /// A request of this client has ended. `now` is in Unix seconds.
+    #[inline]
+    pub(crate) fn note_use(&self, principal: &Principal, now: u64) {
+        if principal.expires_soon(now) {
+            self.expiring.lock().insert(Arc::clone(&principal.public_id));
+        }
+    }
+
+    /// Queues an alert about the expiry of a key, unless this edge has done so already.
+    pub(crate) fn raise_expiry(&self, key: &Arc<Principal>, webhook: &str) {
+        let name = format!("expiry {} {} {webhook}", key.public_id, key.expires_at);
+        if self.raised.insert_new(&name, ()) {
+            self.send(Alert {
+                name,
+                webhook: webhook.to_owned(),
+                expires_ms: key.expires_at * 1_000,
+                event: Event::Expiry(Arc::clone(key)),
+            });
         }
     }
 

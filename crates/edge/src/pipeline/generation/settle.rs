@@ -148,6 +148,7 @@ impl Generation {
         if account.rules.as_ref().is_some_and(|rules| rules.spend_alert.is_some()) {
             shared.quotas.alerts.spenders.add(&self.context.principal, &account, bill.toll.charged, self.context.arrived.created_ms);
         }
+        shared.quotas.alerts.note_use(&self.context.principal, self.context.arrived.created_ms / 1_000);
         shared.ledger.end(self.ticket, &finished.record(), &mut owed, |entry| shared.generations.keep(&finished, entry));
         // A remote store gets pending settlements once the record is written; those that the journal has no room for, it gets now, without a record.
         owed.into_iter().flatten().for_each(|owed| self.admission.held.settle_anyway(owed));

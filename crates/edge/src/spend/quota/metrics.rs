@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use prometheus::{IntCounterVec, Registry};
+use prometheus::{IntCounterVec, IntGauge, Registry};
 use tidegate_metrics::opts;
 
 /// One per edge.
 pub(crate) struct QuotaMetrics {
     notices: IntCounterVec,
+    pub(crate) keys_expiring: IntGauge,
     said: Mutex<HashMap<Arc<str>, Instant>>,
 }
 
@@ -18,7 +19,9 @@ impl QuotaMetrics {
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let notices = IntCounterVec::new(opts("tidegate_quota_notices_total"), &["notice", "kind"])?;
         registry.register(Box::new(notices.clone()))?;
-        Ok(Self { notices, said: Mutex::default() })
+        let keys_expiring = IntGauge::with_opts(opts("tidegate_edge_keys_expiring"))?;
+        registry.register(Box::new(keys_expiring.clone()))?;
+        Ok(Self { notices, keys_expiring, said: Mutex::default() })
     }
 
     pub(super) fn noticed(&self, notice: &str, kind: &str) {
