@@ -45,7 +45,6 @@ pub struct Record<'a> {
     pub generation_us: Option<u64>,
     pub finish_reason: Option<&'a str>,
     pub native_finish_reason: Option<&'a str>,
-    pub usage_estimated: bool,
     pub service_tier: Option<&'a str>,
     pub data_region: Option<&'a str>,
     pub origin: Option<&'a str>,
@@ -111,7 +110,7 @@ pub fn ended(record: &Record<'_>, reservation: &[u8], attempt_reservation: &[u8]
         some_text(out, 15, record.finish_reason);
         some_text(out, 16, record.native_finish_reason);
         message::<1>(out, 17, |out| usage(out, addend.usage));
-        flag(out, 18, record.usage_estimated);
+        flag(out, 18, record.addend.is_estimated);
         message::<1>(out, 19, |out| charge(out, addend.charge));
         amount(out, 20, addend.fee);
         amount(out, 21, addend.charged);

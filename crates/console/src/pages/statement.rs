@@ -55,6 +55,9 @@ struct Line {
     charged: Money,
     #[serde(rename = "charged_month_before_usd", serialize_with = "exact")]
     before: Money,
+    /// The part of the charge whose usage no provider has reported.
+    #[serde(rename = "estimated_usd", serialize_with = "exact")]
+    estimated: Money,
 }
 
 /// What lines are told apart by.
@@ -128,6 +131,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             section.card {
                 @if data.rows.is_empty() { (ui::empty("No usage in this month or the one before", "Choose another month.")) }
                 @else { (table(cx, &data, &by, month)) (paging.links(&cx.here())) }
+                @if data.total.estimated > Money::ZERO {
+                    p.note { (ui::money(data.total.estimated)) " of the total is estimated, because providers reported no usage for interrupted or broken responses." }
+                }
             }
         },
         ..Page::default()
@@ -245,6 +251,7 @@ impl Line {
         self.cost += totals.cost;
         self.fee += totals.fee;
         self.charged += totals.charged;
+        self.estimated += totals.estimated;
     }
 
     /// The name number `at`, which is that of `dimension`.
@@ -323,10 +330,19 @@ fn table(cx: &Context<'_>, data: &Statement, by: &[Dimension], month: Month) -> 
 fn as_csv(data: &Statement) -> String {
     let [has_keys, has_people] = ["key", "person"].map(|wanted| data.by.iter().any(|name| name == wanted));
     let names = data.by.iter().map(String::as_str).chain(has_keys.then_some("key_name")).chain(has_people.then_some("person_name"));
-    let figures = ["requests", "prompt_tokens", "completion_tokens", "cost_usd", "fee_usd", "charged_usd", "charged_month_before_usd"];
+    let figures = [
+        "requests",
+        "prompt_tokens",
+        "completion_tokens",
+        "cost_usd",
+        "fee_usd",
+        "charged_usd",
+        "charged_month_before_usd",
+        "estimated_usd",
+    ];
     let line = |row: &Line| {
         let counts = [row.requests, row.prompt_tokens, row.completion_tokens].map(|count| count.to_string());
-        let amounts = [row.cost, row.fee, row.charged, row.before].map(|amount| amount.to_string());
+        let amounts = [row.cost, row.fee, row.charged, row.before, row.estimated].map(|amount| amount.to_string());
         let person = row.person_name.as_ref().filter(|_| has_people);
         csv::line([&data.month].into_iter().chain(&row.names).chain(&row.key_name).chain(person).chain(&counts).chain(&amounts))
     };

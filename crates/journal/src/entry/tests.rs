@@ -30,7 +30,6 @@ fn parts(record: &Generation) -> Record<'_> {
         generation_us: record.generation_us,
         finish_reason: record.finish_reason.as_deref(),
         native_finish_reason: record.native_finish_reason.as_deref(),
-        usage_estimated: record.usage_estimated,
         service_tier: record.service_tier.as_deref(),
         data_region: record.data_region.as_deref(),
         origin: record.origin.as_deref(),

@@ -47,6 +47,7 @@ pub(super) fn counters(totals: &UsageTotals) -> Vec<(String, i64)> {
         ("$f", totals.fee),
         ("$t", totals.charged),
         ("$o", totals.own_key_cost),
+        ("$e", totals.estimated),
         ("$s", totals.cache_savings),
     ] {
         let micros = amount.picodollars().div_euclid(PICO);
@@ -91,6 +92,7 @@ pub(super) fn rows_of(period: Period, fields: &HashMap<Vec<u8>, Vec<u8>>) -> Vec
             upstream: money("$u"),
             fee: money("$f"),
             charged: money("$t"),
+            estimated: money("$e"),
             own_key_cost: money("$o"),
             saved_by_retry: count(":s"),
             cache_savings: money("$s"),

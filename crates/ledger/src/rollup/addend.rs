@@ -50,6 +50,8 @@ pub struct Addend<'a> {
     pub first_token_us: Option<u64>,
     /// See [`Addend::has_failed_over`].
     pub failed_over: bool,
+    /// The provider has not reported all of `usage`.
+    pub is_estimated: bool,
 }
 
 impl Addend<'_> {
@@ -82,6 +84,7 @@ impl<'a> From<&'a Generation> for Addend<'a> {
             upstream_cost: record.upstream_cost,
             is_byok: record.is_byok,
             first_token_us: record.first_token_us.filter(|_| record.streamed),
+            is_estimated: record.usage_estimated,
             failed_over: Addend::has_failed_over(record.attempts.iter().map(|attempt| &*attempt.outcome)),
         }
     }

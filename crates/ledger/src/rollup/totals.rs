@@ -45,6 +45,8 @@ pub struct UsageTotals {
     pub fee: Money,
     /// What clients were charged.
     pub charged: Money,
+    /// The part of that whose usage no provider has reported. 0 in totals from before 0.5.0.
+    pub estimated: Money,
     /// The list price of requests that used the clients' own credentials.
     pub own_key_cost: Money,
     /// What prompt caching saved; negative where cache writes cost more than cache reads saved.
@@ -56,8 +58,20 @@ pub struct UsageTotals {
 impl UsageTotals {
     /// The counts that one generation adds.
     pub fn of<'a>(one: impl Into<Addend<'a>>) -> Self {
-        let Addend { ending, error_type, usage, charge, fee, charged, upstream_cost, is_byok, first_token_us, failed_over, .. } =
-            one.into();
+        let Addend {
+            ending,
+            error_type,
+            usage,
+            charge,
+            fee,
+            charged,
+            upstream_cost,
+            is_byok,
+            first_token_us,
+            failed_over,
+            is_estimated,
+            ..
+        } = one.into();
         let one_if = |is: bool| u64::from(is);
         let has_error = matches!(ending, Ending::Failed | Ending::Cut) && !error_type.is_empty();
         let mut totals = Self {
@@ -79,6 +93,7 @@ impl UsageTotals {
             upstream: upstream_cost,
             fee,
             charged,
+            estimated: if is_estimated { charged } else { Money::ZERO },
             own_key_cost: if is_byok { charge.total } else { Money::ZERO },
             cache_savings: charge.cache_discount,
             first_token: Default::default(),
@@ -128,6 +143,7 @@ impl UsageTotals {
         amount(&mut self.upstream, other.upstream);
         amount(&mut self.fee, other.fee);
         amount(&mut self.charged, other.charged);
+        amount(&mut self.estimated, other.estimated);
         amount(&mut self.own_key_cost, other.own_key_cost);
         amount(&mut self.cache_savings, other.cache_savings);
     }

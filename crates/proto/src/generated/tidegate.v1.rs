@@ -4727,6 +4727,9 @@ pub struct RollupRow {
     pub item: ::prost::alloc::string::String,
     #[prost(uint64, tag = "34")]
     pub quantity: u64,
+    /// The part of `charged` whose usage is an estimate.
+    #[prost(message, optional, tag = "35")]
+    pub estimated: ::core::option::Option<Amount>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -121,6 +121,7 @@ pub fn write_totals(totals: &UsageTotals, out: &mut Vec<u8>) {
     write_number(30, totals.client_errors, out);
     write_number(31, totals.unavailable, out);
     write_number(34, totals.quantity, out);
+    write_amount(35, totals.estimated, out);
 }
 
 /// Adds to `totals`. `other` gets the fields that are no counts, as [`next_field`] returns them.
@@ -153,6 +154,7 @@ fn read_totals<'a>(mut row: &'a [u8], totals: &mut UsageTotals, mut other: impl 
             30 => add(&mut totals.client_errors, number),
             31 => add(&mut totals.unavailable, number),
             34 => add(&mut totals.quantity, number),
+            35 => totals.estimated += amount_in(bytes)?,
             _ => other(field, number, bytes),
         }
     }
@@ -269,6 +271,7 @@ mod tests {
             fee: amount(17_000_000_000_000),
             charged: amount(18),
             own_key_cost: amount(19),
+            estimated: amount(23),
             cache_savings: amount(-20_000_000_000_001),
             first_token: std::array::from_fn(|bucket| 200 * (bucket as u64 % 11)),
         };
