@@ -7,4 +7,5 @@ pub(crate) mod quality;
 pub(crate) mod quota_restore;
 mod region;
 pub(crate) mod shares;
+pub(crate) mod token_holders;
 pub(crate) mod usage;

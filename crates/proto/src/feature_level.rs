@@ -58,6 +58,7 @@ impl Command {
     pub fn required_level(&self) -> FeatureLevel {
         match &self.body {
             Some(Body::SetFeatureLevel(set)) => FeatureLevel(set.level).max(FeatureLevel::V3),
+            Some(Body::RecordToken(_)) => FeatureLevel::V6,
             Some(Body::ErasePerson(_) | Body::GrantPerson(_)) => FeatureLevel::V5,
             Some(Body::Change(change)) if change.credentials.iter().any(has_replaced) => FeatureLevel::V5,
             Some(Body::PutCredential(put)) if put.credential.iter().any(has_replaced) => FeatureLevel::V5,

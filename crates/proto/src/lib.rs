@@ -12,6 +12,7 @@ mod health;
 mod ledger;
 mod outage;
 mod overrides;
+mod person;
 mod pools;
 mod problem;
 mod resource;

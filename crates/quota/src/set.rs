@@ -346,6 +346,11 @@ impl LimitSet {
         self.buckets.iter().any(|bucket| bucket.limit.per_user)
     }
 
+    /// Whether a budget counts this key or user alone.
+    pub fn has_own_budget(&self) -> bool {
+        !self.selection(|limit| limit.dimension.is_spend() && (limit.per_user || limit.scope == Scope::Key)).is_empty()
+    }
+
     /// What happens while the store cannot be asked.
     pub fn on_store_down(&self) -> StoreDown {
         self.on_store_down

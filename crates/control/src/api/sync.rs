@@ -13,7 +13,8 @@ use std::time::Duration;
 use tidegate_proto::v1::sync_server::Sync;
 use tidegate_proto::v1::{
     ControlMessage, EdgeMessage, EdgesReply, EdgesRequest, FindOwnerReply, FindOwnerRequest, GoAway, HealthReport, Hello, KeyInfo,
-    ManageReply, ManageRequest, QueryEdgesReply, QueryEdgesRequest, ShareReports, Welcome, control_message, edge_message,
+    ManageReply, ManageRequest, QueryEdgesReply, QueryEdgesRequest, RecordToken, ShareReports, TokenReported, Welcome, control_message,
+    edge_message,
 };
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::mesh::{Peer, Role};
@@ -177,6 +178,11 @@ impl Sync for SyncService {
         let _turn = timeout(SEARCH_WAIT, self.searches.acquire()).await.map_err(|_| Status::resource_exhausted("too many searches"))?;
         let found = tidegate_admin::read::ReadSource::explain(&self.parts.admin, &request.get_ref().generation_id).await;
         Ok(Response::new(FindOwnerReply { key: found.map(|found| found.request.key).unwrap_or_default() }))
+    }
+
+    async fn report_token(&self, request: Request<RecordToken>) -> Result<Response<TokenReported>, Status> {
+        self.parts.admin.record_token(request.into_inner()).await.map_err(|error| Status::unavailable(error.message))?;
+        Ok(Response::new(TokenReported {}))
     }
 
     async fn manage(&self, request: Request<ManageRequest>) -> Result<Response<ManageReply>, Status> {

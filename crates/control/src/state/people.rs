@@ -7,14 +7,16 @@ use tidegate_compact::CompactSort;
 use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::{Money, UnixMillis};
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{ErasePerson, GrantPerson, Person, PersonGrant, RecordSignIn, Rejected, RejectionCode, SetPersonDisabled};
+use tidegate_proto::v1::{
+    ErasePerson, GrantPerson, Person, PersonGrant, RecordSignIn, RecordToken, Rejected, RejectionCode, SetPersonDisabled,
+};
 
 use super::draft::{Draft, reject};
 use super::resources::{BODY_BYTES, Reach};
 use super::{Id, State, keys};
 
 impl State {
-    /// A person who has signed in to the console, or was disabled.
+    /// A person who has signed in to the console, has used a token, or was disabled.
     pub fn person(&self, id: &str) -> Option<Person> {
         Person::decode(self.get(Kind::Person, id)?.body.clone()).ok()
     }
@@ -84,6 +86,11 @@ pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Res
         }
     }
     Ok(())
+}
+
+pub(super) fn record_token(draft: &mut Draft<'_>, token: &RecordToken) -> Result<(), Rejected> {
+    let known = draft.state.person(&token.person).unwrap_or_default();
+    token.added_to(&known).map_or(Ok(()), |person| put(draft, &token.person, &person))
 }
 
 pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> Result<(), Rejected> {
@@ -160,7 +167,8 @@ pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Re
 /// Makes a key one of a person's.
 pub(super) fn add_key(draft: &mut Draft<'_>, id: &str, public_id: &str) -> Result<(), Rejected> {
     let unknown = || reject(RejectionCode::NotFound, format!("person `{id}` has not signed in to the console yet"));
-    let mut person = draft.state.person(id).ok_or_else(unknown)?;
+    let mut person =
+        draft.state.person(id).filter(|person| person.token_ids.is_empty() || !person.claims.is_empty()).ok_or_else(unknown)?;
     if person.disabled {
         return Err(disabled(id));
     }

@@ -1,12 +1,15 @@
 //! Clients with a JWT instead of an API key. A token is verified here, with public keys that are fetched in the background.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tidegate_identity::{Claims, KeySet, PersonId, TokenError, Unverified};
+use tidegate_proto::v1::RecordToken;
 use tidegate_runtime::cache::{Cache, Eviction};
 
 use crate::active_config::auth::{AuthFailure, Membership, People, Policy, Principal};
@@ -19,7 +22,13 @@ pub(crate) struct Issuers {
     tokens: moka::sync::Cache<[u8; 32], Arc<Verified>>,
     /// By issuer, mapping and subject. The next token of a person finds the same principal, with its account.
     principals: Cache<(usize, usize, String), Arc<Principal>>,
+    /// By their IDs, the holders of tokens that say more than the control plane knows.
+    pub(crate) unreported: Mutex<HashMap<Arc<str>, Holder>>,
+    /// What has been in that list lately. Two tokens of one person may have different addresses.
+    listed: Cache<(String, String), ()>,
 }
+
+type Holder = (Arc<Principal>, RecordToken);
 
 struct Verified {
     principal: Arc<Principal>,
@@ -67,6 +76,8 @@ impl Issuers {
             all: configs.iter().map(issuer).collect(),
             tokens: moka::sync::Cache::builder().max_capacity(REMEMBERED).time_to_live(VERIFIED_FOR).build(),
             principals: Cache::new(Eviction::above(REMEMBERED)),
+            unreported: Mutex::default(),
+            listed: Cache::new(Eviction::above(REMEMBERED).or_after(LISTED_FOR)),
         }))
     }
 
@@ -125,7 +136,19 @@ impl Issuers {
         let new = || Arc::new(Principal::of_token(&id.usage_key(name), people.stored(&id).cloned(), policy, membership));
         let key = (number, mapping, id.subject().to_owned());
         let principal = self.principals.get_current(&key, |known| is_current(known, &id, people), new);
+        self.note_holder(&principal, &id, &claims);
         Ok(Verified { principal, expires, ids })
+    }
+
+    fn note_holder(&self, principal: &Arc<Principal>, id: &PersonId, claims: &Claims) {
+        let name = Some(claims.display_name()).filter(|name| name.contains('@')).unwrap_or_default();
+        let person = principal.person.as_ref().map_or(id, |person| &person.id).to_string();
+        let token = RecordToken { person, token_id: principal.public_id.to_string(), name };
+        let is_news = principal.person.as_ref().is_none_or(|person| token.added_to(&person.record).is_some());
+        let mut unreported = self.unreported.lock();
+        if is_news && unreported.len() < MOST_UNREPORTED && self.listed.insert_new(&(token.token_id.clone(), token.name.clone()), ()) {
+            unreported.insert(Arc::clone(&principal.public_id), (Arc::clone(principal), token));
+        }
     }
 }
 
@@ -178,6 +201,8 @@ impl From<TokenError> for AuthFailure {
 const REMEMBERED: u64 = 100_000;
 /// A withdrawn key stops working at most this long after the next fetch.
 const VERIFIED_FOR: Duration = Duration::from_secs(60);
+const LISTED_FOR: Duration = Duration::from_secs(3_600);
+const MOST_UNREPORTED: usize = 1_000;
 /// Seconds, as are the next two.
 const CLOCK_SKEW: u64 = 30;
 const REFRESH_AFTER: u64 = 300;

@@ -77,6 +77,12 @@ impl Management {
         }
     }
 
+    /// Whether the control plane has stored who holds a token.
+    pub(crate) async fn report_token(&self, token: tidegate_proto::v1::RecordToken) -> bool {
+        let Some(channel) = self.channel.load_full() else { return false };
+        matches!(timeout(TIMEOUT, SyncClient::new(Channel::clone(&channel)).report_token(token)).await, Ok(Ok(_)))
+    }
+
     /// Asks the control node. When it has changed something, returns once this edge has taken that in, or after two seconds.
     ///
     /// # Errors

@@ -68,6 +68,9 @@ impl Background<'_> {
             FirstFetch::new(readiness, tasks).start(shared, &shared.state.load());
         }
         tasks.spawn("tokens", renewal::run(Arc::clone(shared), tasks.clone()));
+        if shared.config.control.is_some() {
+            renewal::until_shutdown(tasks, "token-holders", crate::mesh::token_holders::report(Arc::clone(shared)));
+        }
         webhooks::start(Arc::clone(shared), tasks);
         tasks.spawn("spend-alerts", unusual_spend::run(Arc::clone(shared), tasks.shutdown().clone()));
         let (first_discovery, discovered) = tokio::sync::oneshot::channel();

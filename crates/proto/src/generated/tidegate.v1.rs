@@ -1811,6 +1811,9 @@ pub struct Person {
     /// At most one for each workspace and dimension.
     #[prost(message, repeated, tag = "9")]
     pub grants: ::prost::alloc::vec::Vec<PersonGrant>,
+    /// The ids under which usage has their tokens, oldest first. Renaming an entry of `issuers` adds one.
+    #[prost(string, repeated, tag = "10")]
+    pub token_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Raises a workspace's budget per user for one person, for a while.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2056,6 +2059,8 @@ pub mod command {
         ErasePerson(super::ErasePerson),
         #[prost(message, tag = "33")]
         GrantPerson(super::GrantPerson),
+        #[prost(message, tag = "34")]
+        RecordToken(super::RecordToken),
     }
 }
 /// Makes declared things so, all at once or not at all. Keys, credentials and overrides have commands of their own.
@@ -2170,6 +2175,18 @@ pub struct RecordSignIn {
     pub other_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "7")]
     pub has_issuer: bool,
+}
+/// Says who has used a token at an edge.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordToken {
+    #[prost(string, tag = "1")]
+    pub person: ::prost::alloc::string::String,
+    /// Under which usage has the token: `jwt:NAME:SUBJECT`.
+    #[prost(string, tag = "2")]
+    pub token_id: ::prost::alloc::string::String,
+    /// Their e-mail address, if the token has one.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
 }
 /// Replaces a person's grant of that workspace and dimension. One of nothing removes it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3186,6 +3203,8 @@ pub mod relay_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TokenReported {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EdgeMessage {
     #[prost(oneof = "edge_message::Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
@@ -3910,6 +3929,28 @@ pub mod sync_client {
                 .insert(GrpcMethod::new("tidegate.v1.Sync", "FindOwner"));
             self.inner.unary(req, path, codec).await
         }
+        /// From edges: the holder of a token whom the state does not have yet.
+        pub async fn report_token(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecordToken>,
+        ) -> std::result::Result<tonic::Response<super::TokenReported>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.Sync/ReportToken",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.Sync", "ReportToken"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3955,6 +3996,11 @@ pub mod sync_server {
             &self,
             request: tonic::Request<super::FindOwnerRequest>,
         ) -> std::result::Result<tonic::Response<super::FindOwnerReply>, tonic::Status>;
+        /// From edges: the holder of a token whom the state does not have yet.
+        async fn report_token(
+            &self,
+            request: tonic::Request<super::RecordToken>,
+        ) -> std::result::Result<tonic::Response<super::TokenReported>, tonic::Status>;
     }
     /// How edges follow the agreed state: one stream per edge, towards any control node, voter or learner.
     ///
@@ -4237,6 +4283,49 @@ pub mod sync_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FindOwnerSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.Sync/ReportToken" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportTokenSvc<T: Sync>(pub Arc<T>);
+                    impl<T: Sync> tonic::server::UnaryService<super::RecordToken>
+                    for ReportTokenSvc<T> {
+                        type Response = super::TokenReported;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecordToken>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Sync>::report_token(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportTokenSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -62,7 +62,7 @@ impl Directory {
         by_sub.entry(sub).or_insert(position);
         let addresses = subjects.into_iter().chain([&*person.name]).chain(claims.subject("email").ok());
         self.people[position].addresses.extend(addresses.filter(|text| !text.is_empty()).map(str::to_lowercase));
-        for usage_id in usage_ids.into_iter().chain(person.keys.iter().cloned()) {
+        for usage_id in usage_ids.into_iter().chain(person.keys.iter().chain(&person.token_ids).cloned()) {
             self.by_usage_id.entry(folded(&usage_id)).or_insert(position);
         }
     }

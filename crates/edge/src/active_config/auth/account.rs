@@ -262,7 +262,9 @@ impl Account {
             return Ok(Self::none(owners).rejected(AuthFailure::Forbidden(OTHER_WORKSPACE), String::new()));
         }
         let mapped = mapping.map(|mapping| &mapping.policy);
-        let person = own.person.filter(|person| own.is_personal_key || !person.record.keys.is_empty());
+        let person = own.person.filter(|person| {
+            own.is_personal_key || !person.record.keys.is_empty() || person.former_token_ids(&owners.issuers).next().is_some()
+        });
         let person = person.map(|person| PersonalAccount::of(person, own.key, grant.as_ref(), named, owners)).transpose()?.map(Box::new);
         let of_person = mapped.into_iter().flat_map(|policy| &policy.limits).map(|limit| Limit { of_person: true, ..limit.clone() });
         let shared = workspace.into_iter().flat_map(|one| &one.limits).chain(organisation.into_iter().flat_map(|one| &one.limits));
@@ -270,17 +272,20 @@ impl Account {
         let granted = own.person.zip(workspace).filter(|(person, _)| !person.record.grants.is_empty());
         let grant_ends = granted.and_then(|(person, workspace)| person.raise(&mut limits, &workspace.name, unix_seconds()));
         let counted_in = named.or_else(|| person.as_ref()?.host.as_ref()?.organisation.as_deref());
+        let counter_id =
+            |present: &str| -> Arc<str> { own.person.map_or(present, |person| person.counter_id(present, &owners.issuers)).into() };
+        let key = if own.is_personal_key { own.key.into() } else { counter_id(own.key) };
         let subject = Subject {
             // A key without an organisation counts by itself.
-            organisation: counted_in.map_or_else(|| format!("key:{}", own.key).into(), Into::into),
+            organisation: counted_in.map_or_else(|| format!("key:{key}").into(), Into::into),
             workspace: workspace.map(|workspace| workspace.name.as_str().into()),
-            key: own.key.into(),
+            key,
         };
         let limits = match limits.is_empty() {
             true => None,
             false => {
                 let named_user = || own.user.map_or(User::Key, |name| User::Named(name.into()));
-                let user = grant.as_ref().map_or_else(named_user, |grant| User::Person(Arc::clone(&grant.counted_as)));
+                let user = grant.as_ref().map_or_else(named_user, |grant| User::Person(counter_id(&grant.counted_as)));
                 let on_store_down = mapped.iter().fold(own.policy.own.on_store_down, |own, mapped| stricter(own, mapped.on_store_down));
                 let limits =
                     LimitSet::compile_for(subject, user, &limits, on_store_down).map_err(|error| error.to_string())?.naming(&owners.names);
@@ -357,9 +362,10 @@ impl PersonalAccount {
         // One script checks all limits of a request, so counters that keys and tokens share must lie with one organization.
         let of_keys: Option<Arc<str>> = organisation.or_else(|| person.record.workspaces.iter().find_map(organisation_of)).map(Into::into);
         let host = of_keys.clone().filter(|_| organisation.is_none() && grant.is_none());
+        let token_ids = std::iter::once(of_tokens.1).chain(person.former_token_ids(&owners.issuers).map(Into::into));
         let keys = person.record.keys.iter().map(|key| (of_keys.clone(), key.as_str().into()));
         Ok(Self {
-            spenders: std::iter::once((of_tokens.0.map(Into::into), of_tokens.1)).chain(keys).collect(),
+            spenders: token_ids.map(|id| (of_tokens.0.map(Into::into), id)).chain(keys).collect(),
             host: host.map(|name| Account::of_membership(&Membership { organisation: Some(name), workspace: None }, owners)).transpose()?,
             stores_content: mapping.is_some_and(|mapping| mapping.policy.store_content),
             grace: mapping.and_then(|mapping| mapping.policy.grace),

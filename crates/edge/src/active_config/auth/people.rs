@@ -10,7 +10,7 @@ use tidegate_quota::Limit;
 use super::AuthFailure;
 use crate::config::{ClaimMapping, IssuerConfig};
 
-/// Everyone who has signed in to the console or was disabled. A clone shares its contents.
+/// Everyone who has signed in to the console, has used a token or was disabled. A clone shares its contents.
 #[derive(Clone, Default)]
 pub(crate) struct People {
     by_id: imbl::HashMap<String, Arc<Person>>,
@@ -86,6 +86,16 @@ impl Person {
         Self { id, record: v1::Person::default(), revision: 0 }
     }
 
+    /// The IDs that their tokens had under entries of `issuers` that have since been renamed.
+    pub(super) fn former_token_ids<'a>(&'a self, issuers: &'a [IssuerConfig]) -> impl Iterator<Item = &'a str> {
+        self.record.token_ids.iter().map(String::as_str).filter(|id| is_former(id, issuers))
+    }
+
+    /// What their counters are named after, if their tokens now have the ID `present`. A renamed entry keeps its counters.
+    pub(super) fn counter_id<'a>(&'a self, present: &'a str, issuers: &[IssuerConfig]) -> &'a str {
+        self.record.token_ids.iter().find(|id| *id == present || is_former(id, issuers)).map_or(present, String::as_str)
+    }
+
     /// Adds their grants in `workspace` to the limits that allow one. Returns when the first of these expires. Times are Unix seconds.
     pub(super) fn raise(&self, limits: &mut [Limit], workspace: &str, now: u64) -> Option<u64> {
         let raise = |limit: &mut Limit| {
@@ -126,6 +136,10 @@ impl Person {
         let counted_as = entries().next().map_or_else(|| self.id.usage_key(self.id.issuer()), counted_as);
         Ok(Grant { counted_as: counted_as.into(), mapping: None })
     }
+}
+
+fn is_former(token_id: &str, issuers: &[IssuerConfig]) -> bool {
+    PersonId::split_usage_key(token_id).is_some_and(|(name, _)| issuers.iter().all(|entry| entry.name != name))
 }
 
 const NO_ACCESS: &str = "This is a personal API key, and its person's last sign-in to the console gave them neither a mapping nor the role \
