@@ -53,7 +53,8 @@ pub(crate) async fn respond(
     let rejected = |error: &EdgeError| shared.rejected(&arrived, Some(&principal), None, error);
     let route = Route::of(&state, &principal, &account, &head, is_own).inspect_err(rejected)?;
     let deadline = received + timeout;
-    let mut call = Call { worker, state: &state, principal: &principal, account, id: &arrived.id, route: &route, deadline, timeout };
+    let mut call =
+        Call { worker, state: &state, principal: &principal, account, id: &arrived.id, head: &head, route: &route, deadline, timeout };
     let admitted = admit(&mut call).await.inspect_err(rejected)?;
     let account = call.account;
     let request = RelayedRequest {
@@ -206,6 +207,7 @@ struct Call<'a> {
     principal: &'a Arc<Principal>,
     account: Arc<Account>,
     id: &'a Arc<str>,
+    head: &'a Head,
     route: &'a Route,
     deadline: Timestamp,
     timeout: Duration,
@@ -238,7 +240,7 @@ impl Admissible for Call<'_> {
     fn subject(&self) -> Subject<'_> {
         let Self { worker, state, principal, account, id, .. } = self;
         let model = Some(&self.state.model(self.route.model).slug);
-        Subject { worker, state, principal, account, id, model, user: None, is_handshake: false }
+        Subject { worker, state, principal, account, id, model, headers: &self.head.fields, call: None, is_handshake: false }
     }
 
     fn charge_to(&mut self, account: Arc<Account>) {

@@ -30,6 +30,8 @@ pub(crate) struct ActiveRules {
     pub(crate) cache: CacheMode,
     /// The most distinct users, if the request's `user` is trusted.
     pub(crate) trusted_users: Option<u32>,
+    /// In lower case.
+    pub(crate) user_header: Option<String>,
     pub(crate) default_class: Option<String>,
     pub(crate) priority: Priority,
     pub(crate) store_responses: bool,
@@ -107,6 +109,7 @@ impl RuleCompiler {
                 .collect(),
             cache: caches().find(|mode| *mode == CacheMode::Off).or(caches().next_back()).unwrap_or_default(),
             trusted_users: is_on(|rules| rules.trust_user).then_some(max_users),
+            user_header: levels.iter().rev().find_map(|rules| rules.user_header.as_deref()).map(str::to_ascii_lowercase),
             default_class: levels.iter().rev().find_map(|rules| rules.default_class.clone()),
             priority: own.iter().filter_map(|rules| rules.priority).max().or(self.mesh.priority).unwrap_or_default(),
             store_responses: is_on(|rules| rules.store_responses),

@@ -103,7 +103,17 @@ impl Admissible for Outgoing<'_> {
     fn subject(&self) -> Subject<'_> {
         let Client { worker, state, principal, id, .. } = self.client;
         let model = Some(&self.server.target.model);
-        Subject { worker, state, principal, account: &self.account, id, model, user: None, is_handshake: self.kind == Kind::Protocol }
+        Subject {
+            worker,
+            state,
+            principal,
+            account: &self.account,
+            id,
+            model,
+            headers: &self.client.head.fields,
+            call: None,
+            is_handshake: self.kind == Kind::Protocol,
+        }
     }
 
     fn charge_to(&mut self, account: Arc<Account>) {

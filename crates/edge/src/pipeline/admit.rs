@@ -13,10 +13,11 @@
 use std::sync::Arc;
 
 use tidegate_guardrails::Direction;
-use tidegate_wire::Texts;
+use tidegate_http::Fields;
+use tidegate_wire::{Call, Texts};
 
 use super::guarding::Guard;
-use super::user::own_account;
+use super::user::{end_user, own_account};
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
@@ -58,8 +59,9 @@ pub(crate) struct Subject<'a> {
     pub(crate) account: &'a Arc<Account>,
     pub(crate) id: &'a Arc<str>,
     pub(crate) model: Option<&'a Arc<str>>,
-    /// The end user that the request names.
-    pub(crate) user: Option<&'a str>,
+    /// These may name an end user.
+    pub(crate) headers: &'a Fields,
+    pub(crate) call: Option<&'a Call>,
     /// No limit counts it and it has no content, so no guardrail service is paid to read it.
     pub(crate) is_handshake: bool,
 }
@@ -92,8 +94,9 @@ pub(crate) async fn admit<R: Admissible>(request: &mut R) -> Result<Admitted<R::
 type Scanned = (Box<Guard>, Box<Texts>);
 
 async fn before_limits<R: Admissible>(request: &mut R) -> Result<Option<Scanned>, R::Error> {
-    let Subject { worker, state, principal, account, user, .. } = request.subject();
-    if let Some(own) = own_account(&worker.shared, state, principal, account, user).await? {
+    let Subject { worker, state, principal, account, headers, call, .. } = request.subject();
+    let own = own_account(&worker.shared, state, principal, account, end_user(account, headers, call).as_deref()).await?;
+    if let Some(own) = own {
         request.charge_to(own);
     }
     let Subject { worker, state, principal, account, id, model, .. } = request.subject();

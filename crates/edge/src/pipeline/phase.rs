@@ -40,6 +40,7 @@ use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::relay::Attempts;
 use crate::pipeline::trace::RequestTrace;
+use crate::pipeline::user::end_user;
 use crate::records::content::Captured;
 use crate::records::times::Times;
 use crate::spend::quota::{LimitHeaders, ReservationGuard};
@@ -204,7 +205,8 @@ impl ModelRequest<'_> {
             streamed: call.stream(),
             session_id: call.session_id().map(str::to_owned).or_else(|| self.hints.session.take()),
             conversation: self.conversation_id,
-            user: call.user().map(str::to_owned),
+            user: end_user(&self.account, &self.head.fields, Some(&call)).map(Into::into),
+            forecast: self.forecast,
             preset: self.preset,
             request_bytes: self.request_bytes,
             is_internal: matches!(self.part.as_deref(), Some(Part::Copy { .. })),

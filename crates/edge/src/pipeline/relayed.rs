@@ -26,6 +26,7 @@ use crate::error::{EdgeError, FailedAttempts};
 use crate::health::failure::{AttemptDetails, AttemptFailure, seen};
 use crate::hints::Hints;
 use crate::net::reply::Reply;
+use crate::pipeline::user::end_user;
 use crate::provider_client::{OnSent, ProviderClient};
 use crate::records::content::Captured;
 use crate::records::finished::End;
@@ -64,6 +65,7 @@ impl Relayed {
         let shared = &request.worker.shared;
         let context = RequestContext {
             session_id: request.hints.session.take(),
+            user: end_user(request.account, request.headers, None).map(Into::into),
             hints: request.hints,
             request_bytes: request.body.len(),
             retention: Retention::of(&request.account.restrictions.preferences),

@@ -1,16 +1,31 @@
-//! Initializes the spend counters of a token's holder, or of the end user that a trusted API key names.
+//! Who a request's end user is, and the spend counters of that user or of a token's holder.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidegate_http::Fields;
 use tidegate_quota::LimitSet;
-use tidegate_wire::{ErrorType, RequestError};
+use tidegate_wire::{Call, ErrorType, RequestError};
 
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::shared::Shared;
 use crate::spend::quota::{Bound, Budgets, MeshRegion, Spent, restore};
+
+/// The end user of a request on any route, for limits and for the ledger. A configured header alone counts, because the user may control the body.
+pub(crate) fn end_user<'a>(account: &Account, headers: &'a Fields, call: Option<&'a Call>) -> Option<Cow<'a, str>> {
+    let is_given = |name: &Cow<'_, str>| !name.is_empty();
+    if let Some(header) = account.rules.as_ref().and_then(|rules| rules.user_header.as_deref()) {
+        let name = Some(String::from_utf8_lossy(headers.get(header)?)).filter(is_given)?;
+        return Some(if name.contains('@') { name.to_ascii_lowercase().into() } else { name });
+    }
+    let call = call?;
+    let field = |name: Option<&'a str>| name.map(Cow::from).filter(is_given);
+    let safety_identifier = || tidegate_json::from_str(call.setting("safety_identifier")?).ok().filter(is_given);
+    field(call.user()).or_else(safety_identifier).or_else(|| field(call.metadata_user_id()))
+}
 
 /// The account of the token's holder, or of the end user `named`. `None` if the key's account applies. Rejects a new end
 /// user of a key that has too many.
@@ -24,11 +39,11 @@ pub(crate) async fn own_account(
     let is_per_user = account.limits.as_deref().is_some_and(LimitSet::has_user_limits);
     let (name, most) = match account.rules.as_ref().and_then(|rules| rules.trusted_users) {
         _ if principal.is_person() && account.limits.is_some() => (None, 1),
-        Some(most) if is_per_user => (Some(named.filter(|user| !user.is_empty()).unwrap_or(NO_USER)), most),
+        Some(most) if is_per_user => (Some(named.unwrap_or(NO_USER)), most),
         _ => return Ok(None),
     };
     if name.is_some_and(|name| name.len() > MAX_NAME) {
-        return Err(RequestError::invalid("user", format!("`user` is longer than {MAX_NAME} bytes")).into());
+        return Err(RequestError::invalid("user", format!("the name of the end user is longer than {MAX_NAME} bytes")).into());
     }
     let users = &shared.quotas.users;
     let key = principal.counted_as();

@@ -261,7 +261,8 @@ impl Admissible for Turn<'_> {
             account,
             id,
             model: Some(&state.model(self.demand.model).slug),
-            user: None,
+            headers: &self.client.head.fields,
+            call: None,
             is_handshake: false,
         }
     }

@@ -34,8 +34,11 @@ pub struct Rules {
     pub request_tags: Vec<String>,
     /// When the response cache is used. Default: `on_request`.
     pub cache: Option<CacheMode>,
-    /// Limits with `per_user` count the request's `user` field. Use it only for keys of your own applications. Default: `false`.
+    /// Limits with `per_user` count the request's end user: its `user`, `safety_identifier` or `metadata.user_id`.
+    /// Use it only for keys of your own applications. Default: `false`.
     pub trust_user: Option<bool>,
+    /// The request header that names the end user, such as `x-openwebui-user-email`. The body then names nobody.
+    pub user_header: Option<String>,
     /// Maximum distinct values of a trusted `user` per key, edge and day. Default: 10000.
     pub max_users: Option<u32>,
     /// Name of the class that `openrouter/auto` means.
@@ -81,6 +84,17 @@ impl Validator<'_> {
         self.tags(raw, place);
         if raw.budget_contact.as_ref().is_some_and(|text| text.is_empty() || text.len() > 200 || text.contains(char::is_control)) {
             self.error(place.get("budget_contact"), "not a contact", "write one line of 1 to 200 bytes");
+        }
+        if let Some(name) = raw.user_header.as_deref().map(str::to_ascii_lowercase) {
+            if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
+                self.error(place.get("user_header"), "not the name of a header", "write a name such as `x-openwebui-user-email`");
+            } else if ["authorization", "api-key", "cookie", "-jwt", "websocket-protocol"].iter().any(|secret| name.ends_with(secret)) {
+                self.error(
+                    place.get("user_header"),
+                    "this header has a secret, which usage records would show",
+                    "name one that has an ID or an address",
+                );
+            }
         }
         if raw.spend_alert_minimum == Some(0) {
             self.error(place.get("spend_alert_minimum"), "every new key would send an alert", "use more than 0");

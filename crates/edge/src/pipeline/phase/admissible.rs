@@ -33,7 +33,17 @@ impl Admissible for ModelRequest<'_> {
         let Self { worker, state, principal, account, arrived, call, models, .. } = self;
         // Only a token count can be without a model.
         let model = models.first().map(|model| &state.model(*model).slug);
-        Subject { worker, state, principal, account, id: &arrived.id, model, user: call.user(), is_handshake: false }
+        Subject {
+            worker,
+            state,
+            principal,
+            account,
+            id: &arrived.id,
+            model,
+            headers: &self.head.fields,
+            call: Some(call),
+            is_handshake: false,
+        }
     }
 
     fn charge_to(&mut self, account: Arc<Account>) {

@@ -82,7 +82,10 @@ pub(super) fn usual(
     input: Content,
 ) -> Batch {
     let headers = head.fields.iter().filter_map(|(name, value)| {
-        let name = KEPT_HEADERS.into_iter().find(|kept| kept.as_bytes() == name)?;
+        let name = KEPT_HEADERS
+            .into_iter()
+            .chain(account.rules.as_ref().and_then(|rules| rules.user_header.as_deref()))
+            .find(|kept| kept.as_bytes() == name)?;
         Some((name.to_owned(), String::from_utf8_lossy(value).into_owned()))
     });
     let retention = shared.config.files.retention.as_secs();
