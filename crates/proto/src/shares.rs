@@ -1,7 +1,7 @@
 //! Converts shares of global limits between protobuf messages and the types of `quota`.
 
 use thiserror::Error;
-use tidegate_quota::{Assign, Dimension, LimitName, Period, Scope, ShareReport};
+use tidegate_quota::{Assign, BudgetTotal, CellSpend, Dimension, LimitName, Period, Scope, ShareReport, TotalsPage};
 
 use crate::v1;
 
@@ -69,6 +69,8 @@ impl v1::ShareReport {
             demand: report.demand,
             spent: report.spent,
             wanted: report.wanted,
+            running: report.running,
+            whole: report.whole,
         }
     }
 
@@ -83,6 +85,8 @@ impl v1::ShareReport {
             demand: self.demand,
             spent: self.spent,
             wanted: self.wanted,
+            running: self.running,
+            whole: self.whole,
         }
     }
 }
@@ -98,6 +102,28 @@ impl From<v1::ShareAssign> for Assign {
     fn from(wire: v1::ShareAssign) -> Self {
         let v1::ShareAssign { report, sequence, amount, floor, lease_us, left } = wire;
         Self { report, sequence, amount, floor, lease: lease_us, left }
+    }
+}
+
+impl From<TotalsPage> for v1::TotalsPage {
+    fn from(TotalsPage { after, cursor, is_last, cells, totals }: TotalsPage) -> Self {
+        let totals = totals.into_iter().map(|(name, BudgetTotal { period_end_ms, own, elsewhere })| v1::BudgetTotal {
+            budget: name.to_string(),
+            period_end_ms,
+            own,
+            elsewhere: elsewhere.counted,
+            running_elsewhere: elsewhere.running,
+        });
+        Self { after, cursor, is_last, cells, totals: totals.collect() }
+    }
+}
+
+impl From<v1::TotalsPage> for TotalsPage {
+    fn from(v1::TotalsPage { after, cursor, is_last, cells, totals }: v1::TotalsPage) -> Self {
+        let totals = totals.into_iter().map(|v1::BudgetTotal { budget, period_end_ms, own, elsewhere, running_elsewhere }| {
+            (budget.into(), BudgetTotal { period_end_ms, own, elsewhere: CellSpend { counted: elsewhere, running: running_elsewhere } })
+        });
+        Self { after, cursor, is_last, cells, totals: totals.collect() }
     }
 }
 

@@ -144,8 +144,13 @@ fn shared_words(bucket: &Bucket, regions: u64) -> String {
             "Shared by {regions} regions, which are lent a hundredth of what is left at a time, at least $1. A region that is cut off spends what \
              it was lent, then nothing."
         ),
+        (Meter::Budget(_), Funding::Postpaid) if limit.dimension.is_spend() => format!(
+            "Shared by {regions} regions, which know each other's spend within 5 s. A region that is cut off spends its part of the rest, \
+             then up to {} more by the key's `on_store_down`.",
+            shown(bucket, limit.amount / POSTPAID_PART / regions)
+        ),
         (Meter::Budget(_), Funding::Postpaid) => format!(
-            "Shared by {regions} regions, which are lent a hundredth of what is left at a time, at least $1 or ten requests. A region that is cut \
+            "Shared by {regions} regions, which are lent a hundredth of what is left at a time, at least ten requests. A region that is cut \
              off spends what it was lent, then up to {} more by the key's `on_store_down`.",
             shown(bucket, limit.amount / POSTPAID_PART / regions)
         ),

@@ -187,6 +187,7 @@ impl Followers {
                 Some(waiting) if waiting.shares.len() + waiting.unknown.len() < SHARES_WAITING => {
                     waiting.shares.extend_from_slice(&assign.shares);
                     waiting.unknown.extend_from_slice(&assign.unknown);
+                    waiting.totals.clone_from(&assign.totals);
                     if !assign.pools.is_empty() {
                         waiting.pools.clone_from(&assign.pools);
                     }

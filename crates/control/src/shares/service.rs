@@ -154,7 +154,9 @@ impl Inner {
         let now = self.parts.clock.micros();
         let unix_us = self.parts.clock.unix_micros();
         let state = self.parts.published.load();
-        let assign = table.report(&state, &Reporter::of(reports), &reports.reports, now, unix_us);
+        let who = Reporter::of(reports);
+        let mut assign = table.report(&state, &who, &reports.reports, now, unix_us);
+        assign.totals = reports.totals_after.and_then(|after| table.totals(&state, &who, after, now)).map(Into::into);
         drop(current);
         Some(Assign { pools: self.pools.lock().report(&state, reports, Duration::from_micros(now)), ..assign })
     }

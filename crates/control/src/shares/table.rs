@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use tidegate_compact::CompactSort;
 use tidegate_proto::v1::{Assign, Grant, GrantBatch, ShareReport, ShareReports};
-use tidegate_proto::{Kind, limit_name};
-use tidegate_quota::{Allocator, BudgetAllocator, Limit, LimitName, Member, Micros, Period, Quiet, Scope, Shared};
+use tidegate_proto::{FeatureLevel, Kind, limit_name};
+use tidegate_quota::{
+    Allocator, BudgetAllocator, CellSpend, Limit, LimitName, Member, Micros, Period, Quiet, Scope, Shared, TotalsLog, TotalsPage,
+};
 pub use tidegate_spec::replicated::SharedLimits as Declared;
 
 use crate::state::State;
@@ -32,6 +34,11 @@ pub struct ShareTable {
     /// By kind and name, at a revision.
     configured: HashMap<(Kind, String), (u64, Arc<Declared>)>,
     swept: Micros,
+    totals: TotalsLog,
+    /// When each cell last asked for the totals.
+    cells: HashMap<Arc<str>, Micros>,
+    /// Whether the totals have what earlier leaders agreed on.
+    has_earlier_totals: bool,
 }
 
 struct Budget {
@@ -62,12 +69,21 @@ impl ShareTable {
             budgets: HashMap::new(),
             configured: HashMap::new(),
             swept: now,
+            totals: TotalsLog::new(term),
+            cells: HashMap::new(),
+            has_earlier_totals: false,
         }
     }
 
     /// Receives reports and responds to them.
     pub fn report(&mut self, state: &State, who: &Reporter, reports: &[ShareReport], now: Micros, unix_us: u64) -> Assign {
-        self.sweep(now);
+        self.sweep(now, unix_us);
+        if is_optimistic(state) && !std::mem::replace(&mut self.has_earlier_totals, true) {
+            for (name, period_end_ms) in state.grants().budgets() {
+                let cells = state.grants().of(name).map(|(cell, counted)| (cell.into(), CellSpend { counted, running: 0 }));
+                self.totals.set(name, period_end_ms, cells.collect());
+            }
+        }
         let regions = self.regions(state);
         let mut response = Assign::default();
         for wire in reports.iter().take(MOST_REPORTS) {
@@ -77,6 +93,13 @@ impl ShareTable {
             }
         }
         response
+    }
+
+    /// What all cells have spent, as far as it has changed `after` a position. Call it after [`ShareTable::report`].
+    pub fn totals(&mut self, state: &State, who: &Reporter, after: u64, now: Micros) -> Option<TotalsPage> {
+        self.cells.insert(Arc::clone(&who.cell), now);
+        let cells = self.regions(state).len().max(self.cells.len());
+        self.has_earlier_totals.then(|| self.totals.page(after, &who.cell, cells as u64))
     }
 
     fn respond(
@@ -113,10 +136,21 @@ impl ShareTable {
                     amount: limit.amount,
                     period_end_ms: period.end / 1_000,
                 };
-                let budget = self.budgets.entry(key).or_insert_with(new);
-                budget.amount = limit.amount;
-                budget.allocator.set_amount(limit.amount);
-                Some(budget.allocator.report(&member, &wire.report(), now))
+                let budget = self.budgets.entry(key.clone()).or_insert_with(new);
+                // Edges know whom a person's grant is for, and when it ends.
+                budget.amount = limit.amount.saturating_add(limit.max_grant.unwrap_or(0));
+                budget.allocator.set_amount(wire.whole.clamp(limit.amount, budget.amount));
+                if !limit.is_postpaid_budget() || !is_optimistic(state) {
+                    return Some(budget.allocator.report(&member, &wire.report(), now));
+                }
+                budget.allocator.set_optimistic(regions.len().max(self.cells.len()) as u64);
+                let assign = budget.allocator.report(&member, &wire.report(), now);
+                self.totals.set(
+                    &key,
+                    budget.period_end_ms,
+                    budget.allocator.spend().map(|(cell, spend)| (Arc::clone(cell), spend)).collect(),
+                );
+                Some(assign)
             }
         }
     }
@@ -202,15 +236,23 @@ impl ShareTable {
     }
 
     /// Once a minute, forgets limits that nobody uses, and what was read of declarations.
-    fn sweep(&mut self, now: Micros) {
+    fn sweep(&mut self, now: Micros, unix_us: u64) {
         if now < self.swept.saturating_add(SWEEP_EVERY) {
             return;
         }
         self.swept = now;
         self.configured.clear();
         self.rates.retain(|_, allocator| !allocator.is_idle(now));
+        self.cells.retain(|_, asked| now < *asked + SWEEP_EVERY);
+        self.totals.sweep(unix_us / 1_000);
+        self.budgets.values_mut().for_each(|budget| budget.allocator.close_silent_cells(now));
         self.budgets.retain(|_, budget| !budget.allocator.is_idle(now));
     }
+}
+
+/// Whether postpaid budgets are spent without grants. An older leader would not hold back what edges may then spend.
+fn is_optimistic(state: &State) -> bool {
+    state.feature_level() >= FeatureLevel::V6
 }
 
 /// Whether it is a period of this limit, and not long over or yet to come: clocks differ by less than an hour.

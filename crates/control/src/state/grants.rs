@@ -29,6 +29,11 @@ impl Grants {
         self.by_budget.get(budget).into_iter().flat_map(|budget| budget.cells.iter().map(|(cell, total)| (cell.as_str(), *total)))
     }
 
+    /// The name of each budget, and the end of its period in Unix milliseconds.
+    pub fn budgets(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.by_budget.iter().map(|(name, budget)| (&**name, budget.period_end_ms))
+    }
+
     /// What one cell may spend of a budget in all.
     pub fn total(&self, budget: &str, cell: &str) -> u64 {
         self.by_budget.get(budget).and_then(|budget| budget.cells.get(cell).copied()).unwrap_or(0)

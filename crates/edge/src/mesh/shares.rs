@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tidegate_proto::v1::{Assign, ShareReport, ShareReports};
-use tidegate_quota::{Due, Meter, ShareReporter, Shared as Kind, Shares, monotonic};
+use tidegate_quota::{CellSpend, Due, Meter, ShareReporter, Shared as Kind, Shares, monotonic};
 use tidegate_runtime::Shutdown;
 
 pub(crate) use gauges::ShareGauges;
@@ -23,7 +23,7 @@ use crate::shared::Shared;
 pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutdown) {
     let mut reporter = ShareReporter::new(Arc::clone(&shares), fastrand::u64(..));
     let remote = shared.config.quota.is_shared();
-    let mut sent = 0;
+    let mut sent = None;
     let mut pools = pools::Reporter::default();
     loop {
         // Dropping the losing branches is safe: a stop stays requested, a need is kept, and the rest is a timer.
@@ -35,6 +35,9 @@ pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutd
         }
         for assign in shared.share_link.responses() {
             pools::take_leases(&shared.state.load(), &assign.pools);
+            if assign.totals.as_ref().is_some_and(|page| !page.is_last) {
+                sent = None;
+            }
             take(&mut reporter, &shares, assign, store_now(&shared));
         }
         if !shared.share_link.is_linked() {
@@ -43,12 +46,13 @@ pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutd
         let is_shared = shared.state.load().owners.is_shared();
         let pools = pools.due(&shared.state.load());
         let due = if is_shared { reporter.due(monotonic(), store_now(&shared)) } else { Vec::new() };
-        if due.is_empty() && pools.is_empty() && (!is_shared || monotonic().saturating_sub(sent) < HEARTBEAT) {
+        if due.is_empty() && pools.is_empty() && (!is_shared || sent.is_some_and(|sent| monotonic() < sent + HEARTBEAT)) {
             continue;
         }
         let reports = counted(&shared, &mut reporter, due).await;
-        sent = monotonic();
-        shared.share_link.send(ShareReports { shared_store: remote, reports, pools, ..ShareReports::default() });
+        sent = Some(monotonic());
+        let totals_after = is_shared.then(|| reporter.totals_cursor());
+        shared.share_link.send(ShareReports { shared_store: remote, reports, pools, totals_after, ..ShareReports::default() });
     }
 }
 
@@ -76,19 +80,20 @@ async fn counted(shared: &Shared, reporter: &mut ShareReporter, due: Vec<Due>) -
         }
         let Some((mut due, spent)) = reading.next().await else { return reports };
         if let Some(spent) = spent {
-            reporter.spent(&mut due, spent);
+            reporter.spent(&mut due, spent.counted);
+            due.report.running = spent.running;
             reports.push(ShareReport::of(&due.name, &due.report));
         }
     }
 }
 
-async fn spent(shared: &Shared, due: &Due) -> Option<u64> {
+async fn spent(shared: &Shared, due: &Due) -> Option<CellSpend> {
     let alone = due.share.alone();
     let snapshot = shared.quotas.gate().snapshot(&alone, alone.select_all()).await.ok()?;
     let one = snapshot.limits.first()?;
     // If the counter was read in another period, the period of the report is over.
     let same = due.name.period.is_some_and(|period| period.contains(snapshot.at));
-    (same && matches!(one.bucket.meter(), Meter::Budget(_))).then_some(one.used)
+    (same && matches!(one.bucket.meter(), Meter::Budget(_))).then_some(CellSpend { counted: one.used, running: one.running })
 }
 
 fn take(reporter: &mut ShareReporter, shares: &Shares, assign: Assign, wall: u64) {
@@ -98,6 +103,9 @@ fn take(reporter: &mut ShareReporter, shares: &Shares, assign: Assign, wall: u64
     if !assign.unknown.is_empty() {
         tracing::debug!(count = assign.unknown.len(), "home does not know some shared limits yet, or any more");
     }
+    if let Some(page) = assign.totals {
+        reporter.take_totals(page.into());
+    }
     for share in assign.shares {
         reporter.take(&share.into(), now, wall);
     }
@@ -105,7 +113,7 @@ fn take(reporter: &mut ShareReporter, shares: &Shares, assign: Assign, wall: u64
 
 /// How often the reporter is asked what is due.
 const TICK: Duration = Duration::from_millis(250);
-/// Microseconds after which a message goes out though there is nothing to report: the response says whether home is there.
-const HEARTBEAT: u64 = 3_000_000;
+/// Microseconds after which a message goes out though there is nothing to report: the response says whether home is there, and what others have spent.
+const HEARTBEAT: u64 = 2_000_000;
 /// Counters that are read at once.
 const READ_AT_ONCE: usize = 32;

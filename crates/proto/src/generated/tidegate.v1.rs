@@ -1249,6 +1249,9 @@ pub struct ShareReports {
     pub reports: ::prost::alloc::vec::Vec<ShareReport>,
     #[prost(message, repeated, tag = "6")]
     pub pools: ::prost::alloc::vec::Vec<PoolReport>,
+    /// Asks for the totals of budgets that have changed since this position.
+    #[prost(uint64, optional, tag = "7")]
+    pub totals_after: ::core::option::Option<u64>,
 }
 /// What is asked of a capacity pool at one edge. Rates are shares of the vendor's limit.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1350,6 +1353,12 @@ pub struct ShareReport {
     /// Of a budget: what waiting requests need beyond that.
     #[prost(uint64, tag = "8")]
     pub wanted: u64,
+    /// The part of `spent` that running requests hold.
+    #[prost(uint64, tag = "9")]
+    pub running: u64,
+    /// The whole limit as the edge knows it, with what a person has been granted on top.
+    #[prost(uint64, tag = "10")]
+    pub whole: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ShareAnswers {
@@ -1369,6 +1378,38 @@ pub struct Assign {
     pub unknown: ::prost::alloc::vec::Vec<u64>,
     #[prost(message, repeated, tag = "4")]
     pub pools: ::prost::alloc::vec::Vec<PoolLease>,
+    /// From feature level 6.
+    #[prost(message, optional, tag = "5")]
+    pub totals: ::core::option::Option<TotalsPage>,
+}
+/// See `tidegate_quota::TotalsPage`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TotalsPage {
+    #[prost(uint64, tag = "1")]
+    pub after: u64,
+    #[prost(uint64, tag = "2")]
+    pub cursor: u64,
+    #[prost(bool, tag = "3")]
+    pub is_last: bool,
+    #[prost(uint64, tag = "4")]
+    pub cells: u64,
+    #[prost(message, repeated, tag = "5")]
+    pub totals: ::prost::alloc::vec::Vec<BudgetTotal>,
+}
+/// What the asking edge's cell and all others have counted of a budget, in micro-dollars.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BudgetTotal {
+    /// As in `Grant`.
+    #[prost(string, tag = "1")]
+    pub budget: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub period_end_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub own: u64,
+    #[prost(uint64, tag = "4")]
+    pub elsewhere: u64,
+    #[prost(uint64, tag = "5")]
+    pub running_elsewhere: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShareAssign {
@@ -2002,7 +2043,7 @@ pub struct Command {
     pub term: u64,
     #[prost(
         oneof = "command::Body",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
     )]
     pub body: ::core::option::Option<command::Body>,
 }
@@ -2096,7 +2137,7 @@ pub struct CredentialBinding {
     #[prost(message, repeated, tag = "3")]
     pub destinations: ::prost::alloc::vec::Vec<Destination>,
 }
-/// Makes what operators declare as it was at a revision. Keys, credentials and overrides stay: an old catalogue must not bring back a key that
+/// Makes what operators declare as it was at a revision. Keys, credentials and overrides stay: an old catalog must not bring back a key that
 /// was revoked since.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Rollback {

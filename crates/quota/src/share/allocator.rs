@@ -49,6 +49,10 @@ pub struct ShareReport {
     pub spent: u64,
     /// Units that waiting requests need beyond that (budgets).
     pub wanted: u64,
+    /// The part of `spent` that running requests hold.
+    pub running: u64,
+    /// The whole limit as the edge knows it, with what a person has been granted on top.
+    pub whole: u64,
 }
 
 /// The leader's response.

@@ -7,12 +7,16 @@
 //!   edge that has become silent can spend from its grant only until its lease (10 min) is over.
 //! - A new home must know what the previous one has granted. So a grant is agreed on before any edge is told ([`BudgetAllocator::pending`], then
 //!   [`BudgetAllocator::agreed`]), and a new home begins with what was agreed: there is no time of silence.
+//!
+//! An *optimistic* budget is spent without grants while it is far from its end. Its grants then only follow what was spent, in a few large steps, so that
+//! a new home knows it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::clock::Micros;
 use crate::share::allocator::{Assign, Member, ShareReport, counted};
+use crate::share::totals::{CellSpend, total_for};
 
 /// How long a grant may be spent from without a newer report.
 pub const GRANT_LEASE: Micros = 600_000_000;
@@ -21,6 +25,8 @@ const GRANT_PART: u64 = 100;
 /// ... but at least a dollar, or so many requests.
 const LEAST_MONEY: u64 = 1_000_000;
 const LEAST_REQUESTS: u64 = 10;
+/// What a cell has spent without a grant is agreed on in steps of this part of the budget.
+const STEP_PART: u64 = 20;
 
 /// A grant that is to be agreed on: what one cell may spend in all.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +42,8 @@ pub struct GrantRow {
 pub struct BudgetAllocator {
     amount: u64,
     least: u64,
+    /// How many cells share an optimistic budget.
+    optimistic: Option<u64>,
     cells: BTreeMap<Arc<str>, Cell>,
     sequence: u64,
 }
@@ -52,6 +60,9 @@ struct Cell {
     /// What its edges are told now, at most `usable`.
     announced: u64,
     sequence: u64,
+    /// Of an optimistic budget: the newest report, and the totals that the cell may have been spending up to before it and may now.
+    latest: Option<CellSpend>,
+    without_grant: [u64; 2],
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -67,7 +78,8 @@ impl BudgetAllocator {
     /// The grants of a budget of `amount`: micro-dollars, or requests. `granted` is what is agreed; `sequence` must be larger than that of
     /// any earlier home.
     pub fn new(amount: u64, is_money: bool, granted: impl IntoIterator<Item = (Arc<str>, u64)>, sequence: u64) -> Self {
-        let mut allocator = Self { amount, least: if is_money { LEAST_MONEY } else { LEAST_REQUESTS }, cells: BTreeMap::new(), sequence };
+        let mut allocator =
+            Self { amount, least: if is_money { LEAST_MONEY } else { LEAST_REQUESTS }, optimistic: None, cells: BTreeMap::new(), sequence };
         for (name, granted) in granted {
             allocator.sequence += 1;
             // The previous home may have told the edges any total up to this one.
@@ -83,6 +95,31 @@ impl BudgetAllocator {
         self.amount = amount;
     }
 
+    /// Makes it optimistic: each of so many `cells` knows what the others have spent.
+    pub fn set_optimistic(&mut self, cells: u64) {
+        self.optimistic = Some(cells);
+        for cell in self.cells.values_mut().filter(|cell| cell.latest.is_none()) {
+            cell.latest = Some(CellSpend { counted: if cell.edges.is_empty() { cell.granted } else { cell.spent() }, running: 0 });
+        }
+    }
+
+    /// What each cell has spent of an optimistic budget.
+    pub fn spend(&self) -> impl Iterator<Item = (&Arc<str>, CellSpend)> {
+        self.cells.iter().filter_map(|(name, cell)| Some((name, cell.latest?)))
+    }
+
+    /// Has all that was spent agreed on, for the cells of an optimistic budget whose edges have become silent.
+    pub fn close_silent_cells(&mut self, now: Micros) {
+        let not_granted = self.not_granted();
+        for cell in self.cells.values_mut().filter(|cell| cell.latest.is_some() && !cell.edges.is_empty()) {
+            cell.forget_lost(now);
+            if cell.edges.is_empty() {
+                cell.latest = Some(CellSpend { counted: cell.spent(), running: 0 });
+                cell.asked = cell.asked.max(cell.spent().min(cell.granted + not_granted));
+            }
+        }
+    }
+
     /// Receives a report and responds to it.
     pub fn report(&mut self, member: &Member<'_>, report: &ShareReport, now: Micros) -> Assign {
         self.sequence = self.sequence.max(report.holding);
@@ -91,6 +128,7 @@ impl BudgetAllocator {
         let edge = cell.edges.entry(member.edge.clone()).or_insert(heard);
         *edge = Edge { holding: edge.holding.max(report.holding), ..heard };
         cell.forget_lost(now);
+        self.note_spend(member.cell, CellSpend { counted: report.spent, running: report.running });
         self.decide(member.cell);
         if self.cells.get(member.cell).is_some_and(|cell| cell.sequence < report.holding) {
             // Another leader has responded since; this leader's response must have a newer sequence.
@@ -158,9 +196,22 @@ impl BudgetAllocator {
         self.sequence
     }
 
+    fn note_spend(&mut self, name: &str, spend: CellSpend) {
+        let Some(cells) = self.optimistic else { return };
+        let mut total = total_for(name, self.spend().map(|(cell, spend)| (&**cell, spend)));
+        let Some(cell) = self.cells.get_mut(name) else { return };
+        let before = cell.without_grant[1].max(total.without_grant(self.amount, cells));
+        total.own = spend.counted;
+        cell.without_grant = [before, total.without_grant(self.amount, cells)];
+        cell.latest = Some(spend);
+    }
+
     fn decide(&mut self, name: &str) {
         let spent: u64 = self.cells.values().map(|cell| cell.spent()).sum();
-        let slack = (self.amount.saturating_sub(spent) / GRANT_PART).max(self.least);
+        let step = (self.amount / STEP_PART).max(1);
+        let least = if self.optimistic.is_some() { self.least.min(step) } else { self.least };
+        let slack = (self.amount.saturating_sub(spent) / GRANT_PART).max(least);
+        let not_granted = self.not_granted();
         let free = self.free();
         let starving = free == 0 && self.cells.iter().any(|(other, cell)| **other != *name && cell.lacks());
         let Some(cell) = self.cells.get_mut(name) else { return };
@@ -168,9 +219,15 @@ impl BudgetAllocator {
         let wanted = cell.wanted();
         let active = cell.is_active();
         let need = used.saturating_add(wanted);
-        let ahead = if active && !starving { slack } else { 0 };
+        let is_far_from_end = need.saturating_add(slack / 2) < cell.without_grant[1];
+        let ahead = if active && !starving && !is_far_from_end { slack } else { 0 };
         let desired = need.saturating_add(ahead);
-        if cell.announced < need.saturating_add(ahead / 2) {
+        if is_far_from_end && cell.announced <= need {
+            let settled = used.saturating_sub(cell.latest.map_or(0, |latest| latest.running));
+            if settled >= cell.granted + step {
+                cell.asked = cell.asked.max(settled.min(cell.granted + not_granted));
+            }
+        } else if cell.announced < need.saturating_add(ahead / 2) {
             // Half of what was granted ahead is used.
             if desired <= cell.usable {
                 self.sequence += 1;
@@ -178,7 +235,7 @@ impl BudgetAllocator {
                 cell.sequence = self.sequence;
             } else {
                 // An amount that was already asked for is not lowered before it is known whether it was agreed on.
-                cell.asked = cell.asked.max(desired.min(cell.holds().saturating_add(free)));
+                cell.asked = cell.asked.max(desired.min(cell.holds().saturating_add(free)).min(cell.granted + not_granted));
                 if cell.announced < cell.usable {
                     self.sequence += 1;
                     cell.announced = cell.usable;
@@ -193,7 +250,12 @@ impl BudgetAllocator {
         }
     }
 
-    /// What is not granted to any cell.
+    /// No more than this can be agreed on, even if more was spent.
+    fn not_granted(&self) -> u64 {
+        self.amount.saturating_sub(self.cells.values().map(|cell| cell.granted).sum())
+    }
+
+    /// What no cell holds.
     fn free(&self) -> u64 {
         self.amount.saturating_sub(self.may_be_spent())
     }
@@ -209,12 +271,13 @@ impl BudgetAllocator {
 impl Cell {
     /// The most that the cell can have spent in the end.
     fn holds(&self) -> u64 {
-        self.granted.max(self.asked).max(self.spent())
+        let without_grant = if self.is_active() { self.without_grant[0].max(self.without_grant[1]) } else { 0 };
+        self.granted.max(self.asked).max(self.spent()).max(without_grant)
     }
 
     /// What is spent and held: the largest number that an edge has reported. All edges of a cell read the same counter, at different times.
     fn spent(&self) -> u64 {
-        self.edges.values().map(|edge| edge.spent).max().unwrap_or(0)
+        self.latest.map_or_else(|| self.edges.values().map(|edge| edge.spent).max().unwrap_or(0), |latest| latest.counted)
     }
 
     fn wanted(&self) -> u64 {
@@ -226,7 +289,7 @@ impl Cell {
     }
 
     fn lacks(&self) -> bool {
-        self.announced.max(self.asked) < self.spent().saturating_add(self.wanted())
+        self.announced.max(self.asked).max(self.without_grant[1]) < self.spent().saturating_add(self.wanted())
     }
 
     /// The smaller total that every edge has confirmed, if the agreed one is larger.

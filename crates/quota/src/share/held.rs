@@ -7,16 +7,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
 use crate::bucket::{Bucket, POSTPAID_PART};
 use crate::clock::{Micros, monotonic};
+use crate::decision::Rejection;
 use crate::limit::{Funding, Limit, StoreDown};
 use crate::set::{LARGEST_AMOUNT, LimitSet};
 use crate::share::Shared;
 use crate::share::name::LimitName;
-use crate::usage::Usage;
+use crate::share::totals::{BudgetTotal, KnownTotals};
 
 /// The share of one limit in this region.
 #[derive(Debug)]
@@ -44,6 +45,8 @@ pub struct Share {
     wanted: AtomicU64,
     /// A set with this limit alone, for asking the store what was used of it.
     alone: Mutex<Arc<LimitSet>>,
+    /// The start of the period that was last asked about, and the budget's name in it.
+    dated_name: Mutex<Option<(Micros, String)>>,
 }
 
 /// What all shares of an edge know of home.
@@ -59,6 +62,7 @@ pub struct LeaderLink {
     urgent: Notify,
     /// Shares that have come into use since the reporter last took this list.
     woken: Mutex<Vec<Arc<Share>>>,
+    pub(super) totals: RwLock<KnownTotals>,
 }
 
 /// The shares of this region, by the storage key of the limit. Survives configuration changes.
@@ -155,6 +159,7 @@ impl Share {
             awake: AtomicBool::new(false),
             wanted: new(),
             alone: Mutex::new(alone),
+            dated_name: Mutex::default(),
         }
     }
 
@@ -209,18 +214,19 @@ impl Share {
             Shared::Budget => self.is_of_period(period_start),
         };
         let amount = if granted { self.at(now) } else { 0 };
+        let total = self.total(limit, period_start);
+        let most = limit.amount.saturating_sub(total.map_or(0, |(total, _)| total.elsewhere.counted));
         if !self.leader.is_away(now) {
-            return amount.min(limit.amount);
+            return amount.max(total.map_or(0, |(total, cells)| total.without_grant(limit.amount, cells))).min(most);
         }
         match (policy, limit.funding) {
             (StoreDown::Open, _) => LARGEST_AMOUNT,
-            (StoreDown::Closed, _) | (StoreDown::Local, Funding::Prepaid) => amount.min(limit.amount),
+            (StoreDown::Closed, _) | (StoreDown::Local, Funding::Prepaid) => amount.min(most),
             (StoreDown::Local, Funding::Postpaid) => {
-                // What was granted, and this region's part of the twentieth by which a postpaid budget may be exceeded. The end of the lease does not
-                // matter here: it only allows home to grant the amount to others, and home is away.
+                // The end of the lease does not matter here: it only allows home to grant the amount to others, and home is away.
                 let last = if granted { self.amount.load(Ordering::Acquire) } else { 0 };
                 let more = limit.amount / POSTPAID_PART / self.regions();
-                last.saturating_add(more).min(limit.amount.saturating_add(more))
+                last.max(total.map_or(0, |(total, cells)| total.with_part_of_rest(limit.amount, cells))).min(most).saturating_add(more)
             }
         }
     }
@@ -230,31 +236,60 @@ impl Share {
         self.regions.load(Ordering::Relaxed).max(1)
     }
 
-    /// What is left of a budget outside of this region's grant.
-    pub(crate) fn beyond(&self) -> u64 {
-        match self.kind {
-            Shared::Rate => 0,
-            Shared::Budget => self.left.load(Ordering::Relaxed),
+    /// What is known to be spent of a postpaid budget, and how many cells share it.
+    fn total(&self, limit: &Limit, period_start: Micros) -> Option<(BudgetTotal, u64)> {
+        let window = limit.dimension.window().filter(|_| limit.is_postpaid_budget())?;
+        let mut dated = self.dated_name.lock();
+        dated.take_if(|(start, _)| *start != period_start);
+        let (_, name) =
+            dated.get_or_insert_with(|| (period_start, self.name.in_period(Some(limit.period(period_start, window))).to_string()));
+        self.leader.totals.read().get(name)
+    }
+
+    /// Whether the leader has heard of this cell's spend in the period that was last asked about.
+    pub(super) fn has_spent(&self) -> bool {
+        self.dated_name.lock().as_ref().and_then(|(_, name)| self.leader.totals.read().get(name)).is_some_and(|(total, _)| total.own > 0)
+    }
+
+    /// What other cells have not spent of a budget, beyond what is `usable` here.
+    pub(crate) fn beyond(&self, limit: &Limit, period_start: Micros, usable: u64) -> u64 {
+        match self.total(limit, period_start) {
+            Some((BudgetTotal { elsewhere, .. }, _)) => {
+                limit.amount.saturating_sub(elsewhere.counted.saturating_sub(elsewhere.running)).saturating_sub(usable)
+            }
+            None => self.left.load(Ordering::Relaxed),
         }
     }
 
-    /// Whether the `missing` units that caused a rejection may come with home's next response, so that a request should wait for it.
-    pub(crate) fn may_grow(&self, period_start: Micros, missing: u64) -> bool {
+    /// Whether what a rejected request lacks may come with home's next response, so that it should wait for that.
+    pub(crate) fn may_grow(&self, limit: &Limit, period_start: Micros, rejection: &Rejection) -> bool {
         let now = monotonic();
         if !self.leader.linked.load(Ordering::Relaxed) || self.leader.is_away(now) {
             return false;
         }
         match self.kind {
             Shared::Rate => now >= self.until.load(Ordering::Acquire),
-            Shared::Budget => !self.is_of_period(period_start) || self.left.load(Ordering::Relaxed) >= missing,
+            Shared::Budget => self.may_have_room(limit, period_start, rejection),
         }
     }
 
-    /// Whether the budget may have enough left although `missing` units caused a rejection: the leader is away, has not responded about this
-    /// period, or has enough that is not granted.
-    pub(crate) fn is_unknown(&self, period_start: Micros, missing: u64) -> bool {
-        let lacks = || self.is_of_period(period_start) && self.left.load(Ordering::Relaxed) < missing;
-        self.kind == Shared::Budget && (self.leader.is_away(monotonic()) || !lacks())
+    /// Whether a budget may have enough left although it has rejected a request.
+    pub(crate) fn is_unknown(&self, limit: &Limit, period_start: Micros, rejection: &Rejection) -> bool {
+        self.kind == Shared::Budget && (self.leader.is_away(monotonic()) || self.may_have_room(limit, period_start, rejection))
+    }
+
+    /// Other cells have left enough, or the leader has said nothing about this period.
+    fn may_have_room(&self, limit: &Limit, period_start: Micros, rejection: &Rejection) -> bool {
+        if self.total(limit, period_start).is_some() {
+            return rejection.beyond.saturating_add_signed(rejection.remaining) >= rejection.needed.max(1);
+        }
+        // The leader has already taken from `left` what is overspent here.
+        !self.is_of_period(period_start) || rejection.beyond.saturating_add_signed(rejection.remaining.max(0)) >= rejection.needed
+    }
+
+    /// The declared amount.
+    pub(super) fn whole(&self) -> u64 {
+        self.alone.lock().buckets.first().map_or(0, |bucket| bucket.limit.amount)
     }
 
     fn is_of_period(&self, start: Micros) -> bool {
@@ -303,13 +338,16 @@ impl Share {
             Shared::Rate => self.name.clone(),
             Shared::Budget => self.name.in_period(self.period_at(period)),
         };
+        let alone = self.alone();
+        let limit = alone.buckets.first().map(|bucket| &bucket.limit).filter(|limit| taken > 0 && self.total(limit, period).is_some());
+        let amount = limit.map_or_else(|| self.at(now), |limit| self.usable(limit, period, StoreDown::Closed));
         ShareView {
             name,
-            amount: self.at(now),
+            amount,
             floor: self.floor.load(Ordering::Acquire),
             lease_left: self.until.load(Ordering::Acquire).saturating_sub(now),
             age: (taken > 0).then(|| now.saturating_sub(taken)),
-            left: self.left.load(Ordering::Relaxed),
+            left: limit.map_or_else(|| self.left.load(Ordering::Relaxed), |limit| self.beyond(limit, period, amount)),
             away: self.leader.is_away(now),
         }
     }
@@ -329,6 +367,8 @@ impl Shares {
         let mut by_key = self.by_key.lock();
         let share = match by_key.get(&bucket.key) {
             Some(share) => {
+                // A raised budget is worth asking for again.
+                share.left.fetch_add(bucket.limit.amount.saturating_sub(share.whole()), Ordering::Relaxed);
                 *share.alone.lock() = Arc::new(alone());
                 Arc::clone(share)
             }
@@ -390,9 +430,11 @@ pub(crate) struct Waiting {
 }
 
 impl Waiting {
-    /// Counts what `usage` needs of a shared limit.
-    pub(crate) fn new(share: Arc<Share>, usage: &Usage) -> Self {
-        let units = usage.amount(share.name.dimension);
+    pub(crate) fn is_for(&self, share: &Arc<Share>) -> bool {
+        Arc::ptr_eq(&self.share, share)
+    }
+
+    pub(crate) fn new(share: Arc<Share>, units: u64) -> Self {
         share.wanted.fetch_add(units, Ordering::Relaxed);
         Self { share, units }
     }

@@ -12,6 +12,7 @@ use crate::period::Period;
 use crate::share::allocator::{Assign, ShareReport};
 use crate::share::holder::{Holder, Taken};
 use crate::share::name::LimitName;
+use crate::share::totals::TotalsPage;
 use crate::share::{Share, Shared, Shares};
 
 /// The reporter of an edge.
@@ -79,6 +80,7 @@ impl ShareReporter {
         if now >= self.swept.saturating_add(SWEEP_EVERY) {
             self.swept = now;
             self.shares.sweep();
+            self.shares.leader().totals.write().sweep(wall / 1_000);
         }
         for share in self.shares.leader().take_woken() {
             self.open(share, wall);
@@ -87,7 +89,7 @@ impl ShareReporter {
         for name in over {
             // A budget that is in use stays in use in its next period, so that a grant is there before the first request.
             if let Some(held) = self.held.remove(&name)
-                && !held.rests(now)
+                && (!held.rests(now) || !held.share.sleep(held.asked))
             {
                 self.open(held.share, wall);
             }
@@ -131,6 +133,25 @@ impl ShareReporter {
         due.report.spent = spent;
         if let Some(held) = self.held.get_mut(&due.name.to_string()) {
             held.spent = spent;
+        }
+    }
+
+    /// The position in the leader's log of totals that the next message asks for.
+    pub fn totals_cursor(&self) -> u64 {
+        self.shares.leader().totals.read().cursor
+    }
+
+    /// Takes over what all cells have spent.
+    pub fn take_totals(&self, page: TotalsPage) {
+        let leader = self.shares.leader();
+        let has_news = !page.totals.is_empty();
+        let is_new_leader = leader.totals.write().take(page);
+        if is_new_leader {
+            // It knows only what was agreed on.
+            self.shares.all().iter().filter(|share| share.has_spent()).for_each(|share| share.ask(1));
+        }
+        if has_news {
+            leader.changed.notify_waiters();
         }
     }
 
@@ -204,7 +225,7 @@ impl Held {
         let demand = demand.max(u64::from(in_use));
         self.asked = asked;
         self.reported = Some(now);
-        let report = ShareReport { demand, wanted: self.share.wanted(), spent: self.spent, ..report };
+        let report = ShareReport { demand, wanted: self.share.wanted(), spent: self.spent, whole: self.share.whole(), ..report };
         Due { name: self.share.name().in_period(self.period), share: Arc::clone(&self.share), report }
     }
 }
