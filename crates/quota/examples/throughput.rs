@@ -22,7 +22,7 @@ const RUN: Duration = Duration::from_secs(8);
 const CLIENTS: usize = 128;
 const ORGANISATIONS: usize = 100;
 
-const USAGE: Usage = Usage { requests: 1, input_tokens: 1_000, output_tokens: 400, micro_dollars: 1_500 };
+const USAGE: Usage = Usage { requests: 1, input_tokens: 1_000, output_tokens: 400, micro_dollars: 1_500, cached_tokens: 0, padding: 0 };
 
 fn main() {
     let (server, address) = match std::env::args().nth(1) {
@@ -59,6 +59,7 @@ fn request(limits: &Arc<LimitSet>, now: u64) -> ReserveRequest<'_> {
         selection: limits.select_all(),
         estimate: USAGE,
         lifetime: Duration::from_secs(900),
+        terms: Default::default(),
     }
 }
 

@@ -78,7 +78,8 @@ local function free(key, holder, from, upto)
     end
 end
 
--- A reservation is `<until>|<cost>,<cost>,...` or, once settled, `<until>|done`. Returns its costs, or 'done', or nil.
+-- A reservation is `<until>|<cost>,<cost>,...,<likely cost>,<standing>` or, once settled, `<until>|done`. Before 0.5.0 it has only the costs.
+-- Returns its numbers, or 'done', or nil.
 local function held_by(key)
     local value = redis.call('GET', key)
     if not value then
@@ -109,4 +110,71 @@ local function list_of(costs)
         texts[index] = whole(cost)
     end
     return table.concat(texts, ',')
+end
+
+-- The limits of a call. Each has `width` arguments, of which the first is its kind, and one key. A budget has a second key: its open reservations.
+local function limits(first_argument, width, first_key)
+    local rows, key = {}, first_key
+    for at = first_argument, #ARGV, width do
+        local open = ARGV[at] == 'b' and KEYS[key + 1] or nil
+        rows[#rows + 1] = {at = at, kind = ARGV[at], key = KEYS[key], open = open}
+        key = key + (open and 2 or 1)
+    end
+    return rows
+end
+
+-- Open reservations are a sorted set of `<holder>:<cost>:<likely cost>:<standing>` by expiry. One that has expired unsettled becomes `<holder>`,
+-- with the score -1 minus what the budget counts for it. The member `-` has in the same way what the last request needed, if it was rejected.
+local OPEN = '^(%w+):(%d+):(%d+):(%d)$'
+-- Bounds the work of one call.
+local MOST_READ = 500
+
+local function open_member(rows, index, holder, held)
+    local likely = rows[index].open and held[#rows + 1]
+    return likely and string.format('%s:%.0f:%.0f:%d', holder, held[index], likely, held[#rows + 2])
+end
+
+local function keep_open(open, period_end, ...)
+    redis.call('ZADD', open, ...)
+    if period_end ~= NEVER then
+        redis.call('PEXPIREAT', open, whole(math.floor(period_end / 1000) + PERIOD_SLACK_MS))
+    end
+end
+
+local function add_open(rows, index, holder, held, until_time, period_end)
+    local member = open_member(rows, index, holder, held)
+    if member then
+        keep_open(rows[index].open, period_end, whole(until_time), member, -1, '-')
+    end
+end
+
+local function remove_open(rows, index, holder, held)
+    local member = open_member(rows, index, holder, held)
+    if member then
+        redis.call('ZREM', rows[index].open, member)
+    end
+end
+
+-- Ends the expired reservations of a budget at their likely cost. Returns what that has freed.
+local function end_expired(row, period_end)
+    local freed = 0
+    for _, member in ipairs(redis.call('ZRANGEBYSCORE', row.open, 0, whole(now), 'LIMIT', 0, MOST_READ)) do
+        local holder, cost, likely = string.match(member, OPEN)
+        local counted = math.min(tonumber(cost), tonumber(likely))
+        redis.call('ZADD', row.open, whole(-1 - counted), holder)
+        redis.call('ZREM', row.open, member)
+        freed = freed + tonumber(cost) - counted
+    end
+    correct('b', row.key, -freed, 0, period_end)
+    return freed
+end
+
+-- What running requests hold of a budget, and the part of that which is standing. Those expire last.
+local function running(open)
+    local all, standing = 0, 0
+    for _, member in ipairs(redis.call('ZREVRANGEBYSCORE', open, '+inf', '(' .. whole(now), 'LIMIT', 0, MOST_READ)) do
+        local _, cost, _, is_standing = string.match(member, OPEN)
+        all, standing = all + cost, standing + cost * is_standing
+    end
+    return all, standing
 end

@@ -1,27 +1,30 @@
 -- Checks every limit, and only if all pass takes from every one. Also buys slices: then `want` is more than `least`.
--- KEYS: reservation, marker of the organisation, one per limit
--- ARGV: now (tests only), lifetime, marker needed, divisor, lease time, holder, per limit: kind least want most furthest start end shadow
--- Answers: {1|2, now, held, left, full in, ...} allowed | before; {0, now, limit, wait, left} refused; {3, now} other period; {4, now} no marker
+-- KEYS: reservation, marker of the organisation, those of the limits
+-- ARGV: now (tests only), lifetime, marker needed, divisor, lease time, holder, likely cost, standing,
+--       per limit: kind least want most furthest start end shadow worst low. With less than `low` left, `worst` takes the place of `least`.
+-- Answers: {1|2, now, held, left, full in, ...} allowed | before; {0, now, limit, wait, left, running} refused; {3, now} other period;
+--          {4, now} no marker
 local lifetime, marker, divisor = tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local lease_time, holder = tonumber(ARGV[5]), ARGV[6]
-local rows = {}
-for index = 1, #KEYS - 2 do
-    local at = 7 + (index - 1) * 8
-    local row = {
-        kind = ARGV[at], key = KEYS[index + 2], least = tonumber(ARGV[at + 1]), want = tonumber(ARGV[at + 2]),
-        most = tonumber(ARGV[at + 3]), furthest = tonumber(ARGV[at + 4]), start = tonumber(ARGV[at + 5]),
-        period_end = tonumber(ARGV[at + 6]), shadow = ARGV[at + 7] == '1',
-    }
+local rows = limits(9, 10, 3)
+for _, row in ipairs(rows) do
+    local at = row.at
+    row.least, row.want, row.most, row.furthest = tonumber(ARGV[at + 1]), tonumber(ARGV[at + 2]), tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
+    row.start, row.period_end, row.shadow = tonumber(ARGV[at + 5]), tonumber(ARGV[at + 6]), ARGV[at + 7] == '1'
     if row.kind == 'b' and (now < row.start or now >= row.period_end) then
         return {3, now}
     end
-    rows[index] = row
 end
 if marker == '1' and redis.call('EXISTS', KEYS[2]) == 0 then
     return {4, now}
 end
 for _, row in ipairs(rows) do
     row.left, row.full = look(row.kind, row.key, row.most, row.furthest, row.period_end)
+    local low = tonumber(ARGV[row.at + 9])
+    if row.open and row.left < math.max(low, row.least) then
+        row.left = row.left + end_expired(row, row.period_end)
+        row.least = row.left < low and tonumber(ARGV[row.at + 8]) or row.least
+    end
 end
 
 local held = held_by(KEYS[1])
@@ -50,7 +53,11 @@ for index, row in ipairs(rows) do
     end
 end
 if refused then
-    return {0, now, refused - 1, longest, rows[refused].left}
+    local row = rows[refused]
+    if row.open then
+        keep_open(row.open, row.period_end, whole(-1 - row.least), '-')
+    end
+    return {0, now, refused - 1, longest, row.left, row.open and running(row.open) or 0}
 end
 
 local reply, costs = {1, now}, {}
@@ -71,6 +78,10 @@ for index, row in ipairs(rows) do
     reply[#reply + 1] = cost
     reply[#reply + 1] = row.left - cost
     reply[#reply + 1] = row.full
+end
+costs[#rows + 1], costs[#rows + 2] = tonumber(ARGV[7]), tonumber(ARGV[8])
+for index, row in ipairs(rows) do
+    add_open(rows, index, holder, costs, now + lifetime, row.period_end)
 end
 hold(KEYS[1], now + lifetime, list_of(costs))
 return reply

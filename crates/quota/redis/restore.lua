@@ -1,11 +1,12 @@
--- Raises budgets to what the ledger knows and marks the organisation as known. KEYS: marker, one per budget. ARGV: now (tests only), per
--- budget: spent end. Answers {1, now}
-for index = 2, #KEYS do
-    local at = 2 + (index - 2) * 2
-    local spent = tonumber(ARGV[at])
-    local counted = tonumber(redis.call('GET', KEYS[index])) or 0
-    if spent > counted then
-        keep_budget(KEYS[index], spent, tonumber(ARGV[at + 1]))
+-- Raises budgets to what the ledger knows, plus their standing reservations, and marks the organisation as known.
+-- KEYS: marker, those of the budgets. ARGV: now (tests only), per budget: kind spent end. Answers {1, now}
+for _, row in ipairs(limits(2, 3, 2)) do
+    local period_end = tonumber(ARGV[row.at + 2])
+    end_expired(row, period_end)
+    local _, standing = running(row.open)
+    local spent = tonumber(ARGV[row.at + 1]) + standing
+    if spent > (tonumber(redis.call('GET', row.key)) or 0) then
+        keep_budget(row.key, spent, period_end)
     end
 end
 redis.call('SET', KEYS[1], '1')

@@ -1,19 +1,21 @@
 -- Gives back what a slice holds beyond what is kept. The kept amounts are absolute, so a repetition changes nothing.
--- KEYS: reservation, one per limit. ARGV: now (tests only), holder, per limit: kind keep furthest end. Answers {1, now}
+-- KEYS: reservation, those of the limits. ARGV: now (tests only), holder, per limit: kind keep furthest end. Answers {1, now}
 local held, until_time = held_by(KEYS[1])
 if not held or held == 'done' then
     return {1, now}
 end
-for index = 1, #KEYS - 1 do
-    local at = 3 + (index - 1) * 4
-    local kind, keep = ARGV[at], tonumber(ARGV[at + 1])
+local holder, rows = ARGV[2], limits(3, 4, 2)
+for index, row in ipairs(rows) do
+    local keep, period_end = tonumber(ARGV[row.at + 1]), tonumber(ARGV[row.at + 3])
     if held[index] > keep then
-        if kind == 's' then
-            free(KEYS[index + 1], ARGV[2], keep, held[index])
+        if row.kind == 's' then
+            free(row.key, holder, keep, held[index])
         else
-            correct(kind, KEYS[index + 1], keep - held[index], tonumber(ARGV[at + 2]), tonumber(ARGV[at + 3]))
+            correct(row.kind, row.key, keep - held[index], tonumber(ARGV[row.at + 2]), period_end)
         end
+        remove_open(rows, index, holder, held)
         held[index] = keep
+        add_open(rows, index, holder, held, until_time, period_end)
     end
 end
 hold(KEYS[1], until_time, list_of(held))

@@ -1,14 +1,18 @@
--- What is left of each limit. KEYS: one per limit. ARGV: now (tests only), per limit: kind most furthest start end
--- Answers {1, now, left, full in, ...} or {3, now} for another period
+-- What is left of each limit. KEYS: those of the limits. ARGV: now (tests only), per limit: kind most furthest start end
+-- Answers {1, now, left, full in, running, rejected, ...} or {3, now} for another period
 local reply = {1, now}
-for index = 1, #KEYS do
-    local at = 2 + (index - 1) * 5
-    local kind, period_start, period_end = ARGV[at], tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
-    if kind == 'b' and (now < period_start or now >= period_end) then
-        return {3, now}
+for _, row in ipairs(limits(2, 5, 1)) do
+    local period_start, period_end = tonumber(ARGV[row.at + 3]), tonumber(ARGV[row.at + 4])
+    if row.open then
+        if now < period_start or now >= period_end then
+            return {3, now}
+        end
+        end_expired(row, period_end)
     end
-    local left, full = look(kind, KEYS[index], tonumber(ARGV[at + 1]), tonumber(ARGV[at + 2]), period_end)
+    local left, full = look(row.kind, row.key, tonumber(ARGV[row.at + 1]), tonumber(ARGV[row.at + 2]), period_end)
     reply[#reply + 1] = left
     reply[#reply + 1] = full
+    reply[#reply + 1] = row.open and running(row.open) or 0
+    reply[#reply + 1] = -1 - (row.open and redis.call('ZSCORE', row.open, '-') or -1)
 end
 return reply

@@ -76,6 +76,8 @@ pub(crate) enum Rule {
 
 /// A postpaid budget may be exceeded by a twentieth while it cannot be counted.
 pub(crate) const POSTPAID_PART: u64 = 20;
+/// In the last tenth of a budget, requests that must not overspend it reserve their worst case.
+pub(crate) const LAST_PART: u64 = 10;
 
 impl Bucket {
     pub(crate) fn new(key: Arc<str>, limit: Limit) -> Self {
@@ -94,9 +96,12 @@ impl Bucket {
         self.share.as_ref().map_or(self.limit.amount, |share| share.usable(&self.limit, self.period_start(now), policy))
     }
 
-    /// What is left of a shared budget outside of this region; 0 for every other limit.
-    pub(crate) fn beyond(&self) -> u64 {
-        self.share.as_ref().map_or(0, |share| share.beyond())
+    /// What is left of a shared budget beyond what `rule` allows here; 0 for every other limit.
+    pub(crate) fn beyond(&self, rule: &Rule) -> u64 {
+        match (&self.share, rule) {
+            (Some(share), Rule::Budget { limit: usable, period }) => share.beyond(&self.limit, period.start, *usable),
+            _ => 0,
+        }
     }
 
     /// Whether the counter with this storage key counts money. The ids in a storage key are escaped and contain no colon.
@@ -177,8 +182,8 @@ impl Bucket {
 
 impl Rule {
     /// What `usage` costs, uncapped.
-    pub(crate) fn cost(&self, dimension: Dimension, usage: &Usage) -> Cost {
-        let amount = usage.amount(dimension);
+    pub(crate) fn cost(&self, limit: &Limit, usage: &Usage) -> Cost {
+        let amount = usage.amount(limit);
         match self {
             Self::Rate(rate) => rate.time(amount),
             Self::Slots { .. } | Self::Budget { .. } => Self::countable(amount),

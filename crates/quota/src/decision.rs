@@ -52,7 +52,7 @@ impl Mode {
 pub struct Reservation {
     /// The id of the request, or of the slice that the reservation was taken from.
     pub id: Ulid,
-    /// When it counts as consumed if nobody has settled it.
+    /// When it ends at its likely cost if nobody has settled it.
     pub expires_at: Micros,
     /// How the decision was made.
     pub mode: Mode,
@@ -71,6 +71,9 @@ pub struct Reservation {
     /// One bit per entry, set for a limit of a model that did not serve the request.
     #[serde(default)]
     pub(crate) spared: u64,
+    /// See [`crate::Terms::is_standing`].
+    #[serde(skip)]
+    pub(crate) is_standing: bool,
 }
 
 /// What is held of one limit.
@@ -132,9 +135,9 @@ impl Reservation {
         self.selection == selection
     }
 
-    /// Whether it holds slots of a concurrency limit, which have to be renewed.
+    /// Whether it has to be renewed: it is standing, or holds slots of a concurrency limit.
     pub fn is_leased(&self) -> bool {
-        self.entries.iter().any(|entry| matches!(entry.bucket.meter(), Meter::Slots) && entry.held > 0)
+        self.is_standing || self.entries.iter().any(|entry| matches!(entry.bucket.meter(), Meter::Slots) && entry.held > 0)
     }
 }
 
@@ -149,6 +152,12 @@ pub struct Rejection {
     pub retry_after: Option<Duration>,
     /// What is left of the limit, in its unit.
     pub remaining: i64,
+    /// What is left of a global budget besides, outside this region's share.
+    pub beyond: u64,
+    /// What the request would have reserved of a budget.
+    pub needed: u64,
+    /// A budget would have room for it without the reservations of running requests.
+    pub is_by_running: bool,
     /// The request alone is more than the whole limit: it will never pass.
     pub too_big: bool,
     /// How the decision was made.
@@ -156,6 +165,13 @@ pub struct Rejection {
 }
 
 impl Rejection {
+    /// Whether only running requests keep it from a postpaid budget, so that it is to be tried again soon.
+    pub fn is_temporary(&self) -> bool {
+        self.kind == RejectionKind::Funds
+            && self.is_by_running
+            && self.bucket.as_ref().is_some_and(|bucket| bucket.limit.is_postpaid_budget())
+    }
+
     /// The scope of the limit that rejected.
     pub fn scope(&self) -> Option<Scope> {
         self.bucket.as_ref().map(|bucket| bucket.limit.scope)

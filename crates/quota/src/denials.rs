@@ -53,6 +53,9 @@ impl Denials {
                 bucket: Some(row.bucket.clone()),
                 retry_after: Some(Duration::from_micros(denial.again - now)),
                 remaining: 0,
+                beyond: 0,
+                needed: 0,
+                is_by_running: false,
                 too_big: false,
                 mode: Mode::Exact,
             })

@@ -1,10 +1,11 @@
 //! The edge's interface to quotas. It combines the store, slices, cached rejections and the fallback for an unreachable store.
 //!
-//! [`Gate::reserve_now`] never waits, and decides most requests of busy API keys. [`Gate::reserve`] makes at most one round trip, and
+//! [`Gate::reserve_now`] never waits, and decides most requests of busy API keys. [`Gate::reserve`] asks the store, and
 //! always decides. [`Gate::settle`] never waits: a [`GateWorker`] updates the store.
 
 mod leases;
 mod pending;
+mod waiting;
 mod worker;
 
 use std::sync::Arc;
@@ -19,15 +20,15 @@ use self::leases::Leases;
 use self::pending::PendingSettlements;
 pub use self::worker::GateWorker;
 use self::worker::Work;
+use crate::bucket::{Cost, Meter};
 use crate::clock::{Clock, Micros, monotonic};
-use crate::decision::{Decision, Mode, Rejection, RejectionKind, Reservation};
+use crate::decision::{Decision, Mode, Reservation};
 use crate::denials::Denials;
 use crate::edges::Edges;
 use crate::local::Local;
 use crate::metrics::Metrics;
 use crate::set::{LimitSet, Selection};
 use crate::settlement::Settlement;
-use crate::share::{Share, Waiting};
 use crate::store::{QuotaStore, ReserveRequest, SliceRequest, Snapshot, StoreError};
 use crate::store_request::{Ask, micros};
 use crate::usage::Usage;
@@ -59,13 +60,6 @@ pub struct Gate {
     back: Notify,
 }
 
-/// Where a reservation may come from.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Source {
-    Any,
-    Store,
-}
-
 /// How a gate is set up.
 #[derive(Debug, Clone, Copy)]
 pub struct GateOptions {
@@ -91,10 +85,6 @@ pub enum GateError {
 
 /// The most settlements in the queue: at 10,000 per second a store may be away for six seconds before the journal has to reconcile.
 const QUEUE: usize = 65_536;
-/// How long a request waits for a larger share: a report to home, an agreement over three regions and the way back take half of it.
-const SHARE_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// How long a client is told to wait while the leader has not responded.
-const LEADER_WAIT: Duration = Duration::from_secs(2);
 /// After a failed call a key is decided locally for this long.
 const LOCAL_FOR: Micros = 1_000_000;
 
@@ -157,7 +147,7 @@ impl Gate {
             // sender.
             let enough = *tended.borrow() + 2;
             let _ = tended.wait_for(|looks| *looks >= enough).await;
-            self.part_with_slices();
+            self.recover_reservations();
             self.pending.confirmed().await;
         };
         let settled = tokio::time::timeout(timeout, settled).await.is_ok();
@@ -195,11 +185,11 @@ impl Gate {
     pub fn reserve_now(&self, request: &ReserveRequest<'_>) -> Option<Decision> {
         if request.limits.is_shared {
             request.limits.note_demand(request.selection, &request.estimate);
-            // When the share is too small, [`Gate::reserve`] may get more: what the other regions do not use.
-            let decision = self.without_waiting(request).filter(|decision| shortage(decision, &request.estimate, self.now()).is_none())?;
-            return Some(self.decided(unknown_budget(decision, &request.estimate, self.now())));
         }
-        Some(self.decided(self.without_waiting(request)?))
+        match self.without_waiting(request)? {
+            Decision::Rejected(rejection) if self.is_worth_waiting(request, &rejection) => None,
+            decision => Some(self.decided(decision)),
+        }
     }
 
     fn without_waiting(&self, request: &ReserveRequest<'_>) -> Option<Decision> {
@@ -210,6 +200,9 @@ impl Gate {
         }
         if let Some(decision) = self.store.reserve_now(request) {
             return Some(decision);
+        }
+        if request.terms.is_standing {
+            return None;
         }
         let now = self.now();
         let ask = Ask::reserve(request, now, 1);
@@ -227,65 +220,28 @@ impl Gate {
         Some(decision)
     }
 
-    /// The decision, after at most one round trip to the store; when this region's share of a global limit is too small, after a short wait in which
-    /// home may enlarge the share. Dropping the future before it is ready gives back what it may have taken.
+    /// The decision, after one round trip to the store, or after a short wait for running requests or a larger share. Dropping the future before it is
+    /// ready gives back what it may have taken.
     pub async fn reserve(&self, request: &ReserveRequest<'_>) -> Decision {
-        self.reserve_from(request, Source::Any).await
-    }
-
-    /// Instead of [`Gate::reserve_now`] and [`Gate::reserve`], for a reservation that another process may have to settle. It never comes from a
-    /// slice, which only this process knows.
-    pub async fn reserve_in_store(&self, request: &ReserveRequest<'_>) -> Decision {
-        if request.limits.is_shared {
-            request.limits.note_demand(request.selection, &request.estimate);
-        }
-        self.reserve_from(request, Source::Store).await
-    }
-
-    async fn reserve_from(&self, request: &ReserveRequest<'_>, source: Source) -> Decision {
-        let mut decision = self.once(request, source).await;
-        if request.limits.is_shared {
-            if let Some(share) = shortage(&decision, &request.estimate, self.now()) {
-                // Boxed, because few requests wait, and otherwise the future of every request would be as large as this one.
-                decision = Box::pin(self.wait_for_share(request, source, decision, share)).await;
-            }
-            decision = unknown_budget(decision, &request.estimate, self.now());
-        }
+        let decision = match self.once(request).await {
+            // Boxed, because few requests wait, and otherwise the future of every request would be as large as this one.
+            Decision::Rejected(rejection) if self.is_worth_waiting(request, &rejection) => Box::pin(self.wait(request, rejection)).await,
+            decision => decision,
+        };
         self.decided(decision)
     }
 
-    /// Asks again whenever a share has changed, for a second and a half.
-    async fn wait_for_share(&self, request: &ReserveRequest<'_>, source: Source, rejected: Decision, share: Arc<Share>) -> Decision {
-        let mut decision = rejected;
-        let deadline = Instant::now() + SHARE_TIMEOUT;
-        let leader = share.leader().clone();
-        // Counted while this request waits, so that home knows how much is needed.
-        let _waiting = Waiting::new(share, &request.estimate);
-        self.metrics.waited.inc();
-        while shortage(&decision, &request.estimate, self.now()).is_some() {
-            let changed = leader.changed.notified();
-            tokio::pin!(changed);
-            changed.as_mut().enable();
-            leader.need();
-            if tokio::time::timeout_at(deadline, changed).await.is_err() {
-                break;
-            }
-            decision = self.once(request, source).await;
-        }
-        decision
-    }
-
-    async fn once(&self, request: &ReserveRequest<'_>, source: Source) -> Decision {
-        let at_once = if source == Source::Any { self.without_waiting(request) } else { self.store.reserve_now(request) };
-        if let Some(decision) = at_once {
+    async fn once(&self, request: &ReserveRequest<'_>) -> Decision {
+        if let Some(decision) = self.without_waiting(request) {
             return decision;
         }
         let now = self.now();
         let owner = Owner::of(request);
-        if source == Source::Any {
-            self.wallets.note(&owner, &request.estimate, now);
+        if request.terms.is_standing {
+            return self.ask_store(&owner, request, now).await;
         }
-        if source == Source::Any && self.slices && self.wallets.may_reserve(&owner, now) {
+        self.wallets.note(&owner, &request.estimate, now);
+        if self.slices && self.wallets.may_reserve(&owner, now) {
             self.reserve_and_take(&owner, request, now).await
         } else {
             self.ask_store(&owner, request, now).await
@@ -297,6 +253,10 @@ impl Gate {
         if reservation.entries.is_empty() {
             return;
         }
+        // A request may outlast the reports that its beginning has caused.
+        let shares =
+            reservation.entries.iter().filter_map(|entry| entry.bucket.share.as_ref().filter(|_| entry.bucket.limit.is_postpaid_budget()));
+        shares.for_each(|share| share.ask(1));
         let settlement = Settlement::new(reservation, actual);
         if settlement.reservation.mode != Mode::Slice {
             self.leases.forget(&settlement.reservation);
@@ -333,6 +293,28 @@ impl Gate {
             Mode::Local | Mode::Open => self.local.renew(reservation, now),
             Mode::Exact | Mode::Slice => drop(self.work.try_send(Work::Renew(reservation.clone()))),
         }
+    }
+
+    /// Frees the concurrency slots of a request whose client has left, while its cost is not known yet. Never waits.
+    pub fn release_slots(&self, reservation: &mut Reservation) {
+        if !reservation.is_leased() {
+            return;
+        }
+        self.leases.forget(reservation);
+        let keep: Vec<Cost> =
+            reservation.entries.iter().map(|entry| if entry.bucket.meter() == Meter::Slots { 0 } else { entry.held }).collect();
+        match reservation.mode {
+            Mode::Slice => self.wallets.give_back(reservation, &keep),
+            Mode::Local | Mode::Open => self.local.give_back(reservation, &keep, self.now()),
+            Mode::Exact if self.store.return_now(reservation, &keep) => {}
+            Mode::Exact => drop(self.work.try_send(Work::Return(reservation.clone(), keep.clone()))),
+        }
+        reservation.entries.iter_mut().zip(keep).for_each(|(entry, keep)| entry.held = keep);
+    }
+
+    /// Leaves a standing reservation in the store, for another process to settle.
+    pub fn hand_over(&self, reservation: &Reservation) {
+        self.leases.forget(reservation);
     }
 
     /// Gives a reservation back whole: the request was never sent.
@@ -372,7 +354,10 @@ impl Gate {
         &self.store
     }
 
-    fn decided(&self, decision: Decision) -> Decision {
+    fn decided(&self, mut decision: Decision) -> Decision {
+        if let Decision::Rejected(rejection) = &mut decision {
+            waiting::say_what_is_unknown(rejection, self.now());
+        }
         self.metrics.decided(&decision);
         if let Decision::Allowed(reservation) = &decision
             && reservation.mode != Mode::Slice
@@ -416,8 +401,11 @@ impl Gate {
                 let now = self.now();
                 match self.wallets.take(owner, &Ask::reserve(request, now, 1), now) {
                     Some(reservation) => Decision::Allowed(reservation),
-                    // Other requests have used up the slice, or a new budget period has begun.
-                    None => self.ask_store(owner, request, now).await,
+                    // Other requests have used up the slice, a new budget period has begun, or this request must reserve its worst case.
+                    None => {
+                        self.wallets.reserved(owner, None, 0, now);
+                        self.ask_store(owner, request, now).await
+                    }
                 }
             }
             Ok(decision) => {
@@ -492,9 +480,9 @@ impl Gate {
         }
     }
 
-    /// Closes all slices, because the store may have lost them, and reports now what was spent from them.
-    fn part_with_slices(&self) {
-        let mut duties = Vec::new();
+    /// The store may have lost its reservations. Makes the standing ones again, closes all slices, and reports now what was spent from them.
+    fn recover_reservations(&self) {
+        let mut duties: Vec<Duty> = self.leases.standing().into_iter().map(Duty::Renew).collect();
         self.wallets.close_after_loss(self.now(), &mut duties);
         duties.into_iter().for_each(|duty| self.send(self.work_of(duty)));
     }
@@ -526,39 +514,6 @@ impl Gate {
         }
         response
     }
-}
-
-/// The share that was too small for the request, if it may soon grow. `None` when the rejection has another reason.
-fn shortage(decision: &Decision, usage: &Usage, now: Micros) -> Option<Arc<Share>> {
-    let Decision::Rejected(rejection @ Rejection { bucket: Some(bucket), too_big: false, .. }) = decision else { return None };
-    // When this edge rejected alone, it told the store that the request holds nothing. Asked again under the same id, the store would let the request
-    // run without counting it.
-    if rejection.kind == RejectionKind::Unavailable || rejection.mode == Mode::Local {
-        return None;
-    }
-    let share = bucket.share.as_ref()?;
-    share.may_grow(bucket.period_start(now), missing(rejection, share, usage)).then(|| Arc::clone(share))
-}
-
-/// Turns a rejection by a shared budget into [`RejectionKind::Unavailable`] when home has not said what is left of the budget, or when enough is left in
-/// other regions: the client is not out of funds. Leaves rejections in [`Mode::Local`] as they are.
-fn unknown_budget(mut decision: Decision, usage: &Usage, now: Micros) -> Decision {
-    if let Decision::Rejected(rejection) = &mut decision
-        && let Some(bucket) = &rejection.bucket
-        && let Some(share) = &bucket.share
-        && !rejection.too_big
-        && rejection.mode != Mode::Local
-        && share.is_unknown(bucket.period_start(now), missing(rejection, share, usage))
-    {
-        rejection.kind = RejectionKind::Unavailable;
-        rejection.retry_after = Some(LEADER_WAIT);
-    }
-    decision
-}
-
-/// What a rejected request needs beyond what is left of its region's share.
-fn missing(rejection: &Rejection, share: &Share, usage: &Usage) -> u64 {
-    usage.amount(share.name().dimension).saturating_sub(u64::try_from(rejection.remaining).unwrap_or(0))
 }
 
 /// Gives back what the store may have reserved for a client that left before the store responded.

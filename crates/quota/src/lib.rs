@@ -69,8 +69,8 @@ pub use redis::{MOST_REDIS_ARGUMENTS, RedisAuth, RedisLink, RedisOptions, RedisS
 pub use set::{CommonNames, ForModel, LimitError, LimitSet, Selection, Subject, User};
 pub use settlement::{Settled, Settlement};
 pub use share::{
-    Allocator, Assign, BudgetAllocator, Due, GRANT_LEASE, GrantRow, Holder, LeaderLink, LimitName, MOST_REPORTS, Member, Quiet,
-    SHARE_LEASE, Share, ShareReport, ShareReporter, ShareView, Shared, Shares, Taken,
+    Allocator, Assign, BudgetAllocator, BudgetTotal, CellSpend, Due, GRANT_LEASE, GrantRow, Holder, LeaderLink, LimitName, MOST_REPORTS,
+    Member, Quiet, SHARE_LEASE, Share, ShareReport, ShareReporter, ShareView, Shared, Shares, Taken, TotalsLog, TotalsPage,
 };
-pub use store::{Pending, QuotaStore, Remaining, ReserveRequest, SliceRequest, Snapshot, SpentEntry, StoreError};
+pub use store::{Pending, QuotaStore, Remaining, ReserveRequest, SliceRequest, Snapshot, SpentEntry, StoreError, Terms};
 pub use usage::Usage;

@@ -27,6 +27,9 @@ pub struct Limit {
     pub global: bool,
     /// Whether the money was paid before (spend only).
     pub funding: Funding,
+    /// Prompt tokens that come from a cache do not count. After a crash they do, because a journal does not have this.
+    #[serde(skip)]
+    pub excludes_cache_reads: bool,
     /// Where the day begins, in minutes east of UTC (−720 to 840). Calendar windows only.
     pub utc_offset_minutes: i16,
     /// In place of that offset. A journal does not need it: a reservation has its period.
@@ -68,11 +71,17 @@ impl Limit {
             utc_offset_minutes: 0,
             time_zone: None,
             funding: Funding::Postpaid,
+            excludes_cache_reads: false,
             per_user: false,
             of_person: false,
             fallback: None,
             max_grant: None,
         }
+    }
+
+    /// Whether it counts money that is paid afterwards.
+    pub fn is_postpaid_budget(&self) -> bool {
+        self.dimension.is_spend() && self.funding == Funding::Postpaid
     }
 
     /// The period of its `window` that contains `now`.

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::bucket::{Bucket, Meter, Rule};
+use crate::bucket::{Bucket, Cost, Meter, Rule};
 use crate::clock::Micros;
-use crate::decision::{Decision, Mode, Rejection, RejectionKind};
+use crate::decision::{Decision, Mode, Rejection, RejectionKind, Reservation};
 use crate::limit::{Funding, StoreDown};
 use crate::memory::Cells;
 use crate::settlement::Settlement;
@@ -56,6 +56,8 @@ impl Local {
                     if limit.funding == Funding::Prepaid {
                         return Decision::Rejected(unavailable(Some(row.bucket.clone())));
                     }
+                    // Nobody knows whether the budget is near its end.
+                    row.worst = row.least;
                     let part = row.bucket.beyond_budget().saturating_sub(self.outrun(row.bucket, now)) / u64::from(edges.max(1));
                     if let Rule::Budget { limit, .. } = &mut row.rule {
                         *limit = part;
@@ -69,6 +71,9 @@ impl Local {
                 {
                     // The client need not wait until the period ends: the store may know that enough is left.
                     rejection.retry_after = Some(STORE_WAIT);
+                    if rejection.kind == RejectionKind::Funds {
+                        rejection.kind = RejectionKind::Unavailable;
+                    }
                 }
                 decision
             }
@@ -99,7 +104,11 @@ impl Local {
         self.shards.iter().filter(|shard| shard.lock().forget_spent()).count() > 0
     }
 
-    pub(crate) fn renew(&self, reservation: &crate::decision::Reservation, now: Micros) {
+    pub(crate) fn give_back(&self, reservation: &Reservation, keep: &[Cost], now: Micros) {
+        self.shard(&reservation.slot).lock().give_back(reservation, keep, now);
+    }
+
+    pub(crate) fn renew(&self, reservation: &Reservation, now: Micros) {
         self.shard(&reservation.slot).lock().renew(reservation, now);
     }
 
@@ -113,5 +122,15 @@ fn untouched(rule: &Rule) -> i64 {
 }
 
 fn unavailable(bucket: Option<Arc<Bucket>>) -> Rejection {
-    Rejection { kind: RejectionKind::Unavailable, bucket, retry_after: Some(STORE_WAIT), remaining: 0, too_big: false, mode: Mode::Local }
+    Rejection {
+        kind: RejectionKind::Unavailable,
+        bucket,
+        retry_after: Some(STORE_WAIT),
+        remaining: 0,
+        beyond: 0,
+        needed: 0,
+        is_by_running: false,
+        too_big: false,
+        mode: Mode::Local,
+    }
 }

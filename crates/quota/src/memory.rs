@@ -94,6 +94,11 @@ impl QuotaStore for MemoryStore {
         Some(self.shard(&settlement.reservation.slot).lock().settle(settlement, self.clock.now()))
     }
 
+    fn return_now(&self, reservation: &Reservation, keep: &[Cost]) -> bool {
+        self.shard(&reservation.slot).lock().give_back(reservation, keep, self.clock.now());
+        true
+    }
+
     fn reserve<'a>(&'a self, request: &'a ReserveRequest<'a>) -> Pending<'a, Decision> {
         let now = self.clock.now();
         ready(self.decide(&Ask::reserve(request, now, 1), now))
@@ -114,7 +119,7 @@ impl QuotaStore for MemoryStore {
     }
 
     fn return_slice<'a>(&'a self, slice: &'a Reservation, keep: &'a [Cost]) -> Pending<'a, ()> {
-        self.shard(&slice.slot).lock().give_back(slice, keep, self.clock.now());
+        self.return_now(slice, keep);
         ready(())
     }
 
@@ -123,9 +128,8 @@ impl QuotaStore for MemoryStore {
         let shard = self.shard(&limits.slot).lock();
         let limits_slot = limits.slot.clone();
         let limits = limits.buckets(selection).map(|bucket| {
-            let (_, rule) = rule(bucket, now, 1);
-            let (left, full_in) = shard.look(&limits_slot, bucket, &rule, now);
-            remaining(bucket, &rule, left, full_in)
+            let rule = rule(bucket, now);
+            remaining(bucket, &rule, shard.look(&limits_slot, bucket, &rule, now))
         });
         let limits = limits.collect();
         ready(Snapshot { at: now, limits })

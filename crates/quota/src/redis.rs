@@ -204,7 +204,7 @@ impl QuotaStore for RedisStore {
         Box::pin(async move {
             let mut now = self.server_now();
             for _ in 0..PERIOD_TRIES {
-                let rules: Vec<_> = limits.buckets(selection).map(|bucket| (bucket, rule(bucket, now, 1).1)).collect();
+                let rules: Vec<_> = limits.buckets(selection).map(|bucket| (bucket, rule(bucket, now))).collect();
                 if rules.is_empty() {
                     return Ok(Snapshot { at: now, limits: Vec::new() });
                 }
@@ -213,8 +213,8 @@ impl QuotaStore for RedisStore {
                     now = reply.now;
                     continue;
                 }
-                let shown = rules.iter().zip(reply.pairs("snapshot", rules.len())?);
-                let shown = shown.map(|((bucket, rule), (left, full_in))| remaining(bucket, rule, left, full_in));
+                let shown = rules.iter().zip(reply.counters("snapshot", rules.len())?);
+                let shown = shown.map(|((bucket, rule), counted)| remaining(bucket, rule, counted));
                 return Ok(Snapshot { at: reply.now, limits: shown.collect() });
             }
             Err(StoreError::Protocol { operation: "snapshot", detail: "its clock jumps between periods".to_owned() })

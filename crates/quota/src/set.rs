@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::{Bucket, Meter};
-use crate::limit::{Dimension, Funding, Limit, Scope, StoreDown};
+use crate::limit::{Dimension, Funding, Limit, Scope, StoreDown, TokenKind};
 use crate::share::{Allocator, LimitName, Shares};
 use crate::usage::Usage;
 
@@ -192,17 +192,7 @@ impl LimitSet {
         }
         buckets.sort_by_key(|bucket| std::cmp::Reverse(bucket.limit.scope));
         let set = Self::of(subject, slot, buckets, on_store_down);
-        let holder = user.named().map_or_else(
-            || Arc::clone(&set.holder),
-            |user| {
-                format!(
-                    "{}
-{user}",
-                    set.holder
-                )
-                .into()
-            },
-        );
+        let holder = user.named().map_or_else(|| Arc::clone(&set.holder), |user| format!("{}\n{user}", set.holder).into());
         Ok(Self { holder, user, ..set })
     }
 
@@ -263,7 +253,7 @@ impl LimitSet {
     /// Adds what a request asks for to the demand for shared limits.
     pub(crate) fn note_demand(&self, selection: Selection, usage: &Usage) {
         for bucket in self.buckets(selection) {
-            let units = usage.amount(bucket.limit.dimension);
+            let units = usage.amount(&bucket.limit);
             if let Some(share) = bucket.share.as_ref().filter(|_| units > 0) {
                 share.ask(units);
             }
@@ -408,6 +398,8 @@ fn out_of_range(limit: &Limit) -> Option<&'static str> {
         Some("the offset from UTC is -720 to 840 minutes")
     } else if limit.time_zone.is_some() && limit.utc_offset_minutes != 0 {
         Some("it has both `time_zone` and `utc_offset_minutes`: keep one")
+    } else if limit.excludes_cache_reads && !matches!(limit.dimension, Dimension::TokensPerMinute(TokenKind::Input | TokenKind::Both)) {
+        Some("only `tokens_per_minute` and `input_tokens_per_minute` count cache reads: leave `exclude_cache_reads` out")
     } else if limit.funding == Funding::Prepaid && !limit.dimension.is_spend() {
         Some("only spend can be prepaid")
     } else {

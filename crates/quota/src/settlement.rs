@@ -28,7 +28,7 @@ impl Settlement {
             .enumerate()
             .map(|(index, entry)| {
                 let is_spared = reservation.spared >> index & 1 == 1;
-                let used = if is_spared { 0 } else { actual.amount(entry.bucket.limit.dimension) };
+                let used = if is_spared { 0 } else { actual.amount(&entry.bucket.limit) };
                 match entry.bucket.rate_of(entry.amount, reservation.parts.into()) {
                     Some(rate) => rate.time(used),
                     None => Rule::countable(used),
@@ -109,7 +109,7 @@ pub enum Settled {
     Repeated,
     /// The store had lost the reservation: what was used was added.
     Restored,
-    /// The reservation had expired as consumed: nothing changed, the journal reconciles.
+    /// The reservation had expired. Only budgets were corrected, which had counted its likely cost.
     Expired,
 }
 

@@ -29,6 +29,11 @@ pub trait QuotaStore: Send + Sync + 'static {
         None
     }
 
+    /// [`QuotaStore::return_slice`] without waiting. False if this store cannot.
+    fn return_now(&self, _reservation: &Reservation, _keep: &[Cost]) -> bool {
+        false
+    }
+
     /// Checks every limit of the request, and holds its estimate if all pass. The same id again gives the same response.
     fn reserve<'a>(&'a self, request: &'a ReserveRequest<'a>) -> Pending<'a, Decision>;
 
@@ -85,6 +90,21 @@ pub struct ReserveRequest<'a> {
     pub estimate: Usage,
     /// How long the reservation stands when nobody settles it: the request's deadline and ten minutes.
     pub lifetime: Duration,
+    /// How budgets treat it.
+    pub terms: Terms,
+}
+
+/// What a request asks of budgets besides its estimate.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Terms {
+    /// The most micro-dollars that it can cost. Prepaid credits reserve these in their last tenth.
+    pub worst_cost: u64,
+    /// Its client has limited the output. Then postpaid budgets do the same.
+    pub has_output_limit: bool,
+    /// How long it waits if only running requests are in its way.
+    pub patience: Duration,
+    /// It may outlive this process, so it never comes from a slice. A store that loses it gets it again.
+    pub is_standing: bool,
 }
 
 /// An edge's demand for a hot key.
@@ -124,8 +144,12 @@ pub struct Remaining {
     pub bucket: Arc<Bucket>,
     /// Used (for a rate: of its burst), in the limit's unit.
     pub used: u64,
+    /// The part of a budget's `used` that running requests hold.
+    pub running: u64,
     /// Left, in the limit's unit. Negative when more was used than is allowed now.
     pub remaining: i64,
+    /// A budget has rejected the last request, and still has no room for it.
+    pub is_rejecting: bool,
     /// Microseconds until the whole limit is there again; `None` for a total or a concurrency limit.
     pub reset_after: Option<Micros>,
 }

@@ -9,13 +9,13 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use ulid::Ulid;
 
-use crate::bucket::{Bucket, Cost, Rule};
+use crate::bucket::{Bucket, Cost, LAST_PART, Rule};
 use crate::clock::Micros;
 use crate::decision::{Decision, Entry, Mode, Rejection, RejectionKind, Reservation};
-use crate::limit::{Dimension, StoreDown};
+use crate::limit::{Funding, Limit, StoreDown};
 use crate::period::Period;
 use crate::set::{LimitSet, Selection};
-use crate::store::{Remaining, ReserveRequest, SliceRequest};
+use crate::store::{Remaining, ReserveRequest, SliceRequest, Terms};
 use crate::usage::Usage;
 
 /// How long a slot is held without being renewed.
@@ -35,6 +35,11 @@ pub(crate) struct Row<'a> {
     pub(crate) least: Cost,
     /// The most that is granted.
     pub(crate) want: Cost,
+    /// Takes the place of `least` when less than `low` is left.
+    pub(crate) worst: Cost,
+    pub(crate) low: i64,
+    /// See [`Bucket::beyond`].
+    pub(crate) beyond: u64,
 }
 
 /// A question to a store.
@@ -47,6 +52,9 @@ pub(crate) struct Ask<'a> {
     pub(crate) divisor: u64,
     pub(crate) lifetime: Micros,
     pub(crate) parts: u32,
+    /// The most that budgets count for it if it is never settled.
+    pub(crate) likely_cost: Cost,
+    pub(crate) is_standing: bool,
 }
 
 /// A store's bare response.
@@ -54,8 +62,18 @@ pub(crate) struct Ask<'a> {
 pub(crate) enum StoreDecision {
     /// Per row: what was granted, what is left after that, and the microseconds until the limit is whole again.
     Granted(SmallVec<[Given; 4]>),
-    /// The row whose limit rejects, how long it will reject, and what is left of it.
-    Rejected { row: usize, wait: Micros, left: i64 },
+    /// The row whose limit rejects, how long it will reject, what is left of it, and what running requests hold of a budget.
+    Rejected { row: usize, wait: Micros, left: i64, running: Cost },
+}
+
+/// A counter as a store has read it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Counted {
+    pub(crate) left: i64,
+    pub(crate) full_in: Micros,
+    pub(crate) running: Cost,
+    /// What the last request needed of a budget, if that rejected it.
+    pub(crate) rejected: Cost,
 }
 
 /// A store's numbers of one row.
@@ -72,8 +90,7 @@ impl<'a> Ask<'a> {
         let limits: &'a LimitSet = request.limits;
         let rows = limits.buckets(request.selection).map(|bucket| {
             let (amount, rule) = rule_under(limits.on_store_down, bucket, now, parts);
-            let cost = capped(rule, bucket.limit.dimension, &request.estimate);
-            Row { bucket, rule, amount, least: cost, want: cost }
+            Row::new(bucket, rule, amount, &request.estimate).with_worst_case(&request.terms)
         });
         Self {
             id: request.id,
@@ -83,6 +100,9 @@ impl<'a> Ask<'a> {
             divisor: 1,
             lifetime: micros(request.lifetime),
             parts,
+            // A budget of requests counts 1.
+            likely_cost: Rule::countable(request.estimate.micro_dollars).max(1),
+            is_standing: request.terms.is_standing,
         }
     }
 
@@ -91,12 +111,12 @@ impl<'a> Ask<'a> {
         let limits: &'a LimitSet = request.limits;
         let rows = limits.buckets(request.selection).map(|bucket| {
             let (amount, rule) = rule_under(limits.on_store_down, bucket, now, 1);
-            let least = capped(rule, bucket.limit.dimension, &request.least);
+            let row = Row::new(bucket, rule, amount, &request.least);
             let hoped = match rule {
                 Rule::Slots { .. } => u64::from(request.slots),
-                Rule::Rate(_) | Rule::Budget { .. } => rule.cost(bucket.limit.dimension, &request.want),
+                Rule::Rate(_) | Rule::Budget { .. } => rule.cost(&bucket.limit, &request.want),
             };
-            Row { bucket, rule, amount, least, want: hoped.min(rule.capacity() / LARGEST_PART).max(least) }
+            Row { want: hoped.min(rule.capacity() / LARGEST_PART).max(row.least), ..row }
         });
         let divisor = u64::from(request.divisor.max(1));
         Self {
@@ -107,6 +127,8 @@ impl<'a> Ask<'a> {
             divisor,
             lifetime: micros(request.lifetime),
             parts: 1,
+            likely_cost: Rule::countable(u64::MAX),
+            is_standing: false,
         }
     }
 
@@ -131,6 +153,7 @@ impl<'a> Ask<'a> {
             entries: entries.collect(),
             unenforced: 0,
             spared: 0,
+            is_standing: false,
         }
     }
 
@@ -148,7 +171,7 @@ impl<'a> Ask<'a> {
                         period: row.rule.period(),
                         amount: row.amount,
                         held: given.held,
-                        remaining: amount_left(&row.rule, given.left).saturating_add_unsigned(row.bucket.beyond()),
+                        remaining: amount_left(&row.rule, given.left).saturating_add_unsigned(row.beyond),
                         reset_after: reset_after(&row.rule, given.full_in),
                     }
                 });
@@ -164,19 +187,24 @@ impl<'a> Ask<'a> {
                     entries,
                     unenforced,
                     spared: 0,
+                    is_standing: self.is_standing,
                 })
             }
-            StoreDecision::Rejected { row, wait, left } => {
+            StoreDecision::Rejected { row, wait, left, running } => {
                 let row = &self.rows[row];
                 // Too big means larger than the whole limit, not larger than this region's or this edge's part of it.
                 let whole = row.bucket.rule(row.bucket.limit.amount, now, 1);
-                let too_big = row.least > whole.capacity();
+                let too_big = row.needed(signed(whole.capacity()) - signed(row.beyond)) > whole.capacity();
+                let unspent = left.saturating_add_unsigned(running);
                 let waits = wait < Period::NEVER && !too_big;
                 Decision::Rejected(Rejection {
                     kind: if row.bucket.limit.dimension.is_spend() { RejectionKind::Funds } else { RejectionKind::Rate },
                     bucket: Some(row.bucket.clone()),
                     retry_after: waits.then(|| Duration::from_micros(wait)),
                     remaining: amount_left(&row.rule, left),
+                    beyond: row.beyond,
+                    needed: row.needed(left),
+                    is_by_running: running > 0 && signed(row.needed(unspent)) <= unspent.saturating_add_unsigned(row.beyond),
                     too_big,
                     mode,
                 })
@@ -185,7 +213,30 @@ impl<'a> Ask<'a> {
     }
 }
 
-impl Row<'_> {
+impl<'a> Row<'a> {
+    #[inline]
+    fn new(bucket: &'a Arc<Bucket>, rule: Rule, amount: u64, usage: &Usage) -> Self {
+        let least = capped(rule, &bucket.limit, usage);
+        Self { bucket, rule, amount, least, want: least, worst: least, low: 0, beyond: bucket.beyond(&rule) }
+    }
+
+    #[inline]
+    fn with_worst_case(mut self, terms: &Terms) -> Self {
+        let limit = &self.bucket.limit;
+        let is_prepaid = limit.funding == Funding::Prepaid;
+        if limit.dimension.is_spend() && !limit.shadow && (is_prepaid || terms.has_output_limit) {
+            self.worst = Rule::countable(terms.worst_cost).max(self.least);
+            // Credits are already strict with the request that takes them into their last tenth.
+            self.low = signed(limit.amount / LAST_PART + if is_prepaid { self.least } else { 0 }) - signed(self.beyond);
+        }
+        self
+    }
+
+    /// What the request must reserve when so much is `left`.
+    pub(crate) fn needed(&self, left: i64) -> Cost {
+        if left < self.low { self.worst } else { self.least }
+    }
+
     /// How long until `least` is available, when only `available` is there now.
     pub(crate) fn wait(&self, available: i64, now: Micros) -> Micros {
         match &self.rule {
@@ -198,19 +249,22 @@ impl Row<'_> {
 }
 
 /// What is shown of one limit, from a store's numbers.
-pub(crate) fn remaining(bucket: &Arc<Bucket>, rule: &Rule, left: i64, full_in: Micros) -> Remaining {
+pub(crate) fn remaining(bucket: &Arc<Bucket>, rule: &Rule, Counted { left, full_in, running, rejected }: Counted) -> Remaining {
+    let remaining = amount_left(rule, left).saturating_add_unsigned(bucket.beyond(rule));
     let used = i64::try_from(rule.capacity()).unwrap_or(i64::MAX).saturating_sub(left);
     Remaining {
         bucket: bucket.clone(),
         used: rule.amount(u64::try_from(used).unwrap_or(0)),
-        remaining: amount_left(rule, left).saturating_add_unsigned(bucket.beyond()),
+        running,
+        remaining,
+        is_rejecting: rejected > running.saturating_add_signed(remaining),
         reset_after: reset_after(rule, full_in),
     }
 }
 
 /// A limit's numbers for showing them.
-pub(crate) fn rule(bucket: &Bucket, now: Micros, parts: u32) -> (u64, Rule) {
-    rule_under(StoreDown::Closed, bucket, now, parts)
+pub(crate) fn rule(bucket: &Bucket, now: Micros) -> Rule {
+    rule_under(StoreDown::Closed, bucket, now, 1).1
 }
 
 /// A limit's numbers for a key with this policy. The policy matters only for a shared budget whose home is away.
@@ -220,8 +274,8 @@ fn rule_under(policy: StoreDown, bucket: &Bucket, now: Micros, parts: u32) -> (u
 }
 
 /// A request larger than a rate's burst is reserved as the burst; the rest becomes a debt when it is settled. Otherwise it could never pass.
-fn capped(rule: Rule, dimension: Dimension, usage: &Usage) -> Cost {
-    let cost = rule.cost(dimension, usage);
+fn capped(rule: Rule, limit: &Limit, usage: &Usage) -> Cost {
+    let cost = rule.cost(limit, usage);
     match rule {
         Rule::Rate(rate) if rate.tolerance > 0 => cost.min(rate.tolerance),
         Rule::Rate(_) | Rule::Slots { .. } | Rule::Budget { .. } => cost,
@@ -239,6 +293,10 @@ fn reset_after(rule: &Rule, full_in: Micros) -> Option<Micros> {
         Rule::Slots { .. } => None,
         Rule::Budget { period, .. } => (period.end < Period::NEVER).then_some(full_in),
     }
+}
+
+pub(crate) fn signed(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
 }
 
 pub(crate) fn micros(duration: Duration) -> Micros {

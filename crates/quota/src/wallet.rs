@@ -190,6 +190,15 @@ impl Wallets {
         Ok(if slice.is_over() { wallet.slices.remove(index).map(|slice| Duty::Settle(slice.into_settlement())) } else { None })
     }
 
+    /// A running request gives back to its slice what it holds beyond `keep`.
+    pub(crate) fn give_back(&self, reservation: &Reservation, keep: &[Cost]) {
+        let owner = Owner::holding(reservation);
+        let mut shard = self.shard(&owner).lock();
+        if let Some(slice) = shard.get_mut(&owner).and_then(|wallet| wallet.slices.iter_mut().find(|slice| slice.id() == reservation.id)) {
+            slice.give_back(reservation, keep);
+        }
+    }
+
     /// Does what is due: gives back idle and old slices, renews slots, and drops wallets that are not used. Call it about twice a second.
     pub(crate) fn tend(&self, now: Micros, duties: &mut Vec<Duty>) {
         for shard in &self.shards {

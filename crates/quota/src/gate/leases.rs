@@ -1,4 +1,4 @@
-//! Running requests that hold slots of a concurrency limit: their leases are renewed while they run.
+//! Reservations that are renewed while they run: standing ones, and those that hold slots of a concurrency limit.
 
 use std::collections::HashMap;
 
@@ -46,6 +46,14 @@ impl Leases {
                 reservation.expires_at > now
             });
         }
+    }
+
+    pub(super) fn standing(&self) -> Vec<Reservation> {
+        let mut all = Vec::new();
+        for shard in &self.shards {
+            all.extend(shard.lock().values().map(|(reservation, _)| reservation).filter(|one| one.is_standing).cloned());
+        }
+        all
     }
 
     fn shard(&self, id: Ulid) -> &Mutex<HashMap<Ulid, (Reservation, Micros)>> {

@@ -165,7 +165,7 @@ impl Gate {
                             self.edges.reported_by_store(edges, monotonic());
                         }
                         if is_another {
-                            self.part_with_slices();
+                            self.recover_reservations();
                             self.doubt.notify_one();
                         }
                         self.tended.send_modify(|looks| *looks += 1);

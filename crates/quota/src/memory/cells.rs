@@ -1,6 +1,7 @@
 //! The counters of some organisations, and the rules by which they change. Pure: the time is an argument.
 //!
-//! The Lua scripts do the same, line by line: change both together.
+//! The Lua scripts do the same, line by line: change both together. Only they end and restore the reservations of lost processes, which a store in
+//! memory does not outlive.
 
 mod remembered;
 mod table;
@@ -19,7 +20,7 @@ use crate::period::Period;
 use crate::set::MOST_SLOTS;
 use crate::settlement::{Settled, Settlement};
 use crate::store::SpentEntry;
-use crate::store_request::{Ask, DONE_SLACK, Given, LEASE, Row, StoreDecision};
+use crate::store_request::{Ask, Counted, DONE_SLACK, Given, LEASE, Row, StoreDecision, signed};
 
 /// A map with a fast hash, because it is read several times per request. Its keys come from the configuration, or are ids that we make.
 type Map<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
@@ -54,6 +55,10 @@ struct Spent {
     start: Micros,
     end: Micros,
     amount: u64,
+    /// The part of it that running requests hold.
+    running: u64,
+    /// See [`Counted::rejected`].
+    rejected: u64,
 }
 
 #[derive(Debug)]
@@ -112,17 +117,19 @@ impl Cells {
         }
     }
 
-    /// What is left of a rule, and how long until it is whole.
-    pub(crate) fn look(&self, slot: &str, bucket: &Bucket, rule: &Rule, now: Micros) -> (i64, Micros) {
-        let state = self.by_slot.get(slot, &self.last);
-        state.map_or_else(|| Counters::default().look(bucket, rule, now), |state| state.look(bucket, rule, now))
+    pub(crate) fn look(&self, slot: &str, bucket: &Bucket, rule: &Rule, now: Micros) -> Counted {
+        let unused = Counters::default();
+        let state = self.by_slot.get(slot, &self.last).unwrap_or(&unused);
+        let (left, full_in) = state.look(bucket, rule, now);
+        let spent = rule.period().and_then(|period| state.spent_in(bucket, &period));
+        Counted { left, full_in, running: spent.map_or(0, |spent| spent.running), rejected: spent.map_or(0, |spent| spent.rejected) }
     }
 
     pub(crate) fn restore(&mut self, slot: &Arc<str>, spent: &[SpentEntry]) {
         let state = self.by_slot.get_or_default(slot, &self.last);
         for entry in spent {
             let counter = state.counter(&entry.bucket, &entry.period);
-            *counter = (*counter).max(entry.used);
+            counter.amount = counter.amount.max(entry.used);
         }
     }
 
@@ -191,7 +198,7 @@ impl Counters {
         }
         let mut rejection: Option<(usize, Micros)> = None;
         for (index, (row, &(available, _))) in ask.rows.iter().zip(&looks).enumerate() {
-            if !row.bucket.limit.shadow && signed(row.least) > available {
+            if !row.bucket.limit.shadow && signed(row.needed(available)) > available {
                 let wait = row.wait(available, now);
                 if rejection.is_none_or(|(_, longest)| wait > longest) {
                     rejection = Some((index, wait));
@@ -199,12 +206,18 @@ impl Counters {
             }
         }
         if let Some((row, wait)) = rejection {
-            return StoreDecision::Rejected { row, wait, left: looks[row].0 };
+            let left = looks[row].0;
+            let running = ask.rows[row].rule.period().map_or(0, |period| {
+                let counter = self.counter(ask.rows[row].bucket, &period);
+                counter.rejected = ask.rows[row].needed(left);
+                counter.running
+            });
+            return StoreDecision::Rejected { row, wait, left, running };
         }
         let mut costs = SmallVec::new();
         let given = ask.rows.iter().zip(looks).map(|(row, (available, full_in))| {
             let part = u64::try_from(available).unwrap_or(0) / ask.divisor;
-            let cost = row.want.min(part).max(row.least);
+            let cost = row.want.min(part).max(row.needed(available));
             self.take(row, ask, cost, now);
             costs.push(cost);
             let full_in = if matches!(row.rule, Rule::Rate(_)) { full_in.saturating_add(cost) } else { full_in };
@@ -229,10 +242,13 @@ impl Counters {
                 (signed(*limit) - i64::try_from(active).unwrap_or(i64::MAX), 0)
             }
             Rule::Budget { limit, period } => {
-                let spent = self.spent.get(&bucket.key, &bucket.hint).and_then(|all| all.iter().find(|spent| spent.start == period.start));
-                (signed(*limit) - signed(spent.map_or(0, |spent| spent.amount)), period.end.saturating_sub(now))
+                (signed(*limit) - signed(self.spent_in(bucket, period).map_or(0, |spent| spent.amount)), period.end.saturating_sub(now))
             }
         }
+    }
+
+    fn spent_in(&self, bucket: &Bucket, period: &Period) -> Option<&Spent> {
+        self.spent.get(&bucket.key, &bucket.hint)?.iter().find(|spent| spent.start == period.start)
     }
 
     fn take(&mut self, row: &Row<'_>, ask: &Ask<'_>, cost: Cost, now: Micros) {
@@ -249,7 +265,9 @@ impl Counters {
             }
             Rule::Budget { period, .. } => {
                 let counter = self.counter(bucket, period);
-                *counter = counter.saturating_add(cost);
+                counter.amount = counter.amount.saturating_add(cost);
+                counter.running = counter.running.saturating_add(cost);
+                counter.rejected = 0;
             }
         }
     }
@@ -259,21 +277,23 @@ impl Counters {
         if self.settled.has(reservation.id, now) {
             return Settled::Repeated;
         }
-        let is_over = |until: Micros| until <= now;
-        if self.reservations.get(&reservation.id).is_none_or(|held| is_over(held.until)) && is_over(reservation.expires_at) {
-            // The reservation is kept, so that it is still there when the clock is set back.
-            return Settled::Expired;
+        let held = self.reservations.remove(&reservation.id);
+        let settled = match &held {
+            Some(held) if held.until > now => Settled::Applied,
+            _ if reservation.expires_at > now => Settled::Restored,
+            _ => Settled::Expired,
+        };
+        if settled != Settled::Expired {
+            self.settled.insert(reservation.id, reservation.expires_at.saturating_add(DONE_SLACK).min(now.saturating_add(REMEMBER)));
         }
-        // An expired reservation is removed, too. Otherwise the request would be unsettled again when the clock is set back.
-        let held = self.reservations.remove(&reservation.id).filter(|held| !is_over(held.until));
-        let settled = if held.is_some() { Settled::Applied } else { Settled::Restored };
-        let costs = held.map(|held| held.costs).unwrap_or_default();
-        let until = reservation.expires_at.saturating_add(DONE_SLACK).min(now.saturating_add(REMEMBER));
-        self.settled.insert(reservation.id, until);
         for (index, (entry, &used)) in reservation.entries.iter().zip(&settlement.used).enumerate() {
-            let delta = signed(used).saturating_sub(signed(costs.get(index).copied().unwrap_or(0)));
-            self.correct(entry, reservation, delta, now);
-            self.free(entry, reservation.id, 0, costs.get(index).copied().unwrap_or(0));
+            // Only budgets still count an expired reservation.
+            let counted = held.as_ref().filter(|_| settled == Settled::Applied || entry.period.is_some());
+            if counted.is_some() || settled == Settled::Restored {
+                let cost = counted.and_then(|held| held.costs.get(index).copied()).unwrap_or(0);
+                self.replace(entry, reservation, cost, used, now);
+                self.free(entry, reservation.id, 0, cost);
+            }
         }
         settled
     }
@@ -286,7 +306,7 @@ impl Counters {
         let mut costs = costs.clone();
         for ((entry, held), &keep) in slice.entries.iter().zip(&mut costs).zip(keep) {
             if *held > keep {
-                self.correct(entry, slice, signed(keep) - signed(*held), now);
+                self.replace(entry, slice, *held - keep, 0, now);
                 self.free(entry, slice.id, keep, *held);
                 *held = keep;
             }
@@ -296,19 +316,17 @@ impl Counters {
         }
     }
 
-    /// Adds a difference to a rate or a budget.
-    fn correct(&mut self, entry: &Entry, reservation: &Reservation, delta: i64, now: Micros) {
-        if delta == 0 {
-            return;
-        }
-        match (entry.bucket.rate_of(entry.amount, reservation.parts.into()), &entry.period) {
-            (Some(rate), _) => self.move_arrival(&entry.bucket, delta, now, rate.furthest()),
-            // Only budgets have a period.
-            (None, Some(period)) => {
-                let counter = self.counter(&entry.bucket, period);
-                *counter = counter.saturating_add_signed(delta);
-            }
-            (None, None) => {}
+    /// Counts what was `used` of a rate or a budget in place of what was `held`.
+    fn replace(&mut self, entry: &Entry, reservation: &Reservation, held: Cost, used: Cost, now: Micros) {
+        let delta = signed(used).saturating_sub(signed(held));
+        if let Some(period) = &entry.period {
+            let counter = self.counter(&entry.bucket, period);
+            counter.amount = counter.amount.saturating_add_signed(delta);
+            counter.running = counter.running.saturating_sub(held);
+        } else if delta != 0
+            && let Some(rate) = entry.bucket.rate_of(entry.amount, reservation.parts.into())
+        {
+            self.move_arrival(&entry.bucket, delta, now, rate.furthest());
         }
     }
 
@@ -346,16 +364,16 @@ impl Counters {
         }
     }
 
-    fn counter(&mut self, bucket: &Bucket, period: &Period) -> &mut u64 {
+    fn counter(&mut self, bucket: &Bucket, period: &Period) -> &mut Spent {
         let all = self.spent.get_or_default(&bucket.key, &bucket.hint);
         let index = match all.iter().position(|spent| spent.start == period.start) {
             Some(index) => index,
             None => {
-                all.push(Spent { start: period.start, end: period.end, amount: 0 });
+                all.push(Spent { start: period.start, end: period.end, amount: 0, running: 0, rejected: 0 });
                 all.len() - 1
             }
         };
-        &mut all[index].amount
+        &mut all[index]
     }
 
     fn sweep(&mut self, now: Micros) {
@@ -370,7 +388,7 @@ impl Counters {
             slots.retain(|slot| slot.until > now);
             !slots.is_empty()
         });
-        self.reservations.retain(|_, held| held.until > now);
+        self.reservations.retain(|_, held| held.until.saturating_add(PERIOD_SLACK) > now);
     }
 
     fn is_empty(&self) -> bool {
@@ -388,8 +406,4 @@ fn lease(slots: &mut Vec<Slot>, holder: Ulid, count: Cost, until: Micros) {
     let count = count.min(MOST_SLOTS);
     slots.retain(|slot| slot.holder != holder || slot.number > count);
     slots.extend((1..=count).map(|number| Slot { holder, number, until }));
-}
-
-fn signed(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
 }

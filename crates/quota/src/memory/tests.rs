@@ -33,8 +33,9 @@ fn ask(limits: &Arc<LimitSet>, number: u128, micro_dollars: u64) -> ReserveReque
         id: Ulid::from_parts(NOON / 1_000, number),
         limits,
         selection: limits.select_all(),
-        estimate: Usage { requests: 1, input_tokens: 100, output_tokens: 50, micro_dollars },
+        estimate: Usage { requests: 1, input_tokens: 100, output_tokens: 50, micro_dollars, cached_tokens: 0, padding: 0 },
         lifetime: Duration::from_secs(700),
+        terms: Default::default(),
     }
 }
 

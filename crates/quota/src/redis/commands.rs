@@ -5,7 +5,7 @@ use redis::Value;
 use crate::clock::Micros;
 use crate::settlement::Settled;
 use crate::store::StoreError;
-use crate::store_request::{Ask, Given, StoreDecision};
+use crate::store_request::{Ask, Counted, Given, StoreDecision};
 
 /// A parsed response: what happened, the server's time, and the numbers that follow.
 #[derive(Debug)]
@@ -32,11 +32,14 @@ impl Reply {
     pub(super) fn verdict(&self, operation: &'static str, ask: &Ask<'_>) -> Result<Option<StoreDecision>, StoreError> {
         match self.what {
             0 => match *self.numbers.as_slice() {
-                [row, wait, left] if usize::try_from(row).is_ok_and(|row| row < ask.rows.len()) => Ok(Some(StoreDecision::Rejected {
-                    row: usize::try_from(row).unwrap_or(0),
-                    wait: u64::try_from(wait).unwrap_or(0),
-                    left,
-                })),
+                [row, wait, left, running] if usize::try_from(row).is_ok_and(|row| row < ask.rows.len()) => {
+                    Ok(Some(StoreDecision::Rejected {
+                        row: usize::try_from(row).unwrap_or(0),
+                        wait: u64::try_from(wait).unwrap_or(0),
+                        left,
+                        running: u64::try_from(running).unwrap_or(0),
+                    }))
+                }
                 _ => Err(strange(operation, "a refusal of an unknown limit")),
             },
             1 | 2 => {
@@ -67,12 +70,18 @@ impl Reply {
         }
     }
 
-    pub(super) fn pairs(&self, operation: &'static str, count: usize) -> Result<impl Iterator<Item = (i64, Micros)> + '_, StoreError> {
-        let (pairs, rest) = self.numbers.as_chunks::<2>();
-        if !rest.is_empty() || pairs.len() != count {
-            return Err(strange(operation, "not two numbers per limit"));
+    pub(super) fn counters(&self, operation: &'static str, count: usize) -> Result<impl Iterator<Item = Counted> + '_, StoreError> {
+        let (rows, rest) = self.numbers.as_chunks::<4>();
+        if !rest.is_empty() || rows.len() != count {
+            return Err(strange(operation, "not four numbers per limit"));
         }
-        Ok(pairs.iter().map(|&[left, full_in]| (left, u64::try_from(full_in).unwrap_or(0))))
+        let unsigned = |number: i64| u64::try_from(number).unwrap_or(0);
+        Ok(rows.iter().map(move |&[left, full_in, running, rejected]| Counted {
+            left,
+            full_in: unsigned(full_in),
+            running: unsigned(running),
+            rejected: unsigned(rejected),
+        }))
     }
 }
 

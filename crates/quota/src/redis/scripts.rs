@@ -85,7 +85,7 @@ impl Scripts {
     pub(super) fn reserve(&self, ask: &Ask<'_>, prepaid: bool) -> Call {
         let slot = &ask.limits.slot;
         let holder = ask.id.to_string();
-        let mut call = Call::new(&self.reserve, ask.rows.len() + 2, 6 + 8 * ask.rows.len());
+        let mut call = Call::new(&self.reserve, 2 + 2 * ask.rows.len(), 8 + 10 * ask.rows.len());
         call.keys.push(reservation_key(slot, &holder));
         call.keys.push(marker_key(slot));
         call.number(ask.lifetime);
@@ -93,13 +93,17 @@ impl Scripts {
         call.number(ask.divisor);
         call.number(LEASE);
         call.arguments.push(holder);
+        call.number(ask.likely_cost);
+        call.number(ask.is_standing.into());
         for row in &ask.rows {
-            call.keys.push(counter_key(row.bucket, row.rule.period().as_ref()));
+            call.counter(row.bucket, row.rule.period().as_ref());
             call.kind(row.bucket);
             call.number(row.least);
             call.number(row.want);
             call.rule(&row.rule);
             call.number(u64::from(row.bucket.limit.shadow));
+            call.number(row.worst);
+            call.arguments.push(row.low.to_string());
         }
         call
     }
@@ -126,17 +130,13 @@ impl Scripts {
     }
 
     pub(super) fn renew(&self, reservation: &Reservation) -> Call {
-        let holder = reservation.id.to_string();
-        let mut call = Call::new(&self.renew, 2, 5);
-        call.keys.push(reservation_key(&reservation.slot, &holder));
+        let mut call = self.on_reservation(&self.renew, reservation);
         call.number(LEASE);
-        call.arguments.push(holder);
+        call.arguments.push(reservation.id.to_string());
         call.number(reservation.expires_at);
-        for (number, entry) in (1..).zip(&reservation.entries) {
-            if entry.bucket.meter() == Meter::Slots {
-                call.keys.push(counter_key(&entry.bucket, None));
-                call.number(number);
-            }
+        call.number(reservation.is_standing.into());
+        for entry in &reservation.entries {
+            call.change(entry, reservation, entry.held);
         }
         call
     }
@@ -144,7 +144,7 @@ impl Scripts {
     pub(super) fn snapshot(&self, rules: &[(&Arc<Bucket>, Rule)]) -> Call {
         let mut call = Call::new(&self.snapshot, rules.len(), 1 + 5 * rules.len());
         for (bucket, rule) in rules {
-            call.keys.push(counter_key(bucket, rule.period().as_ref()));
+            call.counter(bucket, rule.period().as_ref());
             call.kind(bucket);
             call.rule(rule);
         }
@@ -154,10 +154,11 @@ impl Scripts {
     /// The calls, in order. Only the last one opens the organisation, because its credits may be in any of them.
     pub(super) fn restore(&self, slot: &str, spent: &[SpentEntry]) -> Vec<Call> {
         let call = |marker: String, spent: &[SpentEntry]| {
-            let mut call = Call::new(&self.restore, 1 + spent.len(), 1 + 2 * spent.len());
+            let mut call = Call::new(&self.restore, 1 + 2 * spent.len(), 1 + 3 * spent.len());
             call.keys.push(marker);
             for entry in spent {
-                call.keys.push(counter_key(&entry.bucket, Some(&entry.period)));
+                call.counter(&entry.bucket, Some(&entry.period));
+                call.kind(&entry.bucket);
                 call.number(entry.used);
                 call.number(entry.period.end);
             }
@@ -179,9 +180,9 @@ impl Scripts {
     }
 
     fn on_reservation(&self, script: &Arc<Script>, reservation: &Reservation) -> Call {
-        let mut call = Call::new(script, 1 + reservation.entries.len(), 4 + 4 * reservation.entries.len());
+        let mut call = Call::new(script, 1 + 2 * reservation.entries.len(), 4 + 4 * reservation.entries.len());
         call.keys.push(reservation_key(&reservation.slot, &reservation.id.to_string()));
-        call.keys.extend(reservation.entries.iter().map(|entry| counter_key(&entry.bucket, entry.period.as_ref())));
+        reservation.entries.iter().for_each(|entry| call.counter(&entry.bucket, entry.period.as_ref()));
         call
     }
 }
@@ -197,6 +198,14 @@ impl Call {
         command.arg(if by_text { &self.script.text } else { &self.script.digest }).arg(self.keys.len()).arg(&self.keys);
         command.arg(now).arg(&self.arguments);
         command
+    }
+
+    /// The key of a limit's counter; for a budget, also that of its open reservations.
+    fn counter(&mut self, bucket: &Bucket, period: Option<&Period>) {
+        let key = counter_key(bucket, period);
+        let open = period.map(|_| [&key, ":open"].concat());
+        self.keys.push(key);
+        self.keys.extend(open);
     }
 
     fn number(&mut self, number: u64) {
@@ -237,9 +246,9 @@ impl Call {
     }
 }
 
-/// Budgets of one call, which take 3 arguments each.
+/// Budgets of one call, which take 5 arguments each.
 const RESTORED_AT_ONCE: usize = 500;
-const _: () = assert!(5 + 3 * RESTORED_AT_ONCE <= MOST_REDIS_ARGUMENTS);
+const _: () = assert!(5 + 5 * RESTORED_AT_ONCE <= MOST_REDIS_ARGUMENTS);
 /// Where the edges that use a server leave their signs of life.
 const EDGES_KEY: &str = "q:edges";
 /// How long a sign of life counts. An edge leaves two per second, but may be delayed.

@@ -8,8 +8,8 @@ use crate::wallet::Demand;
 #[derive(Debug, Default)]
 pub(super) struct Pace {
     second: Micros,
-    sums: [f64; 4],
-    rates: [f64; 4],
+    sums: [f64; 6],
+    rates: [f64; 6],
     seen: Micros,
 }
 
@@ -31,10 +31,11 @@ impl Pace {
                     *rate += NEWEST * (newest - *rate);
                 }
             }
-            self.sums = [0.0; 4];
+            self.sums = [0.0; 6];
             self.second = second;
         }
-        let parts = [usage.requests.into(), usage.input_tokens, usage.output_tokens, usage.micro_dollars];
+        let parts =
+            [usage.requests.into(), usage.input_tokens, usage.output_tokens, usage.micro_dollars, usage.cached_tokens, usage.padding];
         for (sum, part) in self.sums.iter_mut().zip(parts) {
             *sum += part as f64;
         }
@@ -53,7 +54,14 @@ impl Pace {
     pub(super) fn demand(&self) -> Demand {
         let part = |index: usize| (self.rates[index].max(self.sums[index] * NEWEST) * AHEAD).ceil() as u64;
         let requests = u32::try_from(part(0)).unwrap_or(u32::MAX);
-        let want = Usage { requests, input_tokens: part(1), output_tokens: part(2), micro_dollars: part(3) };
+        let want = Usage {
+            requests,
+            input_tokens: part(1),
+            output_tokens: part(2),
+            micro_dollars: part(3),
+            cached_tokens: part(4),
+            padding: part(5),
+        };
         Demand { want, slots: requests.max(1) }
     }
 }

@@ -7,7 +7,7 @@ use crate::bucket::{Cost, Meter};
 use crate::clock::Micros;
 use crate::decision::{Entry, Mode, Reservation};
 use crate::settlement::Settlement;
-use crate::store_request::Ask;
+use crate::store_request::{Ask, Row, signed};
 use crate::wallet::SPENDABLE;
 
 /// Quota that this edge owns.
@@ -54,26 +54,31 @@ impl Slice {
 
     /// Pays a request, if everything it needs is here.
     pub(super) fn take(&mut self, ask: &Ask<'_>, now: Micros) -> Option<Reservation> {
-        // A slice cannot pay for a limit that has changed since it was reserved.
-        let pays =
-            !self.closed
-                && now < self.spend_until
-                && self.reservation.entries.len() == ask.rows.len()
-                && self.reservation.entries.iter().zip(&self.free).zip(&ask.rows).all(|((entry, free), row)| {
-                    entry.bucket.key == row.bucket.key && entry.amount == row.amount && *free >= signed(row.least)
-                });
+        let needed =
+            |entry: &Entry, free: i64, row: &Row<'_>| row.needed(entry.remaining.saturating_add(free).saturating_sub_unsigned(row.beyond));
+        let pays = !self.closed
+            && now < self.spend_until
+            && self.reservation.entries.len() == ask.rows.len()
+            && self
+                .reservation
+                .entries
+                .iter()
+                .zip(&self.free)
+                .zip(&ask.rows)
+                .all(|((entry, free), row)| is_unchanged(entry, row) && *free >= signed(needed(entry, *free, row)));
         if !pays {
             return None;
         }
         self.running += 1;
         self.touched = now;
         let entries = self.reservation.entries.iter().zip(&mut self.free).zip(&ask.rows).map(|((entry, free), row)| {
-            *free -= signed(row.least);
+            let held = needed(entry, *free, row);
+            *free -= signed(held);
             Entry {
                 bucket: row.bucket.clone(),
                 period: entry.period,
                 amount: entry.amount,
-                held: row.least,
+                held,
                 // What the store had left, and what is free here.
                 remaining: entry.remaining.saturating_add(signed(row.rule.amount(u64::try_from(*free).unwrap_or(0)))),
                 reset_after: entry.reset_after,
@@ -90,6 +95,7 @@ impl Slice {
             entries: entries.collect(),
             unenforced: self.reservation.unenforced,
             spared: 0,
+            is_standing: false,
         })
     }
 
@@ -112,6 +118,14 @@ impl Slice {
                 *total = total.saturating_add(used);
                 *free = free.saturating_add(signed(entry.held)).saturating_sub(signed(used));
             }
+        }
+    }
+
+    /// A running request gives back what it holds beyond `keep`.
+    pub(super) fn give_back(&mut self, reservation: &Reservation, keep: &[Cost]) {
+        self.returned = false;
+        for ((entry, keep), free) in reservation.entries.iter().zip(keep).zip(&mut self.free) {
+            *free = free.saturating_add_unsigned(entry.held.saturating_sub(*keep));
         }
     }
 
@@ -178,6 +192,9 @@ impl Slice {
     }
 }
 
-fn signed(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
+/// A slice cannot pay for a limit that has changed since it was reserved. A region's part of a postpaid budget moves all the time, which is no change.
+fn is_unchanged(entry: &Entry, row: &Row<'_>) -> bool {
+    let limit = &row.bucket.limit;
+    entry.bucket.key == row.bucket.key
+        && if limit.is_postpaid_budget() { entry.bucket.limit.amount == limit.amount } else { entry.amount == row.amount }
 }

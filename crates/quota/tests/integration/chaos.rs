@@ -37,7 +37,7 @@ fn prepaid(amount: u64) -> Limit {
 }
 
 fn cost(micro_dollars: u64) -> Usage {
-    Usage { requests: 1, input_tokens: 10, output_tokens: 10, micro_dollars }
+    Usage { requests: 1, input_tokens: 10, output_tokens: 10, micro_dollars, cached_tokens: 0, padding: 0 }
 }
 
 fn request(limits: &Arc<LimitSet>, micro_dollars: u64) -> ReserveRequest<'_> {
@@ -47,6 +47,7 @@ fn request(limits: &Arc<LimitSet>, micro_dollars: u64) -> ReserveRequest<'_> {
         selection: limits.select_all(),
         estimate: cost(micro_dollars),
         lifetime: Duration::from_secs(900),
+        terms: Default::default(),
     }
 }
 

@@ -7,6 +7,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+mod reservations;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -156,6 +158,8 @@ impl<'a> History<'a> {
             input_tokens: random.u64(0..2_000),
             output_tokens: if random.u8(0..10) == 0 { random.u64(0..100_000) } else { random.u64(0..500) },
             micro_dollars: random.u64(0..40_000),
+            cached_tokens: 0,
+            padding: 0,
         }
     }
 
@@ -164,7 +168,7 @@ impl<'a> History<'a> {
         if !self.ids.is_empty() && self.random.u8(0..6) == 0 {
             let index = self.random.usize(0..self.ids.len());
             let id = Ulid::from_parts(1, index as u128);
-            if self.is_forgotten(id) {
+            if self.is_forgotten(id) || self.reference.has_expired(id, self.latest) {
                 return self.new_id(selection);
             }
             return (id, self.ids[index]);
@@ -188,7 +192,7 @@ impl<'a> History<'a> {
         let lifetime = Duration::from_secs(self.random.u64(1..1_200));
         let (id, selection) = self.id(selection);
         let limits = self.limits.clone();
-        let request = ReserveRequest { id, limits: &limits, selection, estimate, lifetime };
+        let request = ReserveRequest { id, limits: &limits, selection, estimate, lifetime, terms: Default::default() };
         let memory = self.memory.reserve(&request).await.unwrap();
         let redis = self.redis.reserve(&request).await.unwrap();
         let rows: Vec<usize> = self.rows(selection);
@@ -240,6 +244,10 @@ impl<'a> History<'a> {
             return;
         }
         let now = self.hand.now();
+        // `reservations.rs` has the late settlements.
+        if self.reference.has_expired(memory.reservation.id, self.latest) {
+            return;
+        }
         let expected = self.reference.settle(now, &memory, &rows);
         if matches!(expected, "applied" | "restored") {
             self.settled_at.insert(memory.reservation.id, now);
@@ -250,7 +258,8 @@ impl<'a> History<'a> {
     }
 
     async fn renew(&mut self, _what: &str) {
-        if let Some(at) = self.random.choice(0..self.open.len()) {
+        if let Some(at) = self.random.choice(0..self.open.len()).filter(|at| !self.reference.has_expired(self.open[*at].0.id, self.latest))
+        {
             let longer = self.random.u64(0..2) * 90_000_000;
             self.open[at].0.expires_at += longer;
             self.open[at].1.expires_at += longer;

@@ -109,6 +109,7 @@ impl Bench {
             selection: limits.select_all(),
             estimate,
             lifetime: Duration::from_secs(900),
+            terms: Default::default(),
         }
     }
 
@@ -150,7 +151,7 @@ fn set_with(limits: &[Limit], policy: StoreDown) -> Arc<LimitSet> {
 }
 
 fn usage(micro_dollars: u64) -> Usage {
-    Usage { requests: 1, input_tokens: 100, output_tokens: 100, micro_dollars }
+    Usage { requests: 1, input_tokens: 100, output_tokens: 100, micro_dollars, cached_tokens: 0, padding: 0 }
 }
 
 async fn pause(millis: u64) {

@@ -149,6 +149,10 @@ impl Reference {
         word
     }
 
+    pub fn has_expired(&self, id: Ulid, now: u64) -> bool {
+        self.reservations.get(&id).is_some_and(|(until, held)| held.is_some() && *until <= i128::from(now))
+    }
+
     pub fn renew(&mut self, now: u64, id: Ulid, expires_at: u64, rows: &[usize]) {
         let now = i128::from(now);
         let Some((until, Some(held))) = self.reservations.get_mut(&id) else { return };

@@ -56,13 +56,15 @@ pub(super) struct WrittenLimit {
     providers: Vec<String>,
     /// The model to use when this limit has no room for the requested one. Requires `model` or `models`.
     fallback: Option<String>,
-    /// Each user gets the full amount. A user is the holder of a JWT, the `user` of a request under `rules.trust_user`, or else the key.
+    /// Each user gets the full amount. A user is the holder of a JWT, the end user of a request under `rules.trust_user`, or else the key.
     per_user: bool,
     /// The most US dollars that a team's owner can grant one person on top. Only for a workspace's budget with `per_user`, for all models.
     #[serde(with = "As::<Option<Dollars>>")]
     max_grant: Option<u64>,
     /// Burst size, for per-minute rates only. Default: 10 s worth of requests, 60 s worth of tokens.
     burst: Option<u64>,
+    /// Prompt tokens that a provider reads from its cache do not count. For `tokens_per_minute` and `input_tokens_per_minute`.
+    exclude_cache_reads: bool,
     /// Count and report, but never reject.
     shadow: bool,
     /// Usage percentage from which warnings appear in logs and metrics. A budget then sends an alert.
@@ -102,6 +104,7 @@ impl Convert<Limit> for WrittenLimit {
             per_user: self.per_user,
             fallback: self.fallback.map(Into::into),
             max_grant: self.max_grant,
+            excludes_cache_reads: self.exclude_cache_reads,
             burst: self.burst,
             shadow: self.shadow,
             warn_at: self.warn_at,

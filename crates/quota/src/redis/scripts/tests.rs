@@ -9,13 +9,13 @@ fn the_scripts_are_the_ones_that_were_released() {
         [&scripts.reserve, &scripts.settle, &scripts.give_back, &scripts.renew, &scripts.snapshot, &scripts.restore, &scripts.alive];
     let digests = digests.map(|script| script.digest.as_str());
     let released = [
-        "dbdf52f285e35aac3523ac468c460ce8ee0bf83b",
-        "9ccdbc6662c05d70f0a3590e1f7169fccf721a30",
-        "d9097ee93cd1280666e685dbcad2a88759b1579c",
-        "b73c6389f7f39b0094019c2e85698218bed337ff",
-        "d7b588cd204f314e5f8161a68837f732572ac648",
-        "d248d3542b0954754671247da836ef2bb66f8b29",
-        "8186be9b79aae82c36b5fecf53fc3cebe550998e",
+        "e1fd6905fa0336fc66bf1eebc6607770e3acf338",
+        "125b4a1044fa8241b09b6a1fbbf00061ce0fae23",
+        "de1e942701d5afc4b9836489994c8d274fcb5ae0",
+        "9f62c797bab1459e57db1414df40bd0b2a2c3e0b",
+        "211c03e39ebf867c4941df5e6c91d080ca31e180",
+        "802192aa01d8c363feb81747a3c57527c3572dd6",
+        "4b56419d2291de7f57b01f9add68f7902f1d034f",
     ];
     assert_eq!(digests.as_slice(), released.as_slice(), "reserve, settle, return, renew, snapshot, restore, alive");
 }

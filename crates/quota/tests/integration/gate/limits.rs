@@ -243,6 +243,7 @@ async fn the_memory_stores_file_is_written_when_the_worker_ends() {
     let open = || Arc::new(MemoryStore::open(folder.path().join("rates"), clock.clone()));
     let (gate, worker) = Gate::new(open(), clock.clone(), GateOptions::default(), &Registry::new()).unwrap();
     let request = ReserveRequest {
+        terms: Default::default(),
         id: Ulid::from_parts(clock.now() / 1_000, 1),
         limits: &limits,
         selection: limits.select_all(),
@@ -255,4 +256,38 @@ async fn the_memory_stores_file_is_written_when_the_worker_ends() {
     let used = open().snapshot(&limits, limits.select_all()).await.unwrap().limits[0].used;
     // A thousand come back each second.
     assert!((1..=50_000).contains(&used), "{used}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_waits_briefly_for_the_running_one_that_holds_its_budget() {
+    bench(async |bench| {
+        let limits = set(&[Limit::new(Scope::Key, Dimension::Spend(Window::Day), 100)]);
+        let Decision::Allowed(running) = bench.gate.reserve(&bench.request(&limits, usage(80))).await else { panic!("there is room") };
+        let mut request = bench.request(&limits, usage(50));
+        request.terms.patience = Duration::from_secs(5);
+        let Decision::Rejected(rejection) = bench.gate.reserve(&request).await else { panic!("the other one still runs") };
+        assert_eq!((rejection.is_temporary(), rejection.retry_after), (true, Some(Duration::from_secs(5))));
+        let ending = async {
+            pause(3_000).await;
+            bench.gate.settle(running, &usage(20));
+        };
+        assert!(matches!(tokio::join!(bench.gate.reserve(&request), ending).0, Decision::Allowed(_)));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_has_left_frees_its_slot_and_keeps_its_money_reserved() {
+    bench(async |bench| {
+        let limits = set(&[Limit::new(Scope::Key, Dimension::Concurrent, 1), Limit::new(Scope::Key, Dimension::Spend(Window::Day), 100)]);
+        let Decision::Allowed(mut left) = bench.gate.reserve(&bench.request(&limits, usage(30))).await else { panic!("there is room") };
+        bench.gate.release_slots(&mut left);
+        pause(10).await;
+        assert_eq!(bench.used(&limits).await, [0, 30]);
+        assert!(matches!(bench.gate.reserve(&bench.request(&limits, usage(30))).await, Decision::Allowed(_)));
+        bench.gate.settle(left, &usage(5));
+        pause(10).await;
+        assert_eq!(bench.used(&limits).await, [1, 35]);
+    })
+    .await;
 }

@@ -136,6 +136,7 @@ async fn four_edges_reject_next_to_nothing_while_a_twentieth_of_the_limit_is_lef
                     selection: limits.select_all(),
                     estimate: usage(100),
                     lifetime: Duration::from_secs(900),
+                    terms: Default::default(),
                 };
                 asked += 1;
                 match gate.reserve(&request).await {
@@ -215,6 +216,7 @@ async fn the_keys_of_a_large_organisation_ask_their_store_seldom_because_they_ar
                         selection: limits.select_all(),
                         estimate: usage(1_000),
                         lifetime: Duration::from_secs(900),
+                        terms: Default::default(),
                     };
                     let began = Instant::now();
                     let Decision::Allowed(reservation) = gate.reserve(&request).await else { panic!("there is room") };

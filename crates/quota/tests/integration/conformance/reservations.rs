@@ -1,0 +1,108 @@
+//! What a budget reserves near its end, and what becomes of reservations that outlast their edge or their store.
+
+use tidegate_quota::{Period, SpentEntry, SystemClock, Terms};
+
+use super::*;
+
+const LIFETIME: Duration = Duration::from_secs(60);
+
+fn redis_at(server: &Server, clock: &Arc<ManualClock>) -> RedisStore {
+    let timeout = Duration::from_secs(20);
+    let options =
+        RedisOptions { call_timeout: timeout, connect_timeout: timeout, ..RedisOptions::new(RedisTopology::Single(server.address())) };
+    RedisStore::with_given_clock(options, clock.clone()).unwrap()
+}
+
+/// A budget of 1,000.
+fn budget(funding: Funding) -> Arc<LimitSet> {
+    let subject = Subject { organisation: "acme".into(), workspace: None, key: fastrand::u64(..).to_string().into() };
+    let limit = Limit { funding, ..Limit::new(Scope::Key, Dimension::Spend(Window::Total), 1_000) };
+    Arc::new(LimitSet::compile(subject, &[limit], StoreDown::Local).unwrap())
+}
+
+async fn restore(store: &dyn QuotaStore, limits: &LimitSet, used: u64) {
+    let bucket = limits.buckets(limits.select_all()).next().unwrap().clone();
+    store.restore("acme", &[SpentEntry { bucket, period: Period::containing(0, Window::Total, 0), used }]).await.unwrap();
+}
+
+/// A request that is likely to cost 10, and 30 with padding.
+async fn reserve(store: &dyn QuotaStore, limits: &Arc<LimitSet>, terms: Terms) -> Decision {
+    let estimate = Usage { micro_dollars: 10, padding: 20, ..Usage::default() };
+    let id = Ulid::from_parts(1, fastrand::u128(..));
+    store.reserve(&ReserveRequest { id, limits, selection: limits.select_all(), estimate, lifetime: LIFETIME, terms }).await.unwrap()
+}
+
+async fn counted(store: &dyn QuotaStore, limits: &LimitSet) -> (u64, u64) {
+    let snapshot = store.snapshot(limits, limits.select_all()).await.unwrap();
+    (snapshot.limits[0].used, snapshot.limits[0].running)
+}
+
+#[tokio::test]
+async fn each_counter_decides_what_it_reserves_and_whether_a_rejection_is_final() {
+    let server = Server::start(&["--appendonly", "no"]);
+    let clock = Arc::new(ManualClock(SystemClock.now().into()));
+    let stores: [&dyn QuotaStore; 2] = [&MemoryStore::new(clock.clone()), &redis_at(&server, &clock)];
+    // What two requests in a row reserve, or whether only the other one is in the way.
+    for (funding, has_output_limit, spent, expected) in [
+        (Funding::Postpaid, true, 0, [Ok(10), Ok(10)]),
+        (Funding::Postpaid, true, 900, [Ok(10), Ok(80)]),
+        (Funding::Postpaid, true, 910, [Ok(80), Err(true)]),
+        (Funding::Postpaid, true, 930, [Err(false), Err(false)]),
+        (Funding::Postpaid, false, 985, [Ok(10), Err(true)]),
+        (Funding::Postpaid, false, 995, [Err(false), Err(false)]),
+        (Funding::Prepaid, false, 850, [Ok(30), Ok(80)]),
+    ] {
+        for store in stores {
+            let limits = budget(funding);
+            restore(store, &limits, spent).await;
+            for expected in expected {
+                let found = match reserve(store, &limits, Terms { worst_cost: 80, has_output_limit, ..Terms::default() }).await {
+                    Decision::Allowed(reservation) => Ok(reservation.entries[0].held),
+                    Decision::Rejected(rejection) => Err(rejection.is_temporary()),
+                };
+                let is_rejecting = store.snapshot(&limits, limits.select_all()).await.unwrap().limits[0].is_rejecting;
+                assert_eq!((found, is_rejecting), (expected, expected == Err(false)), "{funding:?} {has_output_limit} {spent}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_expired_reservation_counts_its_likely_cost_until_it_is_settled() {
+    let server = Server::start(&["--appendonly", "no"]);
+    let clock = Arc::new(ManualClock(SystemClock.now().into()));
+    let stores: [&dyn QuotaStore; 2] = [&MemoryStore::new(clock.clone()), &redis_at(&server, &clock)];
+    for (store, after_expiry) in stores.into_iter().zip([(30, 30), (10, 0)]) {
+        let limits = budget(Funding::Prepaid);
+        restore(store, &limits, 0).await;
+        let Decision::Allowed(reservation) = reserve(store, &limits, Terms::default()).await else { panic!("there is room") };
+        assert_eq!(counted(store, &limits).await, (30, 30));
+        clock.0.fetch_add(3_600_000_000, Ordering::SeqCst);
+        assert_eq!(counted(store, &limits).await, after_expiry);
+        let settlement = Settlement::new(reservation, &Usage { micro_dollars: 7, ..Usage::default() });
+        for _ in 0..2 {
+            store.settle(&settlement).await.unwrap();
+            assert_eq!(counted(store, &limits).await, (7, 0));
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_empty_redis_gets_back_a_standing_reservation_beside_what_was_spent() {
+    let server = Server::start(&["--appendonly", "no"]);
+    let clock = Arc::new(ManualClock(SystemClock.now().into()));
+    let empty = redis_at(&server, &clock);
+    for (is_standing, expected) in [(true, 110), (false, 100)] {
+        let limits = budget(Funding::Postpaid);
+        let lost = reserve(&MemoryStore::new(clock.clone()), &limits, Terms { is_standing, ..Terms::default() }).await;
+        let Decision::Allowed(reservation) = lost else { panic!("there is room") };
+        for _ in 0..2 {
+            empty.renew(&reservation).await.unwrap();
+            restore(&empty, &limits, 100).await;
+            assert_eq!(counted(&empty, &limits).await.0, expected);
+        }
+        empty.settle(&Settlement::nothing(reservation.clone())).await.unwrap();
+        empty.renew(&reservation).await.unwrap();
+        assert_eq!(counted(&empty, &limits).await, (100, 0));
+    }
+}
