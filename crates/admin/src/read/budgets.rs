@@ -108,6 +108,9 @@ pub struct Budget {
     pub edge: Option<String>,
     /// What is spent or reserved in the current period.
     pub used_micro_usd: u64,
+    /// Whether it has rejected the last request, and still has no room for it.
+    #[serde(default)]
+    pub rejecting: bool,
     /// The start of the current period, in Unix milliseconds. Null for a total.
     pub since_ms: Option<u64>,
     /// The end of the current period.

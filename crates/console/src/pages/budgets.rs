@@ -3,7 +3,6 @@
 pub(super) mod own;
 mod view;
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
@@ -45,10 +44,12 @@ struct Row {
     limit_micro_usd: u64,
     /// Spent, or reserved by running requests.
     used_micro_usd: u64,
+    /// Its last request got 402, or that of one of its users.
+    rejecting: bool,
     resets_at: Option<UnixMillis>,
     /// At the present rate. Null if it lasts until it resets, or there is no rate.
     runs_out_at: Option<UnixMillis>,
-    /// For a limit per user: those with the highest spend, the highest first.
+    /// For a limit per user: those who are closest to its end, the closest first.
     users: Vec<User>,
     /// The percentage of use from which it warns.
     warn_at: Option<u8>,
@@ -66,6 +67,9 @@ struct User {
     /// Only for viewers who see everybody's keys.
     name: Option<String>,
     used_micro_usd: u64,
+    /// With their grant.
+    limit_micro_usd: u64,
+    rejecting: bool,
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
@@ -82,11 +86,17 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     }
     let mut rows = Vec::new();
     let mut users = combined(list.users);
-    users.compact_sort_by_key(|user| Reverse(user.used_micro_usd));
+    users.compact_sort_by(|a, b| b.rejecting.cmp(&a.rejecting).then(share_of(b).total_cmp(&share_of(a))));
     for budget in combined(list.budgets) {
         let daily = if budget.since_ms.is_none() { cx.optional("Usage", daily_spend(cx, &budget).await).flatten() } else { None };
         let limit = limit_of(&budget);
-        let user = |one: &Budget| User { name: user_name(cx, one), used_micro_usd: one.used_micro_usd };
+        let user = |one: &Budget| User {
+            name: user_name(cx, one),
+            used_micro_usd: one.used_micro_usd,
+            limit_micro_usd: one.amount_micro_usd,
+            rejecting: one.rejecting,
+        };
+        let is_of_limit = |one: &&Budget| Budget { amount_micro_usd: limit.amount_micro_usd, ..limit_of(one) } == limit;
         rows.push(Row {
             name: names.get(&budget.owner).cloned().unwrap_or_default(),
             period: period(&budget).to_owned(),
@@ -95,7 +105,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             resets_at: budget.resets_ms.map(UnixMillis),
             limit_micro_usd: budget.amount_micro_usd,
             used_micro_usd: budget.used_micro_usd,
-            users: users.iter().filter(|one| limit_of(one) == limit).take(5).map(user).collect(),
+            rejecting: budget.rejecting || users.iter().filter(is_of_limit).any(|one| one.rejecting),
+            users: users.iter().filter(is_of_limit).take(5).map(user).collect(),
             warn_at: budget.warn_at,
             alerts: webhooks(cx, &catalog, &budget.owner),
             is_per_edge: budget.edge.is_some(),
@@ -163,7 +174,7 @@ fn webhooks(cx: &Context<'_>, catalog: &Catalog, owner: &Owner) -> Vec<String> {
 
 /// Without what differs between its counters.
 fn limit_of(budget: &Budget) -> Budget {
-    Budget { region: String::new(), edge: None, user: None, used_micro_usd: 0, ..budget.clone() }
+    Budget { region: String::new(), edge: None, user: None, used_micro_usd: 0, rejecting: false, ..budget.clone() }
 }
 
 /// The teams and keys of the scope that have a spend limit, with their names.
@@ -191,13 +202,13 @@ fn owners(cx: &Context<'_>) -> Result<Vec<(Owner, String)>> {
 pub(super) fn combined(budgets: Vec<Budget>) -> Vec<Budget> {
     let mut limits: BTreeMap<Budget, Vec<Budget>> = BTreeMap::new();
     for budget in budgets {
-        let limit = Budget { region: String::new(), edge: None, used_micro_usd: 0, ..budget.clone() };
+        let limit = Budget { region: String::new(), edge: None, used_micro_usd: 0, rejecting: false, ..budget.clone() };
         limits.entry(limit).or_default().push(budget);
     }
     let rows = |(limit, mut places): (Budget, Vec<Budget>)| {
         let used_micro_usd = places.iter().map(|place| place.used_micro_usd).sum();
         if limit.global {
-            return vec![Budget { used_micro_usd, ..limit }];
+            return vec![Budget { used_micro_usd, rejecting: places.iter().any(|place| place.rejecting), ..limit }];
         }
         places.retain(|place| place.used_micro_usd > 0 || used_micro_usd == 0);
         places.truncate(if used_micro_usd == 0 { 1 } else { usize::MAX });
@@ -234,8 +245,9 @@ fn runs_out(budget: &Budget, daily: Option<Money>, now_ms: u64) -> Option<u64> {
 
 /// Of a limit per user: that of the user who has spent the most.
 fn share(row: &Row) -> f64 {
-    let used = if row.per_user { row.users.first().map_or(0, |user| user.used_micro_usd) } else { row.used_micro_usd };
-    crate::market::ratio(used as f64, row.limit_micro_usd as f64).unwrap_or(1.0)
+    let of_user = || row.users.first().map_or((0, row.limit_micro_usd), |user| (user.used_micro_usd, user.limit_micro_usd));
+    let (used, limit) = if row.per_user { of_user() } else { (row.used_micro_usd, row.limit_micro_usd) };
+    crate::market::ratio(used as f64, limit as f64).unwrap_or(1.0)
 }
 
 pub(super) fn share_of(budget: &Budget) -> f64 {

@@ -42,6 +42,7 @@ pub(crate) fn catalog_of(endpoints: Vec<(EndpointSpec, u64)>, teams: Vec<Team>) 
 
 pub(crate) fn budget(owner: Owner, amount_micro_usd: u64, used_micro_usd: u64) -> Budget {
     Budget {
+        rejecting: false,
         owner,
         dimension: "spend_day".into(),
         model: None,

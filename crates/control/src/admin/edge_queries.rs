@@ -108,7 +108,7 @@ async fn counters(admin: &Admin, query: &EdgeQuery) -> BudgetList {
     for budgets in [&mut all.budgets, &mut all.users] {
         budgets.compact_sort();
         // Several edges report the same counter, each a moment apart.
-        budgets.dedup_by(|a, b| *b == Budget { used_micro_usd: b.used_micro_usd, ..a.clone() });
+        budgets.dedup_by(|a, b| *b == Budget { used_micro_usd: b.used_micro_usd, rejecting: b.rejecting, ..a.clone() });
     }
     all.rates.compact_sort();
     all.rates.dedup();

@@ -29,7 +29,7 @@ pub(in crate::pages) fn card(cx: &Context<'_>, title: &str, list: &BudgetList) -
     // Several keys share the limits of their team.
     let budgets: BTreeSet<Budget> = list.budgets.iter().map(|budget| Budget { for_key: None, ..budget.clone() }).compact_collect();
     let mut budgets = Vec::from_iter(budgets);
-    budgets.dedup_by(|a, b| Budget { used_micro_usd: b.used_micro_usd, ..a.clone() } == *b);
+    budgets.dedup_by(|a, b| Budget { used_micro_usd: b.used_micro_usd, rejecting: b.rejecting, ..a.clone() } == *b);
     let mut budgets = combined(budgets);
     budgets.compact_sort_by(|a, b| share_of(b).total_cmp(&share_of(a)));
     let rates: BTreeSet<&RateLimit> = list.rates.iter().compact_collect();
@@ -52,8 +52,12 @@ pub(in crate::pages) fn card(cx: &Context<'_>, title: &str, list: &BudgetList) -
                         (scope(budget.user.is_some(), only.chain((!budget.global && cx.regions.len() > 1).then_some(&budget.region))))
                     }
                     td { (format::or_dash(budget.resets_ms, format::time)) }
-                    td.wide-cell { (charts::meter(share, if share >= 1.0 { "bad" } else { "ok" })) small { (format::percent(share)) " used" } }
-                    td.num { @if share >= 1.0 { (ui::state("bad", "Used up")) } @else { (ui::money(usd(budget.amount_micro_usd - budget.used_micro_usd))) } }
+                    td.wide-cell { (charts::meter(share, if share >= 1.0 || budget.rejecting { "bad" } else { "ok" })) small { (format::percent(share)) " used" } }
+                    @let left = ui::money(usd(budget.amount_micro_usd.saturating_sub(budget.used_micro_usd)));
+                    td.num {
+                        @if share >= 1.0 || budget.rejecting { (ui::state("bad", "Used up")) } @else { (left) }
+                        @if share < 1.0 && budget.rejecting { small { (left) " did not cover the last request" } }
+                    }
                 }
             }
             @for rate in &rates {

@@ -29,7 +29,7 @@ pub(super) fn by_limit(rows: &[Row]) -> Vec<Places<'_>> {
 fn class(row: &Row) -> &'static str {
     let runs_out = row.runs_out_at.is_some() && row.resets_at.is_some();
     match share(row) {
-        1.0.. => "bad",
+        share if share >= 1.0 || row.rejecting => "bad",
         share if share * 100.0 >= f64::from(row.warn_at.unwrap_or(80)) || runs_out => "warn",
         _ => "ok",
     }
@@ -71,7 +71,7 @@ pub(super) fn table(cx: &Context<'_>, limits: &[Places<'_>]) -> Markup {
                     td { (format::or_dash(row.resets_at, |at| format::time(at.0))) }
                     td.muted { @if row.alerts.is_empty() { "No webhook" } @else { (format::list(&row.alerts, 2)) small { @if let Some(percent) = row.warn_at { "at " (percent) "% and " } "when used up" } } }
                     td.num { (ui::money(usd(row.limit_micro_usd))) }
-                    @for amount in [used, used.map(|used| row.limit_micro_usd.saturating_sub(used))] {
+                    @for amount in [used, used.map(|used| row.users.first().map_or(row.limit_micro_usd, |user| user.limit_micro_usd).saturating_sub(used))] {
                         td.num { @if let Some(amount) = amount { (ui::money(usd(amount))) } @else { (format::DASH) } }
                     }
                 }
@@ -103,7 +103,7 @@ fn meters(places: &[&Row]) -> Markup {
         (charts::meter(share(row), class(row)))
         @if row.per_user {
             @for user in row.users.iter().take(3) {
-                small.clip { (format::percent(user.used_micro_usd as f64 / row.limit_micro_usd.max(1) as f64)) " " (user.name.as_deref().unwrap_or("by one user")) }
+                small.clip { (format::percent(user.used_micro_usd as f64 / user.limit_micro_usd.max(1) as f64)) " " (user.name.as_deref().unwrap_or("by one user")) }
             }
             @if row.users.is_empty() { small { "No user has spent anything today" } }
         } @else {
@@ -115,7 +115,7 @@ fn meters(places: &[&Row]) -> Markup {
 
 fn forecast(row: &Row) -> Markup {
     match row.runs_out_at {
-        _ if share(row) >= 1.0 => ui::state("bad", if row.per_user { "A user has used it up" } else { "Used up" }),
+        _ if row.rejecting || share(row) >= 1.0 => ui::state("bad", if row.per_user { "A user has used it up" } else { "Used up" }),
         Some(at) => {
             ui::state(class(row), &format!("Runs out {}", if row.resets_at.is_some() { format::time(at.0) } else { format::date(at.0) }))
         }

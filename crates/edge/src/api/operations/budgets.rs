@@ -80,8 +80,8 @@ async fn top_users(shared: &Shared, owners: &HashSet<&Owner>) -> Result<Vec<Budg
             }
         }
     }
-    let limit_of = |budget: &Budget| Budget { user: None, used_micro_usd: 0, ..budget.clone() };
-    found.compact_sort_by_key(|budget| (limit_of(budget), Reverse(budget.used_micro_usd)));
+    let limit_of = |budget: &Budget| Budget { user: None, used_micro_usd: 0, rejecting: false, ..budget.clone() };
+    found.compact_sort_by_key(|budget| (limit_of(budget), Reverse((budget.rejecting, budget.used_micro_usd))));
     Ok(found.chunk_by(|a, b| limit_of(a) == limit_of(b)).flat_map(|users| users.iter().take(LISTED_USERS).cloned()).collect())
 }
 
@@ -138,6 +138,7 @@ fn budget(shared: &Shared, owner: Owner, counted: &Remaining, now_us: u64) -> Bu
         region: shared.region.to_string(),
         edge: shared.config.control.as_ref().filter(|_| !shared.config.quota.is_shared()).map(|link| link.edge.clone()),
         used_micro_usd: counted.used,
+        rejecting: counted.is_rejecting,
         since_ms: period.map(|period| period.start / 1_000),
         resets_ms: period.map(|period| period.end / 1_000),
     }
