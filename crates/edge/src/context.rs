@@ -14,6 +14,7 @@ use crate::active_config::auth::Principal;
 use crate::active_config::hash;
 use crate::active_config::state::{RoutingState, VendorName, workspace_id};
 use crate::hints::Hints;
+use crate::spend::forecast::Forecast;
 pub(crate) use live::{Billed, Live, Placement, Remainder, Seen};
 
 /// Facts of a request that records, logs and headers mention, shared by all that refer to it: the request itself, the journal's thread and what
@@ -24,6 +25,7 @@ pub(crate) struct RequestContext {
     pub(crate) principal: Arc<Principal>,
     /// What the request asks for beyond tokens at the standard price.
     pub(crate) paid: Option<Box<PaidOptions>>,
+    pub(crate) forecast: Forecast,
     /// How far the response has come, for the journal.
     pub(crate) live: Live,
     /// What its head says.
@@ -66,6 +68,7 @@ impl RequestContext {
         Self {
             state: Arc::clone(state),
             principal: Arc::clone(principal),
+            forecast: Forecast::default(),
             paid: None,
             live: Live::default(),
             arrived,

@@ -355,6 +355,7 @@ fn management(error: ManageError) -> Fault {
 fn quota(rejected: &Rejected) -> Fault {
     let explanation = rejected.explanation();
     let error_type = match rejected.rejection.kind {
+        RejectionKind::Funds if rejected.rejection.is_temporary() => ErrorType::RateLimitExceeded,
         RejectionKind::Funds => ErrorType::PaymentRequired,
         RejectionKind::Rate => ErrorType::RateLimitExceeded,
         RejectionKind::Unavailable => ErrorType::ProviderOverloaded,

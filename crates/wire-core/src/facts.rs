@@ -49,6 +49,8 @@ pub struct Facts {
     pub upstream_cost: Option<String>,
     /// Bytes of generated text, reasoning and tool arguments as they were on the wire (escapes included).
     pub output_bytes: u64,
+    /// `output_bytes` when a stream last ended a block or an item. While both are equal, only its usage may be to come.
+    pub ended_at_bytes: Option<u64>,
     /// The text that the upstream says it stopped at. It may be a token of the chat template, and not one of the client's stop sequences.
     pub stop_sequence: Option<Box<str>>,
     /// What the upstream bills beyond `usage`. Boxed: most responses have none.

@@ -15,7 +15,7 @@ mod restrictions;
 mod revoked;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -61,8 +61,6 @@ pub(crate) struct Principal {
     pub(crate) management: bool,
     /// A key that has a `person`.
     pub(crate) is_personal_key: bool,
-    /// A spend budget is near its end, so that the most a response can cost is reserved.
-    pub(crate) near_end: AtomicBool,
     pub(crate) policy: Arc<Policy>,
     /// See [`Principal::resolve`].
     account: ArcSwapOption<Account>,
@@ -183,7 +181,6 @@ impl Principal {
             person: None,
             membership,
             account: ArcSwapOption::empty(),
-            near_end: AtomicBool::new(false),
             ended_at: AtomicU64::new(0),
         }
     }
@@ -204,7 +201,6 @@ impl Principal {
             person: None,
             membership: Arc::default(),
             account: ArcSwapOption::empty(),
-            near_end: AtomicBool::new(false),
             ended_at: AtomicU64::new(0),
         }
     }
@@ -281,7 +277,6 @@ impl Principal {
             management: key.role() == tidegate_proto::v1::KeyRole::Management,
             membership: policies.membership(&key.organisation, &key.workspace),
             account: ArcSwapOption::empty(),
-            near_end: AtomicBool::new(false),
             ended_at: AtomicU64::new(0),
         })
     }
@@ -326,7 +321,6 @@ impl Principal {
             person,
             membership: Arc::clone(&self.membership),
             account: ArcSwapOption::empty(),
-            near_end: AtomicBool::new(false),
             ended_at: AtomicU64::new(0),
             ..*self
         }

@@ -27,6 +27,8 @@ pub(crate) struct Live {
     signs: [Signs; 4],
     /// The client has the head of a stream, so its SDK retries nothing any more.
     has_head: AtomicBool,
+    /// The ledger shows that the client has recently read from a prompt cache.
+    is_cache_confirmed: AtomicBool,
     /// One bit for each attempt that has reached its provider and not failed.
     reached: AtomicU32,
     /// The attempt whose provider has reported the counts above before its first token.
@@ -126,6 +128,14 @@ impl Live {
 
     pub(crate) fn has_sent_head(&self) -> bool {
         self.has_head.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn confirm_cache(&self) {
+        self.is_cache_confirmed.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_cache_confirmed(&self) -> bool {
+        self.is_cache_confirmed.load(Ordering::Relaxed)
     }
 
     fn signs_of(&self, attempt: u8) -> &Signs {

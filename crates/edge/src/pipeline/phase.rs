@@ -43,6 +43,7 @@ use crate::pipeline::trace::RequestTrace;
 use crate::pipeline::user::end_user;
 use crate::records::content::Captured;
 use crate::records::times::Times;
+use crate::spend::forecast::Forecast;
 use crate::spend::quota::{LimitHeaders, ReservationGuard};
 use crate::worker::Worker;
 
@@ -88,6 +89,7 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) part: Option<Box<Part>>,
 
     // reserve
+    pub(super) forecast: Forecast,
     /// The response, if the cache has it.
     pub(super) hit: Option<Box<cache::Hit>>,
     /// Rate limit headers for the response, if the client asked for them.

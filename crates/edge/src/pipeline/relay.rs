@@ -28,7 +28,7 @@ use crate::net::body::ChunkStream;
 use crate::net::cohorts::note_chunk;
 use crate::net::reply::CHANGED;
 use crate::net::upstream::ResponseBody;
-use crate::pipeline::attempt::unfinished::read_stream;
+use crate::pipeline::attempt::unfinished::{Rest, read_stream};
 use crate::pipeline::attempt::{Committed, OpenStream, UpstreamResponse};
 use crate::pipeline::coalescing::Burst;
 use crate::pipeline::delayed_ack::Steady;
@@ -490,12 +490,15 @@ impl Drop for Relaying {
         let details = self.details();
         self.generation.note_leaving(self.last);
         self.generation.end_attempt(AttemptEnd::Cancelled, details);
+        let awaits_usage = self.body.is_some() && self.reader.may_have_ended() && self.generation.await_usage();
         let bill = self.generation.bill(Ending::Cancelled, self.reader.facts());
         self.generation.settle(End { status: 200, ..End::CANCELLED }, self.reader.facts(), &bill);
         if let Some(attempt) = self.generation.stopped_attempt()
-            && let Some(body) = self.body.take()
+            && let is_billed = self.generation.context.is_billed_after_cancel(&attempt)
+            && let Some(body) = self.body.take_if(|_| is_billed || awaits_usage)
         {
-            let reading = Box::pin(read_stream(body, self.reader.take(), self.finished));
+            let rest = if is_billed { Rest::All } else { Rest::Usage };
+            let reading = Box::pin(read_stream(body, self.reader.take(), self.finished, rest));
             self.generation.context.live.keep_remainder(Remainder { attempt: attempt.number, reading });
         }
     }

@@ -5,6 +5,7 @@ pub(crate) mod media;
 use tidegate_ledger::{
     Billable, Charge, ClientCharge, Ending, Invoice, Itemization, Metered, Money, PriceOptions, PriceTable, PriceTime, Rate, Usage,
 };
+use tidegate_routing::EndpointId;
 use tidegate_wire::{Change, Extras, Facts, Task};
 
 use self::media::MediaUsage;
@@ -48,7 +49,7 @@ pub(crate) struct Delivered<'a> {
     pub(crate) extras: Option<&'a Extras>,
     /// The fields of the request that the provider did not get as they were.
     pub(crate) changes: &'a [Change],
-    /// Our own estimate of the prompt.
+    /// Our own estimate of the prompt, for a request without a forecast.
     pub(crate) prompt_tokens: u32,
 }
 
@@ -75,7 +76,7 @@ impl<'a> Delivered<'a> {
 
     /// Tokens, and whether they are an estimate. If the provider reports no usage, the bytes that went over the wire are counted. If it reports
     /// usage only at the end and the response was cut off before, it has delivered at least those bytes.
-    fn usage(&self, ending: Ending) -> (Usage, bool) {
+    fn usage(&self, ending: Ending, likely_prompt: impl FnOnce() -> Usage) -> (Usage, bool) {
         let has_ended = ending == Ending::Completed || self.finish_reason.is_some();
         let is_counted = |usage: Usage| has_ended && usage.completion_tokens > 0;
         let by_bytes = self.output_bytes.div_ceil(BYTES_PER_TOKEN);
@@ -88,15 +89,12 @@ impl<'a> Delivered<'a> {
             Some(usage) if usage == Usage::default() && self.finish_reason == Some("content_filter") => (usage, false),
             // Some streams begin with zeros, and have their counts at the end.
             Some(usage) if usage.prompt_tokens == 0 && !is_counted(usage) && by_bytes > 0 && self.task == Task::Converse => {
-                (Usage { prompt_tokens: self.prompt_tokens.into(), completion_tokens: by_bytes, ..usage }, true)
+                (Usage { completion_tokens: by_bytes, ..likely_prompt() }, true)
             }
             // No tokens for some text: the provider does not count them, so the next arm does.
             Some(usage) if usage.completion_tokens >= by_bytes || is_counted(usage) => (usage, !has_ended),
             Some(usage) => (Usage { completion_tokens: by_bytes, ..usage }, true),
-            None if self.content_seen => {
-                let prompt_tokens = u64::from(self.prompt_tokens);
-                (Usage { prompt_tokens, completion_tokens: by_bytes, ..Usage::default() }, true)
-            }
+            None if self.content_seen => (Usage { completion_tokens: by_bytes, ..likely_prompt() }, true),
             None => (Usage::default(), true),
         }
     }
@@ -108,7 +106,14 @@ impl Bill {
         let asked = context.paid.as_deref();
         let media = asked.and_then(|asked| asked.media.as_ref()).zip(target).filter(|_| delivered.content_seen);
         let media = media.map(|(work, target)| MediaUsage::of(delivered, work, &target.prices));
-        let (mut usage, estimated) = media.as_ref().map_or_else(|| delivered.usage(ending), |media| (media.usage, media.estimated));
+        let likely_prompt = || {
+            let forecast = target.map(|target| context.forecast.to_charge(EndpointId(target.id), context.live.is_cache_confirmed()));
+            forecast
+                .filter(|usage| usage.prompt_tokens > 0)
+                .unwrap_or(Usage { prompt_tokens: delivered.prompt_tokens.into(), ..Usage::default() })
+        };
+        let (mut usage, estimated) =
+            media.as_ref().map_or_else(|| delivered.usage(ending, likely_prompt), |media| (media.usage, media.estimated));
         let is_charged = match delivered.task {
             Task::Converse => {
                 let warmed_cache = ending == Ending::Completed && asked.is_some_and(|asked| asked.warms_cache);
@@ -190,26 +195,30 @@ mod tests {
 
     #[test]
     fn a_broken_response_counts_what_went_over_the_wire() {
+        let prompt = || Usage { prompt_tokens: 7, ..Usage::default() };
         let begun = Usage { prompt_tokens: 50, completion_tokens: 1, ..Usage::default() };
-        let (usage, estimated) = delivered(Some(begun), 41, None).usage(Ending::Cut);
+        let (usage, estimated) = delivered(Some(begun), 41, None).usage(Ending::Cut, prompt);
         assert_eq!((usage.prompt_tokens, usage.completion_tokens, estimated), (50, 11, true), "only the beginning was reported");
         let whole = Usage { completion_tokens: 4, ..begun };
         assert_eq!(
-            delivered(Some(whole), 41, Some("stop")).usage(Ending::Cut),
+            delivered(Some(whole), 41, Some("stop")).usage(Ending::Cut, prompt),
             (whole, false),
             "a finished answer is as the provider counted"
         );
         let uncounted = Usage { completion_tokens: 0, ..begun };
         assert_eq!(
-            delivered(Some(uncounted), 41, Some("stop")).usage(Ending::Cut),
+            delivered(Some(uncounted), 41, Some("stop")).usage(Ending::Cut, prompt),
             (Usage { completion_tokens: 11, ..begun }, true),
             "text is no nothing"
         );
-        assert_eq!(delivered(Some(uncounted), 0, Some("stop")).usage(Ending::Cut), (uncounted, false), "nothing is nothing");
-        assert_eq!(delivered(None, 41, None).usage(Ending::Cut).0, Usage { prompt_tokens: 7, completion_tokens: 11, ..Usage::default() });
-        let zeros = |finish_reason| delivered(Some(Usage::default()), 41, finish_reason).usage(Ending::Cut);
+        assert_eq!(delivered(Some(uncounted), 0, Some("stop")).usage(Ending::Cut, prompt), (uncounted, false), "nothing is nothing");
+        assert_eq!(
+            delivered(None, 41, None).usage(Ending::Cut, prompt).0,
+            Usage { prompt_tokens: 7, completion_tokens: 11, ..Usage::default() }
+        );
+        let zeros = |finish_reason| delivered(Some(Usage::default()), 41, finish_reason).usage(Ending::Cut, prompt);
         assert_eq!(zeros(None), (Usage { prompt_tokens: 7, completion_tokens: 11, ..Usage::default() }, true));
         assert_eq!(zeros(Some("content_filter")), (Usage::default(), false));
-        assert_eq!(delivered(None, 0, None).usage(Ending::Cut), (Usage::default(), true));
+        assert_eq!(delivered(None, 0, None).usage(Ending::Cut, prompt), (Usage::default(), true));
     }
 }

@@ -98,6 +98,8 @@ fn settlement(generation: &Generation, mut reservation: Reservation) -> Settleme
     let used = tidegate_quota::Usage {
         requests: 1,
         input_tokens: generation.usage.prompt_tokens,
+        cached_tokens: generation.usage.cached_tokens,
+        padding: 0,
         output_tokens: generation.usage.completion_tokens,
         micro_dollars: micro_dollars(generation.charged),
     };

@@ -7,7 +7,6 @@ mod attempt;
 mod estimate;
 mod limit_response;
 mod metrics;
-mod outputs;
 mod reservation_guard;
 mod start;
 
@@ -16,7 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidegate_ledger::Money;
-use tidegate_quota::{Decision, Dimension, ForModel, Gate, Mode, Rejection, RejectionKind, Reservation, ReserveRequest, Usage};
+use tidegate_quota::{Decision, Dimension, ForModel, Gate, Mode, Rejection, RejectionKind, Reservation, ReserveRequest, Terms, Usage};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::Call;
 use ulid::Ulid;
@@ -24,13 +23,13 @@ use ulid::Ulid;
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::{ModelFacts, RoutingState};
 use crate::spend::alerts::{Alerts, Level};
+use crate::spend::forecast::{Forecast, Forecasts};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
 use crate::spend::users::Users;
 pub(crate) use attempt::ByAttempt;
-use estimate::{Estimate, OutputLength};
+use estimate::Estimate;
 pub(crate) use limit_response::{LimitHeaders, headers};
 pub(crate) use metrics::QuotaMetrics;
-use outputs::Outputs;
 pub(crate) use reservation_guard::ReservationGuard;
 pub(crate) use start::{Bound, Budgets, MeshRegion, Restored, Spent, budgets, open, restore};
 
@@ -46,8 +45,8 @@ pub(crate) struct Quotas {
     gate: Arc<Gate>,
     /// The store outlives this process, so that the journal must remember what is to be settled.
     remote: bool,
-    outputs: Outputs,
-    metrics: QuotaMetrics,
+    pub(crate) forecasts: Forecasts,
+    pub(crate) metrics: QuotaMetrics,
     pub(crate) alerts: Alerts,
     pub(crate) users: Users,
 }
@@ -60,19 +59,15 @@ pub(crate) struct Demand<'a> {
     pub(crate) call: &'a Call,
     /// Accepted models, the first one asked for first.
     pub(crate) models: &'a [ModelIndex],
+    /// With padding.
     pub(crate) prompt_tokens: u32,
-    /// `gen-` and a ULID.
-    pub(crate) id: &'a str,
+    pub(crate) forecast: &'a Forecast,
+    /// See [`id_of_round`].
+    pub(crate) id: Ulid,
     /// Time that the request may take.
     pub(crate) timeout: Duration,
-    /// How often a limit has rejected this request for other models.
-    pub(crate) round: u8,
-}
-
-impl Demand<'_> {
-    fn reservation_id(&self) -> Ulid {
-        id_of_round(self.id, self.round)
-    }
+    /// Nobody waits for it, so it does not wait for running requests either.
+    pub(crate) is_unattended: bool,
 }
 
 /// What a relayed call wants: a tool call, a pass-through call, or a turn of a voice session.
@@ -94,8 +89,6 @@ pub(crate) struct Rejected {
     pub(crate) rejection: Rejection,
     /// When the store rejected, in milliseconds of Unix time.
     pub(crate) at_ms: u64,
-    /// The micro-dollars that were asked for.
-    pub(crate) wanted: u64,
     /// For a budget that has no room: the sentences about its owner, its reset and a contact.
     pub(crate) about_budget: String,
 }
@@ -114,7 +107,7 @@ impl Rejected {
 
 impl Quotas {
     pub(crate) fn new(gate: Arc<Gate>, remote: bool, metrics: QuotaMetrics) -> Self {
-        Self { gate, remote, outputs: Outputs::new(), metrics, alerts: Alerts::default(), users: Users::default() }
+        Self { gate, remote, forecasts: Forecasts::default(), metrics, alerts: Alerts::default(), users: Users::default() }
     }
 
     /// The counters behind it, for showing what is used.
@@ -134,31 +127,16 @@ impl Quotas {
         if selection.is_empty() && !by_attempt {
             return Ok(ReservationGuard::nothing(self));
         }
-        let expected = self.outputs.expected(demand.principal.salt, demand.models[0]);
-        let estimate = Estimate::of(demand, expected);
+        let estimate = Estimate::of(demand);
         let by_attempt = by_attempt.then(|| ByAttempt::boxed(limits, asked, estimate, demand));
         if selection.is_empty() {
             return Ok(ReservationGuard::nothing(self).with(by_attempt));
         }
-        let near_end = demand.principal.near_end.load(Ordering::Relaxed);
-        let length = if near_end { OutputLength::Longest } else { OutputLength::Usual };
-        let id = demand.reservation_id();
+        let patience = if demand.is_unattended { Duration::ZERO } else { PATIENCE.min(demand.timeout) };
+        let terms = Terms { patience, ..estimate.terms };
         let lifetime = demand.timeout + RESERVATION_GRACE;
-        let mut request = ReserveRequest { id, limits, selection, estimate: estimate.usage(length), lifetime };
-        let mut held = self.decide(&request, demand.principal).await?;
-        if length == OutputLength::Usual && held.runs_low() {
-            // The end of a budget is near: from here on the most that a response can cost is reserved, so that the budget cannot be overspent.
-            demand.principal.near_end.store(true, Ordering::Relaxed);
-            let longest = estimate.usage(OutputLength::Longest);
-            if longest != request.estimate {
-                held.give_back();
-                request = ReserveRequest { id: another_id(id), estimate: longest, ..request };
-                held = self.decide(&request, demand.principal).await?;
-            }
-        } else if near_end && !held.runs_low() {
-            demand.principal.near_end.store(false, Ordering::Relaxed);
-        }
-        Ok(held.with(by_attempt))
+        let request = ReserveRequest { id: demand.id, limits, selection, estimate: estimate.usage, lifetime, terms };
+        Ok(self.decide(&request, demand.principal).await?.with(by_attempt))
     }
 
     /// Reserves a request that uses no tokens and costs nothing, or rejects it.
@@ -175,7 +153,11 @@ impl Quotas {
         };
         // If it is rejected, the request may still try the usual rounds.
         let id = id_of_round(id, u8::MAX);
-        self.decide(&ReserveRequest { id, limits, selection, estimate: ONE_REQUEST, lifetime: RESERVATION_GRACE }, principal).await
+        self.decide(
+            &ReserveRequest { id, limits, selection, estimate: ONE_REQUEST, lifetime: RESERVATION_GRACE, terms: Terms::default() },
+            principal,
+        )
+        .await
     }
 
     /// Reserves one request whose estimate is known, or rejects it.
@@ -189,14 +171,18 @@ impl Quotas {
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
             return Ok(ReservationGuard::nothing(self));
         };
-        let estimate = Usage { requests: 1, input_tokens, output_tokens, micro_dollars: micro_dollars(account.fee.most(price)) };
-        self.decide(&ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE }, principal)
-            .await
+        let estimate = Usage { input_tokens, output_tokens, micro_dollars: micro_dollars(account.fee.most(price)), ..ONE_REQUEST };
+        let terms = Terms { patience: PATIENCE.min(timeout), ..Terms::default() };
+        self.decide(
+            &ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE, terms },
+            principal,
+        )
+        .await
     }
 
     /// The most that a request can cost.
     pub(crate) fn highest_cost(demand: &Demand<'_>) -> u64 {
-        Estimate::of(demand, None).usage(OutputLength::Longest).micro_dollars
+        Estimate::of(demand).terms.worst_cost
     }
 
     /// Reserves money alone, for work that rate limits do not apply to: a vendor's own batch, or the transcription in a voice session.
@@ -214,12 +200,9 @@ impl Quotas {
             return Ok(ReservationGuard::nothing(self));
         };
         let estimate = Usage { micro_dollars, ..Usage::default() };
-        let request = ReserveRequest { id, limits, selection, estimate, lifetime: lifetime + RESERVATION_GRACE };
-        if micro_dollars == 0 {
-            return self.decide(&request, principal).await;
-        }
         // The edge that takes the batch over must be able to release it.
-        self.guard(self.gate.reserve_in_store(&request).await, &request, principal)
+        let terms = Terms { is_standing: micro_dollars > 0, ..Terms::default() };
+        self.decide(&ReserveRequest { id, limits, selection, estimate, lifetime: lifetime + RESERVATION_GRACE, terms }, principal).await
     }
 
     async fn decide(self: &Arc<Self>, request: &ReserveRequest<'_>, principal: &Principal) -> Result<ReservationGuard, Box<Rejected>> {
@@ -244,19 +227,14 @@ impl Quotas {
                 Ok(ReservationGuard::of(self, reservation))
             }
             Decision::Rejected(rejection) => {
-                let is_spent = rejection.kind == RejectionKind::Funds && !rejection.too_big && rejection.mode != Mode::Local;
+                let is_spent = rejection.kind == RejectionKind::Funds && !rejection.too_big && !rejection.is_by_running;
                 if let Some(bucket) = rejection.bucket.as_ref().filter(|_| is_spent) {
                     self.alerts.raise(Level::Exhausted, bucket, rejection.remaining, request.limits, principal, micros_of(request.id));
                 }
                 let budget = rejection.bucket.as_ref().filter(|_| rejection.kind == RejectionKind::Funds);
                 let about_budget =
                     budget.map(|bucket| limit_response::about_budget(&bucket.limit, request.limits, principal, micros_of(request.id)));
-                Err(Box::new(Rejected {
-                    about_budget: about_budget.unwrap_or_default(),
-                    rejection,
-                    at_ms: request.id.timestamp_ms(),
-                    wanted: request.estimate.micro_dollars,
-                }))
+                Err(Box::new(Rejected { about_budget: about_budget.unwrap_or_default(), rejection, at_ms: request.id.timestamp_ms() }))
             }
         }
     }
@@ -296,11 +274,6 @@ impl Quotas {
         }
     }
 
-    /// Remembers how long a response was, for the next estimate.
-    pub(crate) fn record_output(&self, salt: u64, model: ModelIndex, completion_tokens: u64) {
-        self.outputs.record_output(salt, model, completion_tokens);
-    }
-
     /// Settles a reservation: at once with a store in this process, or when it comes from a slice that this process holds. A store that outlives
     /// this process is told after the journal has the record; for that, the pending settlement is returned.
     fn settle(&self, reservation: Reservation, used: Usage) -> Option<PendingSettlement> {
@@ -322,14 +295,10 @@ pub(crate) fn request_id(id: &str) -> Ulid {
     id.strip_prefix("gen-").and_then(|ulid| ulid.parse().ok()).unwrap_or_default()
 }
 
-/// Each round has its own: a store takes a repeated ID for the request that it has rejected.
-fn id_of_round(id: &str, round: u8) -> Ulid {
+/// The ID of a reservation, after a limit has rejected the request so often for other models. Each round has its own:
+/// a store takes a repeated ID for the request that it has rejected.
+pub(crate) fn id_of_round(id: &str, round: u8) -> Ulid {
     Ulid(request_id(id).0 ^ u128::from(round) << 56)
-}
-
-/// Another id of the same moment.
-fn another_id(id: Ulid) -> Ulid {
-    Ulid::from_parts(id.timestamp_ms(), id.random() ^ 1 << 79)
 }
 
 /// When a request with this id arrived, microseconds of Unix time.
@@ -337,7 +306,9 @@ fn micros_of(id: Ulid) -> u64 {
     id.timestamp_ms() * 1_000
 }
 
-const ONE_REQUEST: Usage = Usage { requests: 1, input_tokens: 0, output_tokens: 0, micro_dollars: 0 };
+const ONE_REQUEST: Usage = Usage { requests: 1, input_tokens: 0, output_tokens: 0, cached_tokens: 0, micro_dollars: 0, padding: 0 };
+/// How long a request waits for running ones that hold the rest of a budget.
+const PATIENCE: Duration = Duration::from_secs(5);
 /// Microseconds. A settlement reaches the store within a few milliseconds; a slot that looks taken for longer than this is taken.
 const JUST_ENDED: u64 = 100_000;
 const SLOT_PAUSES: [Duration; 3] = [Duration::from_millis(3), Duration::from_millis(10), Duration::from_millis(30)];

@@ -289,7 +289,10 @@ impl Drop for Meter {
 /// How long to wait for the rate limit that has caused this error, unless that is too long.
 fn short_wait(error: &EdgeError) -> Option<Duration> {
     let EdgeError::Quota(rejected) = error else { return None };
-    rejected.rejection.retry_after.filter(|wait| *wait <= LONGEST_WAIT && rejected.rejection.kind != RejectionKind::Funds)
+    rejected
+        .rejection
+        .retry_after
+        .filter(|wait| *wait <= LONGEST_WAIT && (rejected.rejection.kind != RejectionKind::Funds || rejected.rejection.is_temporary()))
 }
 
 const MOST_RESPONSES: usize = 8;

@@ -188,6 +188,11 @@ impl StreamReader {
         self.decoder.finished() || (ended && !self.several_choices)
     }
 
+    /// Whether the output may have ended, so that the usage would come next.
+    pub fn may_have_ended(&self) -> bool {
+        self.is_whole() || self.facts.ended_at_bytes == Some(self.facts.output_bytes)
+    }
+
     /// Like [`StreamReader::end`], but first reads a last event that has no blank line after it.
     pub fn end_into(&mut self, out: &mut BytesMut) -> Result<(), Failure> {
         let Self { decoder, stamp, facts, writer, .. } = self;

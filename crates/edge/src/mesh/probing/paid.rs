@@ -33,7 +33,8 @@ use crate::pipeline::trace::RequestTrace;
 use crate::records::finished::End;
 use crate::records::times::Times;
 use crate::shared::Shared;
-use crate::spend::quota::Demand;
+use crate::spend::forecast::Forecast;
+use crate::spend::quota::{Demand, request_id};
 use crate::worker::{Worker, Workers};
 
 /// What a probe found out.
@@ -170,15 +171,17 @@ async fn request(
     let needs = pipeline::needs_of(&call);
     let deadline = received + LONGEST;
     let account = payer.charged(&state.owners).map_err(EdgeError::Auth)?;
+    let forecast = Forecast::uncached(needs.prompt_tokens);
     let demand = Demand {
-        round: 0,
+        forecast: &forecast,
+        is_unattended: true,
         state: &state,
         principal: &payer,
         account: &account,
         call: &call,
         models: &[model],
         prompt_tokens: needs.prompt_tokens,
-        id: &arrived.id,
+        id: request_id(&arrived.id),
         timeout: LONGEST,
     };
     let held = shared.quotas.reserve(&demand).await?;
@@ -191,6 +194,7 @@ async fn request(
     let context = RequestContext {
         model,
         requested: None,
+        forecast,
         paid: None,
         unpriced_name: None,
         route_price: None,

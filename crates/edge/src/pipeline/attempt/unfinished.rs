@@ -5,11 +5,13 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::BytesMut;
 use futures_util::future::BoxFuture;
 use tidegate_routing::AttemptPlan;
 use tidegate_wire::{StreamReader, prefetch};
+use tokio::time::{Instant, timeout_at};
 
 use super::{Found, UpstreamResponse};
 use crate::context::{Billed, Remainder, RequestContext};
@@ -56,16 +58,35 @@ impl Drop for Exchange {
 async fn read_response(work: BoxFuture<'static, AttemptResult>) -> Billed {
     match work.await.map(|found| found.response) {
         Ok(UpstreamResponse::Complete(complete)) => Billed::Whole(complete.0.facts().clone()),
-        Ok(UpstreamResponse::Stream(stream)) => read_stream(stream.body, stream.reader, stream.finished).await,
+        Ok(UpstreamResponse::Stream(stream)) => read_stream(stream.body, stream.reader, stream.finished, Rest::All).await,
         Err(failed) => failed.details.billed.map_or(Billed::Nothing, |facts| Billed::Partial(*facts)),
     }
 }
 
-/// Reads a stream to its end, and discards its events.
-pub(crate) async fn read_stream(mut body: ResponseBody, mut reader: StreamReader, mut is_finished: bool) -> Billed {
+/// How much of a stream to read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rest {
+    All,
+    /// Its usage, if that comes next. More output ends the reading, which stops the provider.
+    Usage,
+}
+
+/// Reads a stream, and discards its events.
+pub(crate) async fn read_stream(mut body: ResponseBody, mut reader: StreamReader, mut is_finished: bool, rest: Rest) -> Billed {
     let mut discarded = BytesMut::new();
+    let usage_due = Instant::now() + USAGE_WITHIN;
     while !is_finished {
-        let progress = match body.data().await {
+        let data = match rest {
+            Rest::All => body.data().await,
+            Rest::Usage
+                if reader.may_have_ended()
+                    && let Ok(data) = timeout_at(usage_due, body.data()).await =>
+            {
+                data
+            }
+            Rest::Usage => return Billed::Partial(reader.facts().clone()),
+        };
+        let progress = match data {
             Some(Ok(data)) => reader.push(data, &mut discarded).ok().map(|progress| progress.finished),
             Some(Err(_)) => None,
             None => reader.end_into(&mut discarded).ok().map(|()| true),
@@ -81,3 +102,5 @@ pub(crate) async fn read_stream(mut body: ResponseBody, mut reader: StreamReader
 
 /// Enough for an image. Nobody waits for these streams, so they take nothing from the memory budget, and a larger event leaves an estimate.
 const LARGEST_EVENT: usize = 8 << 20;
+/// A model that thinks on in silence is paid for this much longer.
+const USAGE_WITHIN: Duration = Duration::from_secs(3);

@@ -10,20 +10,23 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tidegate_ledger::{Ending, Usage, abandoned_key};
+use futures_util::future::BoxFuture;
+use tidegate_ledger::{Ending, Period, Row, Usage, abandoned_key};
 use tidegate_routing::{AttemptEnd, AttemptPlan};
 use tidegate_wire::{Facts, InPath};
 use tokio::runtime::Handle;
 
 use super::{Admission, Generation};
 use crate::active_config::auth::Principal;
-use crate::context::{Arrived, Billed, Remainder, RequestContext};
+use crate::context::{Arrived, Billed, RequestContext};
 use crate::hints::Hints;
 use crate::pipeline::load_shedding::InFlight;
 use crate::records::finished::{AttemptNote, End};
 use crate::records::times::Times;
+use crate::shared::Shared;
 use crate::spend::quota::ReservationGuard;
 
 /// Only a request that has stopped an attempt or begun a hedge has one.
@@ -66,6 +69,16 @@ impl Generation {
         Some(self.stops.as_ref()?.own.as_ref()?.attempt)
     }
 
+    /// Lets the record wait for the usage of the attempt that has just been stopped. False if it is settled already.
+    pub(crate) fn await_usage(&mut self) -> bool {
+        let last = self.attempts.last().map(|note| note.plan).filter(|_| !self.settled);
+        last.inspect(|attempt| self.wait_for(*attempt, Arc::clone(&self.context))).is_some()
+    }
+
+    fn lacks_reports(&self) -> bool {
+        self.context.forecast.lacks_reports(self.worker.shared.quotas.gate().live_edges() > 1)
+    }
+
     /// Whether a provider bills an attempt that has failed.
     pub(super) fn has_failed_at_a_cost(&self) -> bool {
         self.stops.as_ref().is_some_and(|stops| stops.has_cost)
@@ -98,7 +111,7 @@ impl Generation {
         let known = Billed::Partial(Facts { usage: announced, ..Facts::default() });
         if has_responded {
             // Its record has what was delivered.
-            if self.context.is_billed_after_cancel(&note.plan) {
+            if self.context.is_billed_after_cancel(&note.plan) || self.lacks_reports() {
                 self.wait_for(note.plan, Arc::clone(&self.context));
             }
         } else if let Some(reason) = self.operators_reason(note) {
@@ -168,6 +181,7 @@ impl Generation {
         let is_clients = Arc::ptr_eq(&payer, &own.principal);
         let context = RequestContext {
             paid: own.paid.clone(),
+            forecast: own.forecast.without_key(),
             hints: Hints {
                 tags: own.hints.tags.clone().filter(|_| is_clients),
                 is_native_batch: own.hints.is_native_batch,
@@ -230,12 +244,14 @@ impl Generation {
             self.charge(Billed::Partial(Facts { usage, ..Facts::default() }));
         }
         if let Some(remainder) = request.live.take_remainder(attempt.number) {
-            self.read_on(&attempt, remainder);
+            self.read_on(&attempt, remainder.reading);
+        } else if let Some(unrecorded) = self.unrecorded.as_ref().filter(|waiting| waiting.facts.usage.is_none() && self.lacks_reports()) {
+            self.read_on(&attempt, Box::pin(std::future::ready(Billed::Partial(unrecorded.facts.clone()))));
         }
     }
 
     /// `None` if the edge has no room for that. The record then keeps its estimate.
-    fn read_on(&mut self, attempt: &AttemptPlan, remainder: Remainder) -> Option<()> {
+    fn read_on(&mut self, attempt: &AttemptPlan, rest: BoxFuture<'static, Billed>) -> Option<()> {
         let worker = Arc::clone(&self.worker);
         let shared = &worker.shared;
         let runtime = Handle::try_current().ok().filter(|_| !worker.draining.is_over())?;
@@ -243,12 +259,18 @@ impl Generation {
         // Clients keep half of the places.
         let place = InFlight::take(&shared.in_flight, shared.config.limits.requests_in_flight.div_ceil(2), &shared.memory).ok()?;
         let mut generation = self.move_out(place);
+        generation.admission.held.release_slots();
+        generation.held_by_last.iter_mut().for_each(|held| held.release_slots());
+        self.context.principal.ended_at.store(shared.clock.unix_micros(), Ordering::Relaxed);
         worker.spawn_detached(&runtime, "unwanted-response", async move {
-            let mut reading = pin!(tokio::time::timeout(LONGEST_READ, remainder.reading));
+            let mut reading = pin!(tokio::time::timeout(LONGEST_READ, rest));
             let billed = match generation.worker.draining.or(reading.as_mut()).await {
                 Some(billed) => billed,
                 None => tokio::time::timeout(LONGEST_READ_IN_DRAIN, reading).await.and_then(|billed| billed),
             };
+            if matches!(billed, Ok(Billed::Partial(_))) && generation.lacks_reports() {
+                ask_ledger_for_cache(&generation.worker.shared, &generation.context).await;
+            }
             billed.into_iter().for_each(|billed| generation.charge(billed));
             drop(permit);
         });
@@ -286,6 +308,19 @@ impl Generation {
     }
 }
 
+/// Confirms a prompt cache if the client's prompts for this model were mostly cached in this hour and the last, and mostly by reports.
+async fn ask_ledger_for_cache(shared: &Shared, context: &RequestContext) {
+    let hour = Period::hour_of(context.arrived.created_ms).number();
+    // Other edges must have passed on the turns just before.
+    tokio::time::sleep(REPORTED_WITHIN).await;
+    let rows = shared.totals.hours(shared.stored_totals(), &context.principal, &[hour.saturating_sub(1), hour]).await.unwrap_or_default();
+    let totals = Row::sum(rows.iter().filter(|row| row.facets.model == context.state.model(context.model).slug));
+    if totals.cached_tokens > totals.prompt_tokens / 2 && totals.estimated.picodollars() < totals.charged.picodollars() / 5 {
+        context.live.confirm_cache();
+    }
+}
+
+const REPORTED_WITHIN: Duration = Duration::from_secs(3);
 /// The reason of a response that has ended without output, and is free for its client.
 pub(super) const NO_RESULT: &str = "no_result";
 /// A timer may fire this much before the deadline that it was set for.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidegate_ledger::{Ending, Usage};
 use tidegate_proto::FeatureLevel;
-use tidegate_routing::{AttemptEnd, EndpointIndex, Timestamp};
+use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, Timestamp};
 use tidegate_wire::{Facts, FinishReason};
 
 use super::abandoned_billing::NO_RESULT;
@@ -120,9 +120,7 @@ impl Generation {
         if let Some(passes) = self.passes.take() {
             self.settle_passes(*passes, bill);
         }
-        if bill.usage.completion_tokens > 0 {
-            self.worker.shared.quotas.record_output(self.context.principal.salt, self.context.model, bill.usage.completion_tokens);
-        }
+        self.teach_forecasts(facts, bill, now);
         let mut owed = self.settle_held(bill);
         let captured = self.admission.captured.take();
         let account = self.context.principal.account();
@@ -154,11 +152,24 @@ impl Generation {
         owed.into_iter().flatten().for_each(|owed| self.admission.held.settle_anyway(owed));
     }
 
+    fn teach_forecasts(&self, facts: &Facts, bill: &Bill, now: Timestamp) {
+        let Some(last) = self.attempts.last().filter(|last| bill.is_priced && last.plan.model == self.context.model) else { return };
+        let forecasts = &self.worker.shared.quotas.forecasts;
+        let endpoint = EndpointId(self.context.state.target(last.plan.endpoint).id);
+        match facts.usage.as_ref().filter(|usage| usage.prompt_tokens > 0) {
+            Some(usage) if !bill.estimated => forecasts.reported(&self.context.forecast, usage, endpoint, now),
+            Some(_) => forecasts.reported(&self.context.forecast, &bill.usage, endpoint, now),
+            None => forecasts.assumed(&self.context.forecast, facts.output_bytes > 0, endpoint, now),
+        }
+    }
+
     /// Settles what is reserved for the request and its attempt; returns the pending settlements that must wait for the record.
     fn settle_held(&mut self, bill: &Bill) -> [Option<PendingSettlement>; 2] {
         let used = tidegate_quota::Usage {
             requests: 1,
             input_tokens: bill.usage.prompt_tokens,
+            cached_tokens: bill.usage.cached_tokens,
+            padding: 0,
             output_tokens: bill.usage.completion_tokens,
             micro_dollars: micro_dollars(bill.toll.charged),
         };

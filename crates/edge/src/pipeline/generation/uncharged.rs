@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use tidegate_admin::read::FailureCause;
 use tidegate_ledger::{Ending, Money, Usage};
-use tidegate_quota::{Bucket, Mode, RejectionKind};
+use tidegate_quota::{Bucket, RejectionKind};
 use tidegate_routing::Exclusion;
 use tidegate_wire::Facts;
 use tokio::sync::mpsc;
@@ -57,9 +57,8 @@ impl Setback {
 
     /// `None` if the limit is no budget, or if only this edge's part of it is used up.
     pub(crate) fn of_budget(rejected: &Rejected) -> Option<Self> {
-        let is_of_money =
-            rejected.rejection.kind == RejectionKind::Funds && (rejected.rejection.too_big || rejected.rejection.mode != Mode::Local);
-        Some(Self::OverBudget(rejected.rejection.bucket.clone().filter(|_| is_of_money)?, rejected.wanted))
+        let is_of_money = rejected.rejection.kind == RejectionKind::Funds;
+        Some(Self::OverBudget(rejected.rejection.bucket.clone().filter(|_| is_of_money)?, rejected.rejection.needed))
     }
 }
 /// A completed generation whose record is not written yet. Dropping it records a request that cost nothing.

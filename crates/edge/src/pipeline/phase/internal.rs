@@ -19,6 +19,7 @@ use crate::pipeline::arrive;
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::generation::Part;
 use crate::pipeline::load_shedding::InFlight;
+use crate::spend::forecast::Forecast;
 use crate::worker::Worker;
 
 pub(crate) struct Internal<'a> {
@@ -72,6 +73,7 @@ pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<
         unknown: None,
         part: Some(Box::new(part)),
         deferral: None,
+        forecast: Forecast::default(),
         hit: None,
         limit_headers: None,
         conversation_id: conversation,

@@ -17,6 +17,7 @@ use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::receive::{Received, Sender, receive};
 use crate::pipeline::stored::Conversations;
+use crate::spend::forecast::Forecast;
 use crate::worker::Worker;
 
 /// What a body is read for.
@@ -140,6 +141,7 @@ pub(crate) async fn run<'a>(
         unknown: None,
         part: None,
         deferral: if let Sender::Batch(line) = sender { Some(Arc::clone(&line.deferral)) } else { None },
+        forecast: Forecast::default(),
         hit: None,
         limit_headers: None,
         conversation_id: 0,

@@ -8,10 +8,16 @@ use tidegate_wire::Task;
 
 use super::ModelRequest;
 use crate::error::EdgeError;
+use crate::pipeline::generation::Part;
+use crate::spend::forecast::Prompt;
 use crate::spend::quota::{self, Demand, Rejected, ReservationGuard};
 
 /// Rejects a request that a limit has no room for. Waits only if the quota store has to be asked.
 pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<ReservationGuard, EdgeError> {
+    forecast(request);
+    if request.account.limits.is_none() {
+        return Ok(ReservationGuard::nothing(&request.worker.shared.quotas));
+    }
     let reserved = request.worker.shared.quotas.reserve(&demand(request, 0)).await;
     let held = match reserved {
         Ok(held) => held,
@@ -30,6 +36,12 @@ pub(crate) async fn without_usage(request: &ModelRequest<'_>) -> Result<Reservat
 }
 
 #[inline]
+fn forecast(request: &mut ModelRequest<'_>) {
+    let prompt = Prompt::of(&request.call, request.principal.salt, request.models[0]);
+    request.forecast = request.worker.shared.quotas.forecasts.of(prompt, request.received);
+}
+
+#[inline]
 pub(super) fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a> {
     let ModelRequest { state, principal, account, call, models, arrived, timeout, .. } = request;
     Demand {
@@ -39,9 +51,10 @@ pub(super) fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a>
         call,
         models,
         prompt_tokens: call.prompt_tokens_estimate(),
-        id: &arrived.id,
+        forecast: &request.forecast,
+        id: quota::id_of_round(&arrived.id, round),
         timeout: (*timeout).min(quota::RENEWED_AFTER),
-        round,
+        is_unattended: request.deferral.is_some() || matches!(request.part.as_deref(), Some(Part::Copy { .. })),
     }
 }
 
@@ -71,6 +84,7 @@ async fn with_other_models(request: &mut ModelRequest<'_>, mut rejected: Box<Rej
         request.models.extend(fallback);
         request.models.retain(|model| !full.iter().any(|bucket| bucket.limit.counts_model(&state.model(*model).slug)));
         let Some(next) = request.models.first().map(|model| &state.model(*model).slug) else { break };
+        forecast(request);
         let reserved = request.worker.shared.quotas.reserve(&demand(request, round)).await;
         match reserved {
             Ok(held) => {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidegate_quota::{ForModel, LimitSet, ReserveRequest, Selection};
 use ulid::Ulid;
 
-use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Rejected, ReservationGuard, ServedBy};
+use super::{Demand, Estimate, Quotas, RESERVATION_GRACE, Rejected, ReservationGuard, ServedBy};
 use crate::active_config::auth::Principal;
 
 /// What each attempt needs for its reservation, when the client of the request has such limits.
@@ -27,8 +27,7 @@ impl ByAttempt {
     pub(super) fn boxed(limits: &Arc<LimitSet>, asked: ForModel<'_>, estimate: Estimate, demand: &Demand<'_>) -> Box<Self> {
         let lifetime = demand.timeout + RESERVATION_GRACE;
         let limits = Arc::clone(limits);
-        let id = demand.reservation_id();
-        Box::new(Self { limits, asked: asked.slug.into(), is_free: asked.is_free, estimate, id, lifetime })
+        Box::new(Self { limits, asked: asked.slug.into(), is_free: asked.is_free, estimate, id: demand.id, lifetime })
     }
 }
 
@@ -75,19 +74,12 @@ impl Quotas {
         selection: Selection,
         number: u8,
     ) -> Result<ReservationGuard, Box<Rejected>> {
-        let limits = &of.limits;
-        let lifetime = of.lifetime;
-        let usual = of.estimate.usage(OutputLength::Usual);
-        let request = ReserveRequest { id: id_of(of.id, number, false), limits, selection, estimate: usual, lifetime };
-        let mut held = self.decide(&request, principal).await?;
-        let longest = of.estimate.usage(OutputLength::Longest);
-        if held.runs_low() && longest != usual {
-            // As for the request itself: near the end of a budget, the most that the response can cost is reserved.
-            held.give_back();
-            let request = ReserveRequest { id: id_of(of.id, number, true), estimate: longest, ..request };
-            held = self.decide(&request, principal).await?;
-        }
-        Ok(held)
+        let Estimate { usage: estimate, terms } = of.estimate;
+        self.decide(
+            &ReserveRequest { id: id_of(of.id, number), limits: &of.limits, selection, estimate, lifetime: of.lifetime, terms },
+            principal,
+        )
+        .await
     }
 }
 
@@ -95,8 +87,8 @@ impl Quotas {
 const EXTRA: u8 = 128;
 
 /// An id for one attempt, with the timestamp of its request. It differs from the request's own id and from those of the other attempts.
-fn id_of(request: Ulid, attempt: u8, again: bool) -> Ulid {
-    let mark = (u128::from(attempt) + 1) << 70 | u128::from(again) << 78;
+fn id_of(request: Ulid, attempt: u8) -> Ulid {
+    let mark = (u128::from(attempt) + 1) << 70;
     Ulid::from_parts(request.timestamp_ms(), request.random() ^ mark)
 }
 
@@ -107,13 +99,11 @@ mod tests {
     #[test]
     fn every_attempt_has_an_id_of_its_own_and_the_moment_of_its_request() {
         let request = Ulid::from_parts(1_760_000_000_000, 0x1234_5678_9abc);
-        let mut seen = std::collections::HashSet::from([request, super::super::another_id(request)]);
+        let mut seen = std::collections::HashSet::from([request]);
         for attempt in 0..100 {
-            for again in [false, true] {
-                let id = id_of(request, attempt, again);
-                assert!(seen.insert(id), "attempt {attempt}, {again}");
-                assert_eq!(id.timestamp_ms(), request.timestamp_ms());
-            }
+            let id = id_of(request, attempt);
+            assert!(seen.insert(id), "attempt {attempt}");
+            assert_eq!(id.timestamp_ms(), request.timestamp_ms());
         }
     }
 }

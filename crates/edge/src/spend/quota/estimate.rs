@@ -1,37 +1,30 @@
-//! Estimates what a request will use, before its response is there.
-//!
-//! Prompt tokens are counted from the bytes of the texts (about 3.5 bytes of English per token, a tenth on top), as the request reader does
-//! anyway; a tokenizer per model would cost more than the error it avoids, because the reservation is corrected as soon as the response is
-//! here. Output tokens are the smallest of the request's maximum, the p95 of this API key's responses, and 4,096.
+//! What a request reserves. Postpaid budgets take its likely cost. Prepaid credits take the highest price of a padded prompt without a cache.
 
-use tidegate_ledger::{Billable, Fee, Invoice, Money, PriceOption, PriceOptions, PriceTime};
-use tidegate_quota::Usage;
-use tidegate_wire::{Call, IMAGE_TOOL_OUTPUT, MediaWork, PaidOptions, ServerTool, ToolCost};
+use tidegate_compact::CompactSort;
+use tidegate_ledger::{Billable, Fee, Invoice, Metered, Money, PriceOption, PriceOptions, PriceTime};
+use tidegate_quota::{Terms, Usage};
+use tidegate_routing::ModelIndex;
+use tidegate_wire::{Call, IMAGE_TOOL_OUTPUT, MediaWork, PaidOptions, ServerTool, Task, ToolCost};
 
-use super::{Demand, request_id};
+use super::Demand;
 use crate::active_config::max_cost::Ceiling;
 use crate::active_config::state::Target;
 use crate::spend::bill::media::MediaUsage;
 use crate::spend::invoice::requested;
 use crate::spend::ledger::micro_dollars;
 
-/// For how long a response to reserve.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OutputLength {
-    /// What is usual for this key.
-    Usual,
-    /// The longest that is possible: near the end of a budget, so that it cannot be overspent.
-    Longest,
-}
-
 /// A request's estimate.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Estimate {
+    pub(super) usage: Usage,
+    pub(super) terms: Terms,
+}
+
+/// The most that a request costs, but for the length of its response.
+struct UpperBound {
     ceiling: Ceiling,
     fee: Fee,
     prompt_tokens: u64,
-    usual: u64,
-    longest: u64,
     images: u64,
     /// How often the price per request is charged.
     searches: u64,
@@ -40,8 +33,69 @@ pub(crate) struct Estimate {
 }
 
 impl Estimate {
-    /// The estimate of a request whose responses are usually `expected` tokens long.
-    pub(crate) fn of(demand: &Demand<'_>, expected: Option<u32>) -> Self {
+    pub(crate) fn of(demand: &Demand<'_>) -> Self {
+        let bound = UpperBound::of(demand);
+        let allowed = if let Call::Media(_) = demand.call { Some(MEDIA_TOKENS) } else { demand.call.max_output() };
+        let longest = allowed.unwrap_or(if bound.ceiling.longest > 0 { bound.ceiling.longest } else { LONGEST_UNKNOWN });
+        let learned = demand.forecast.output.map_or([LIKELY_UNKNOWN, MOST_USUAL], |output| [output.mean as u32, output.p95 as u32]);
+        let [likely, usual] = learned.map(|tokens| tokens.clamp(1, MOST_USUAL).min(longest));
+        let tokens = tidegate_ledger::Usage { completion_tokens: likely.into(), ..demand.forecast.to_reserve() };
+        let padded = bound.cost(usual);
+        // Embeddings, images and audio have neither a cache nor an open end.
+        let is_open = padded > 0 && demand.call.api().task() == Task::Converse;
+        let micro_dollars = if is_open { micro_dollars(bound.fee.most(likely_cost(demand, &tokens))).max(1) } else { padded };
+        Self {
+            usage: Usage {
+                requests: 1,
+                input_tokens: tokens.prompt_tokens,
+                cached_tokens: tokens.cached_tokens,
+                output_tokens: usual.into(),
+                micro_dollars,
+                padding: padded.saturating_sub(micro_dollars),
+            },
+            terms: Terms { worst_cost: bound.cost(longest), has_output_limit: allowed.is_some(), ..Terms::default() },
+        }
+    }
+}
+
+/// At the endpoint that last served the client, or else at the one of the median price. Each paid server tool counts once.
+fn likely_cost(demand: &Demand<'_>, usage: &tidegate_ledger::Usage) -> Money {
+    let state = demand.state;
+    let last = demand.forecast.endpoint.and_then(|id| state.endpoint_by_id(id.0)).map(|endpoint| state.target(endpoint));
+    let median = |model: &ModelIndex| {
+        let mut paid: Vec<_> =
+            state.snapshot.endpoints_of(*model).iter().map(|one| state.target(*one)).filter(|one| !one.is_free()).collect();
+        paid.compact_sort_by_key(|target| (target.prices.prompt, target.prices.completion));
+        paid.get(paid.len() / 2).copied()
+    };
+    let Some(target) = last.filter(|target| !target.is_free()).or_else(|| demand.models.iter().find_map(median)) else {
+        return Money::ZERO;
+    };
+    let asked = demand.call.paid_options();
+    let options = requested(asked, target);
+    let once = |tool: &ServerTool| match tool.cost {
+        ToolCost::PerUse(unit) => target.prices.highest_unit_rate(unit, &options).unwrap_or_default().times(1),
+        ToolCost::Free | ToolCost::Unknown | ToolCost::ImageModel | ToolCost::Model => Money::ZERO,
+    };
+    asked.iter().flat_map(|asked| &asked.tools).map(once).sum::<Money>() + cost_now(demand, target, usage, &[], options)
+}
+
+fn cost_now(
+    demand: &Demand<'_>,
+    target: &Target,
+    usage: &tidegate_ledger::Usage,
+    metered: &[Metered],
+    mut options: PriceOptions<'_>,
+) -> Money {
+    let time = PriceTime::at(demand.id.timestamp_ms() / 1000);
+    let mut invoice = Invoice::default();
+    options.set(PriceOption::UtcDay, Some(time.utc_day));
+    invoice.add(&target.prices, &Billable { usage, metered, options, utc_hhmm: time.utc_hhmm, source: None });
+    invoice.charge.total
+}
+
+impl UpperBound {
+    fn of(demand: &Demand<'_>) -> Self {
         let ceilings = demand.models.iter().map(|model| demand.state.model(*model).ceiling);
         let mut ceiling = ceilings.reduce(Ceiling::max).unwrap_or_default();
         let mut extra = Money::ZERO;
@@ -55,54 +109,35 @@ impl Estimate {
                 extra = extra.max(media + extra_cost(demand, asked, target, &options, own));
             }
         }
-        let mut allowed = demand.call.max_output();
         if let Call::Media(_) = demand.call {
             // `extra` has all of the cost. Limits on tokens learn the real counts when the request is settled.
             ceiling = Ceiling::default();
-            allowed = Some(MEDIA_TOKENS);
         }
-        let longest = allowed.unwrap_or(if ceiling.longest > 0 { ceiling.longest } else { LONGEST_UNKNOWN });
-        let usual = allowed.unwrap_or(u32::MAX).min(expected.unwrap_or(MOST_USUAL)).min(MOST_USUAL).min(longest);
         Self {
             ceiling,
             fee: demand.account.fee,
             prompt_tokens: demand.prompt_tokens.into(),
-            usual: usual.into(),
-            longest: longest.into(),
             images: u64::from(demand.call.inputs().image),
             searches: demand.call.search_units_estimate().into(),
             extra,
         }
     }
 
-    /// What to reserve.
-    pub(crate) fn usage(&self, length: OutputLength) -> Usage {
-        let output_tokens = match length {
-            OutputLength::Usual => self.usual,
-            OutputLength::Longest => self.longest,
-        };
+    /// In micro-dollars.
+    fn cost(&self, output_tokens: u32) -> u64 {
         let price = |rate: u64, units: u64| i128::from(rate) * i128::from(units);
         let cost = price(self.ceiling.prompt, self.prompt_tokens)
-            + price(self.ceiling.completion, output_tokens)
+            + price(self.ceiling.completion, output_tokens.into())
             + price(self.ceiling.request, self.searches)
             + price(self.ceiling.image, self.images);
-        Usage {
-            requests: 1,
-            input_tokens: self.prompt_tokens,
-            output_tokens,
-            micro_dollars: micro_dollars(self.fee.most(Money::from_picodollars(cost) + self.extra)),
-        }
+        micro_dollars(self.fee.most(Money::from_picodollars(cost) + self.extra))
     }
 }
 
 /// The most that images or audio may cost at `target`.
-fn media_cost(demand: &Demand<'_>, work: &MediaWork, target: &Target, mut options: PriceOptions<'_>) -> Money {
+fn media_cost(demand: &Demand<'_>, work: &MediaWork, target: &Target, options: PriceOptions<'_>) -> Money {
     let MediaUsage { usage, metered, .. } = MediaUsage::most(demand.call.api().task(), work, demand.prompt_tokens, &target.prices);
-    let time = PriceTime::at(request_id(demand.id).timestamp_ms() / 1000);
-    let mut invoice = Invoice::default();
-    options.set(PriceOption::UtcDay, Some(time.utc_day));
-    invoice.add(&target.prices, &Billable { usage: &usage, metered: &metered, options, utc_hhmm: time.utc_hhmm, source: None });
-    invoice.charge.total
+    cost_now(demand, target, &usage, &metered, options)
 }
 
 /// What the server tools and the compaction of a request may cost at `target`, whose ceiling is `own`.
@@ -135,7 +170,9 @@ const IMAGE_TOKENS: u64 = 8_000;
 
 /// Output tokens that images and audio reserve from limits on tokens.
 const MEDIA_TOKENS: u32 = 256;
-/// Most response tokens that [`OutputLength::Usual`] reserves.
+/// The likely output of a key's first request.
+const LIKELY_UNKNOWN: u32 = 500;
+/// Most response tokens that are reserved outside the last tenth of a budget.
 const MOST_USUAL: u32 = 4_096;
 /// Longest response where neither request nor endpoint says: beyond what models give in one response without being asked to.
 const LONGEST_UNKNOWN: u32 = 16_384;
@@ -173,18 +210,16 @@ mod tests {
                 reasoning_tokens: completion / 3,
                 ..tidegate_ledger::Usage::default()
             };
-            let estimate = Estimate {
+            let estimate = UpperBound {
                 ceiling: Ceiling::of(&prices, None, &tidegate_ledger::PriceOptions::default(), false),
                 extra: Money::ZERO,
                 fee: Fee { markup_ppm: 50_000, own_key_ppm: 0 },
                 prompt_tokens: prompt,
-                usual: completion,
-                longest: completion,
                 images: 0,
                 searches: 1,
             };
             let charged = estimate.fee.on(&prices.charge(&used, hhmm), false).charged;
-            prop_assert!(estimate.usage(OutputLength::Usual).micro_dollars >= micro_dollars(charged));
+            prop_assert!(estimate.cost(completion as u32) >= micro_dollars(charged));
         }
     }
 }

@@ -53,6 +53,14 @@ pub(crate) fn explain(rejection: &Rejection) -> Explanation {
         what.push_str(" per user");
     }
     match rejection.kind {
+        RejectionKind::Unavailable if rejection.mode == Mode::Local && limit.is_postpaid_budget() => Explanation {
+            message: format!(
+                "{whose} has {what} of {amount}. How much of it is left is not known at the moment, and the part that may be spent meanwhile does not cover this request."
+            ),
+            reason: LOCAL_PART,
+            limit_source: source(limit),
+            remedy: "Try again shortly: the rest of the budget can be spent when the quota store responds again.",
+        },
         RejectionKind::Unavailable => Explanation {
             message: match limit.dimension {
                 Dimension::Spend(_) => format!("{whose} has {what} of {amount}, and what is left of it is not known at the moment."),
@@ -68,20 +76,19 @@ pub(crate) fn explain(rejection: &Rejection) -> Explanation {
             limit_source: source(limit),
             remedy: "Set a smaller `max_tokens`, shorten the prompt, or name a cheaper model.",
         },
-        RejectionKind::Funds if rejection.mode == Mode::Local => Explanation {
-            message: format!(
-                "{whose} has {what} of {amount}. How much of it is left is not known at the moment, and the part that may be spent meanwhile does not cover this request."
-            ),
-            reason: LOCAL_PART,
+        RejectionKind::Funds if rejection.is_temporary() => Explanation {
+            message: format!("{whose} has {what} of {amount}, and running requests have reserved what is left of it."),
+            reason: "in_flight_budget_exhausted",
             limit_source: source(limit),
-            remedy: "Try again shortly: the rest of the budget can be spent when the quota store responds again.",
+            remedy: "Try again when other requests have ended.",
         },
         RejectionKind::Funds => Explanation {
             message: format!("{whose} has {what} of {amount}, and what is left of it does not cover this request."),
             reason: if rejection.remaining > 0 { "in_flight_budget_exhausted" } else { "budget_exhausted" },
             limit_source: source(limit),
             remedy: match limit.funding {
-                _ if rejection.remaining > 0 => "Set a smaller `max_tokens`, or try again when other requests have ended.",
+                _ if rejection.is_by_running => "Set a smaller `max_tokens`, or try again when other requests have ended.",
+                _ if rejection.remaining > 0 => "Set a smaller `max_tokens`, shorten the prompt, or name a cheaper model.",
                 Funding::Prepaid => "Add credits.",
                 Funding::Postpaid if rejection.retry_after.is_some() => "Wait for the next period, or ask an administrator to raise it.",
                 Funding::Postpaid => "Ask an administrator to raise it.",

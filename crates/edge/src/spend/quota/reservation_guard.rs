@@ -54,22 +54,15 @@ impl ReservationGuard {
 
     /// Leaves what [`Self::to_remember`] has returned in the store, for another process to release.
     pub(crate) fn hand_over(mut self) {
-        self.reservation.take_if(|reservation| self.quotas.is_journalled(reservation));
+        if let Some(reservation) = self.reservation.take_if(|reservation| self.quotas.is_journalled(reservation)) {
+            self.quotas.gate.hand_over(&reservation);
+        }
     }
 
-    /// Less than a tenth of a spend budget is left.
-    pub(super) fn runs_low(&self) -> bool {
-        let entries = self.reservation.iter().flat_map(|reservation| &reservation.entries);
-        entries
-            .filter(|entry| entry.bucket.limit.dimension.is_spend() && !entry.bucket.limit.shadow)
-            .any(|entry| i128::from(entry.remaining) * LOW < i128::from(entry.bucket.limit.amount))
-    }
-
-    /// Releases the reservation: the request was not sent.
-    pub(super) fn give_back(&mut self) {
-        if let Some(reservation) = self.reservation.take() {
-            // Nothing was sent, so that there is no record to wait for.
-            self.quotas.gate.cancel(reservation);
+    /// Frees its concurrency slots, and keeps the rest.
+    pub(crate) fn release_slots(&mut self) {
+        if let Some(reservation) = &mut self.reservation {
+            self.quotas.gate.release_slots(reservation);
         }
     }
 
@@ -98,9 +91,9 @@ impl ReservationGuard {
 
 impl Drop for ReservationGuard {
     fn drop(&mut self) {
-        self.give_back();
+        if let Some(reservation) = self.reservation.take() {
+            // Nothing was sent, so that there is no record to wait for.
+            self.quotas.gate.cancel(reservation);
+        }
     }
 }
-
-/// One in so many parts of a budget is "near its end".
-const LOW: i128 = 10;

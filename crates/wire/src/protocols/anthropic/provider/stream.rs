@@ -122,7 +122,10 @@ impl DecodeEvents for EventDecoder {
                     self.block_starts(at, block);
                 }
             }
-            Some("content_block_stop") => self.block_stops(at),
+            Some("content_block_stop") => {
+                self.block_stops(at);
+                at.facts.ended_at_bytes = Some(at.facts.output_bytes);
+            }
             Some("message_start") => {
                 if let Some(start) = event.message {
                     at.facts.upstream_id = start.id.map(|id| id.0.into_owned());

@@ -139,6 +139,7 @@ impl DecodeEvents for EventDecoder {
                 if let Some(item) = &event.item {
                     self.item_ends(at, place, item);
                 }
+                at.facts.ended_at_bytes = Some(at.facts.output_bytes);
             }
             "response.completed" | "response.incomplete" => {
                 if let Some(response) = &event.response {
