@@ -54,7 +54,7 @@ fn spend(edges: &[Edge]) -> f64 {
             spent += response["usage"]["cost"].as_f64().unwrap();
             assert!(spent < BUDGET, "nothing ends it");
         };
-        assert_eq!(rejected.0, 402, "{}", rejected.1);
+        assert_eq!(rejected.0, 503, "{}", rejected.1);
         assert_eq!(rejected.1["error"]["metadata"]["reason"], "local_part_exhausted", "{}", rejected.1);
     }
     spent
