@@ -80,11 +80,16 @@ pub(crate) async fn admit(generation: &mut Generation, load: Load, mut next: Nex
     }
 }
 
-/// A pool's requests and a batch's lines wait for the vendor's `Retry-After`. Others that have nowhere else to go are sent, as they would be directly.
+/// A batch's lines wait for any pause, and a pool's requests for the vendor's `Retry-After`.
+/// Others that have nowhere else to go are sent, as they would be directly.
 fn honored_pause(generation: &mut Generation, attempt: &AttemptPlan) -> Option<Timestamp> {
     let context = Arc::clone(&generation.context);
-    let until = generation.plan()?.retry_at(&context.state.snapshot, &context.state.health, attempt)?;
-    (generation.deferral().is_some() || limit_at(generation, attempt)?.pool.is_some()).then_some(until)
+    let (until, named) = generation.plan()?.paused_until(&context.state.snapshot, &context.state.health, attempt)?;
+    if generation.deferral().is_some() {
+        Some(until)
+    } else {
+        named.filter(|_| limit_at(generation, attempt).is_some_and(|limit| limit.pool.is_some()))
+    }
 }
 
 /// A conversation that is cached at this endpoint waits briefly, because its turn costs many times as much at another. True if it has a pass then.

@@ -102,7 +102,7 @@ pub(crate) struct Allowance {
     /// Stable id of the credential.
     pub(crate) credential: u64,
     pub(crate) scope: LimitScope,
-    blocked_until: Timestamp,
+    pub(crate) blocked_until: Timestamp,
     /// The part of the pause that the provider has asked for.
     pub(crate) retry_at: Timestamp,
     /// The first of the 429s in a row.

@@ -125,10 +125,13 @@ impl Plan {
         admitted.map(|()| credential).map_err(|until| Gate::Denied { until, reason })
     }
 
-    /// The end of a `Retry-After` that this attempt would disregard.
-    pub fn retry_at(&self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan) -> Option<Timestamp> {
-        let named = |state: &mut State| Some(state.allowance(attempt.credential_id(snapshot), self.intent.needs.scope)?.retry_at);
-        health.cell(attempt.endpoint)?.with(named).filter(|at| *at > attempt.started)
+    /// The end of a pause after a 429 that this attempt would disregard, and that of the provider's own `Retry-After`.
+    pub fn paused_until(&self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan) -> Option<(Timestamp, Option<Timestamp>)> {
+        let ends = |state: &mut State| {
+            state.allowance(attempt.credential_id(snapshot), self.intent.needs.scope).map(|one| (one.blocked_until, one.retry_at))
+        };
+        let (paused, named) = health.cell(attempt.endpoint)?.with(ends)?;
+        (paused.max(named) > attempt.started).then(|| (paused.max(named), (named > attempt.started).then_some(named)))
     }
 
     /// Chooses one of the accounts by weight. A conversation keeps its account, because prompt caches belong to accounts.
