@@ -12,6 +12,7 @@ pub(crate) struct Silence {
     pub(crate) attempt: u64,
     pub(crate) tenant: u64,
     pub(crate) since: Timestamp,
+    pub(crate) lacks_head: bool,
 }
 
 /// Which requests avoid an endpoint because of its silent streams.
@@ -60,6 +61,15 @@ impl Silences {
 }
 
 impl Health {
+    /// Whether unusually many streams are silent, and one of the endpoint's has not even begun. A pause may be work.
+    pub(crate) fn lacks_heads(&self, endpoint: EndpointIndex) -> bool {
+        self.cell(endpoint).is_some_and(|cell| {
+            cell.with(|state| {
+                state.avoided_by != AvoidedBy::None && state.measured.iter().flat_map(|all| &all.silences).any(|one| one.lacks_head)
+            })
+        })
+    }
+
     /// Counts a silence, or takes it back.
     #[cold]
     pub(crate) fn set_silent(&self, endpoint: EndpointIndex, silence: Silence, is_silent: bool) {

@@ -6,7 +6,6 @@ use super::timeouts::seconds;
 use super::watch::Watch;
 use super::{AttemptPlan, Fallbacks, Next, Plan};
 use crate::gate::Gate;
-use crate::health::AvoidedBy;
 use crate::record::Considered;
 use crate::{EndpointIndex, Health, LimitScope, ProviderIndex, ReasoningEffort, Settings, Snapshot, Timestamp};
 
@@ -190,10 +189,9 @@ impl Plan {
         [with_evidence, after_fault, without_head, without_reason].into_iter().flatten().min()
     }
 
-    /// Whether other attempts have done more than wait: they have failed, or streams are silent that cannot be at work.
+    /// Whether other attempts have done more than wait or pause.
     fn has_seen_failures(&self, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
-        health.window(attempt.endpoint, now).1 >= LEAST_FAILURES
-            || health.cell(attempt.endpoint).is_some_and(|cell| cell.with(|state| state.avoided_by != AvoidedBy::None))
+        health.window(attempt.endpoint, now).1 >= LEAST_FAILURES || health.lacks_heads(attempt.endpoint)
     }
 
     /// Whether other attempts show a fault at the endpoint that the other candidates do not share.

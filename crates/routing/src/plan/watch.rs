@@ -281,7 +281,12 @@ impl Plan {
     /// Counts the attempt as silent `since` then, or takes that back.
     fn set_silent(&self, watch: &mut Watch, since: Option<Timestamp>, health: &Health, attempt: &AttemptPlan) {
         if std::mem::replace(&mut watch.is_silent, since.is_some()) != since.is_some() {
-            let silence = Silence { attempt: self.attempt_id(attempt), tenant: self.intent.tenant, since: since.unwrap_or_default() };
+            let silence = Silence {
+                attempt: self.attempt_id(attempt),
+                tenant: self.intent.tenant,
+                since: since.unwrap_or_default(),
+                lacks_head: watch.head.is_none(),
+            };
             health.set_silent(attempt.endpoint, silence, since.is_some());
         }
     }
@@ -501,6 +506,10 @@ impl Plan {
                 let has_hung = self.head_overdue_after(watch, settings, health, attempt).is_some_and(|after| waited >= 2 * after);
                 let alternative =
                     if is_overdue { self.count_overdue(watch, snapshot, health, attempt, phase, now) } else { Alternative::None };
+                if alternative == Alternative::Troubled && self.running.is_none() && self.waiting.is_none() {
+                    // Otherwise each retry of a lone client would be the next probe, and no other endpoint could prove quicker.
+                    scopes.both().iter().for_each(|scope| scope.postpone_probes(now + RETRIED_WITHIN, now));
+                }
                 // Clients may give up before a long response is overdue. Then no probe would ever fail.
                 if watch.is_probe
                     && watch.is_past_median
@@ -617,6 +626,8 @@ const LOST_AFTER: Duration = Duration::from_secs(30);
 const FIRST_TOKEN_LOST_AFTER: Duration = Duration::from_secs(10);
 /// Long enough for most of a tenant's long requests to end, which shows that they are only long.
 const TENANT_DOUBT: Duration = Duration::from_secs(30);
+/// SDKs retry a timeout this soon.
+const RETRIED_WITHIN: Duration = Duration::from_secs(3);
 /// How often an overdue attempt looks whether the outage has been confirmed.
 const RECHECK: Duration = Duration::from_millis(500);
 /// A probe's stream has succeeded once it has flowed for this long.

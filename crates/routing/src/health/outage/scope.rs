@@ -143,6 +143,12 @@ impl Scope {
         self.has_counts.store(true, Relaxed);
     }
 
+    pub(crate) fn postpone_probes(&self, until: Timestamp, now: Timestamp) {
+        if self.has_outage() {
+            self.with(now, |state| state.tracker.probes.next = state.tracker.probes.next.max(until));
+        }
+    }
+
     pub(crate) fn probe_failed(&self, now: Timestamp) {
         if self.has_outage() {
             self.with(now, |state| {

@@ -459,3 +459,21 @@ fn a_provider_with_most_of_a_models_endpoints_can_be_ejected() {
     ["a/1", "a/2", "a/3"].into_iter().for_each(|name| world.observe(name, FAILS, 5));
     assert_eq!(world.share("b", 100, |_| {}), 1.0);
 }
+
+#[test]
+fn the_retry_of_a_lone_conversation_leaves_a_hung_provider() {
+    let mut world = usual();
+    let hung = world.index("a/0");
+    let whole = |world: &World| Intent { needs: Needs { buffered: true, ..Default::default() }, ..intent(world, 0, 1) };
+    (0..20).for_each(|_| end(&world, whole(&world), AttemptEnd::Success));
+    let affinity = Some(crate::Affinity { key: 7, endpoint: Some(hung), placement: crate::Placement::Hash });
+    let has_left = |_: &u32| {
+        let mut running = start(&world, Intent { affinity, preferences: Preferences::default().into(), ..whole(&world) });
+        world.pass(Duration::from_secs(20));
+        check(&world, &mut running, Progress::Waiting);
+        world.end(&mut running.0, &running.1, AttemptEnd::Cancelled);
+        world.pass(Duration::from_secs(1));
+        running.1.endpoint != hung
+    };
+    assert!(matches!((0..20).find(has_left), Some(1..=5)));
+}

@@ -117,14 +117,14 @@ fn races_obey_the_switch_and_the_retry_budget() {
 #[test]
 fn a_few_silent_streams_move_traffic_until_they_respond() {
     let mut world = with_early_heads();
-    let mut streams = [1, 2, 3].map(|seed| start(&world, intent(&world, seed, ORDERED)));
+    let mut streams = [1, 2, 3, 4].map(|seed| start(&world, intent(&world, seed, ORDERED)));
     world.pass(6 * SECOND);
     let mut rates = FailureRates::default();
     let mut is_avoided = || {
         rates.judge(&world.snapshot, &world.health, &[], world.now);
         start(&world, world.intent(1)).0.decision().considered.iter().any(|one| one.silent)
     };
-    for ((plan, attempt), expected) in streams.iter_mut().zip([false, false, true]) {
+    for ((plan, attempt), expected) in streams.iter_mut().zip([false, false, false, true]) {
         plan.check(&world.snapshot, &world.health, attempt, Progress::Waiting, world.now);
         assert_eq!(is_avoided(), expected);
     }
