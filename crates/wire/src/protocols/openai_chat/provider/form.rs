@@ -73,9 +73,9 @@ impl Form {
         if self.before.is_empty() {
             return None;
         }
-        let rest = chunk.strip_prefix(self.before.as_slice())?;
+        let rest = after(chunk, &self.before)?;
         let (text, rest) = rest.split_at(scan::string_end(rest, 0).ok()?.0);
-        let tail = rest.strip_prefix(self.behind.as_slice())?;
+        let tail = after(rest, &self.behind)?;
         let ends = if self.padded { tail.strip_suffix(AFTER_PADDING)?.iter().all(u8::is_ascii_alphanumeric) } else { tail.is_empty() };
         let clean = !text.iter().fold(false, |found, &byte| found | (byte < 0x20));
         (ends && clean && !text.is_empty() && std::str::from_utf8(text).is_ok()).then_some((text, tail))
@@ -84,3 +84,9 @@ impl Form {
 
 const AFTER_PADDING: &[u8] = b"\"}";
 const END_OF_EVENT: &[u8] = b"\n\n";
+
+/// `strip_prefix`, always inlined: the call costs a stream 1% of its instructions.
+#[inline(always)]
+fn after<'a>(bytes: &'a [u8], prefix: &[u8]) -> Option<&'a [u8]> {
+    bytes.split_at_checked(prefix.len()).filter(|(start, _)| *start == prefix).map(|(_, rest)| rest)
+}
