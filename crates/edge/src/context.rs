@@ -13,8 +13,8 @@ use tidegate_wire::{Api, BedrockGuardrail, InPath, PaidOptions};
 use crate::active_config::auth::Principal;
 use crate::active_config::hash;
 use crate::active_config::state::{RoutingState, VendorName, workspace_id};
+use crate::forecast::Forecast;
 use crate::hints::Hints;
-use crate::spend::forecast::Forecast;
 pub(crate) use live::{Billed, Live, Placement, Remainder, Seen};
 
 /// Facts of a request that records, logs and headers mention, shared by all that refer to it: the request itself, the journal's thread and what

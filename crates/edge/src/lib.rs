@@ -25,6 +25,7 @@
 //! | `files` | files and the records of batches, on disk or in a bucket |
 //! | `storage` | cached and stored responses, in memory, on disk or in Redis |
 //! | `spend` | limits, bills, and the ledger |
+//! | `forecast` | the likely usage of a request |
 //! | `health` | what is known of providers |
 //! | `provider_client` | the HTTP client for all that is not inference |
 //! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
@@ -47,6 +48,7 @@ mod context;
 mod edge;
 mod error;
 mod files;
+mod forecast;
 mod health;
 mod hints;
 mod listener;

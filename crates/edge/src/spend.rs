@@ -2,7 +2,6 @@
 
 pub(crate) mod alerts;
 pub(crate) mod bill;
-pub(crate) mod forecast;
 pub(crate) mod invoice;
 pub(crate) mod ledger;
 pub(crate) mod mesh_totals;

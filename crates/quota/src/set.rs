@@ -281,6 +281,11 @@ impl LimitSet {
         Selection(self.select(model, provider).0 & self.selection(|limit| limit.dimension.is_spend()).0)
     }
 
+    /// For a request that costs nothing. The last paid one may have overspent a postpaid budget.
+    pub fn without_postpaid(&self, selection: Selection) -> Selection {
+        Selection(selection.0 & !self.selection(Limit::is_postpaid_budget).0)
+    }
+
     /// The further limits that apply to an attempt, after the request was reserved for the model `asked` and without a provider: limits that name
     /// this provider, and limits of another model that the request falls back to. A request that may be served by free models and by others was not
     /// reserved as a free one, so an attempt at a free model is counted as free here.

@@ -28,6 +28,7 @@ use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::{NameKind, RoutingState};
 use crate::context::{Arrived, Live, RequestContext, Retention};
 use crate::error::EdgeError;
+use crate::forecast::Forecast;
 use crate::health::conversations::Identity;
 use crate::hints::Hints;
 use crate::net::reply::{Reply, UNKNOWN};
@@ -43,7 +44,6 @@ use crate::pipeline::trace::RequestTrace;
 use crate::pipeline::user::end_user;
 use crate::records::content::Captured;
 use crate::records::times::Times;
-use crate::spend::forecast::Forecast;
 use crate::spend::quota::{LimitHeaders, ReservationGuard};
 use crate::worker::Worker;
 

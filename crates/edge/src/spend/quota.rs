@@ -22,8 +22,8 @@ use ulid::Ulid;
 
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::{ModelFacts, RoutingState};
+use crate::forecast::{Forecast, Forecasts};
 use crate::spend::alerts::{Alerts, Level};
-use crate::spend::forecast::{Forecast, Forecasts};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
 use crate::spend::users::Users;
 pub(crate) use attempt::ByAttempt;
@@ -68,6 +68,13 @@ pub(crate) struct Demand<'a> {
     pub(crate) timeout: Duration,
     /// Nobody waits for it, so it does not wait for running requests either.
     pub(crate) is_unattended: bool,
+}
+
+impl Demand<'_> {
+    fn costs_nothing(&self) -> bool {
+        let endpoints = self.models.iter().flat_map(|model| self.state.snapshot.endpoints_of(*model));
+        endpoints.map(|endpoint| self.state.target(*endpoint)).all(|target| target.is_free() && !target.charges_reported_cost())
+    }
 }
 
 /// What a relayed call wants: a tool call, a pass-through call, or a turn of a voice session.
@@ -122,6 +129,7 @@ impl Quotas {
         let is_free = demand.models.iter().all(|model| demand.state.model(*model).ceiling.free);
         let asked = ForModel { is_free, ..demand.state.model(demand.models[0]).as_limited() };
         let selection = limits.select(asked, None);
+        let selection = if is_free && demand.costs_nothing() { limits.without_postpaid(selection) } else { selection };
         let may_pay_twice = demand.principal.policy.own.hedge;
         let by_attempt = limits.names_providers() || may_pay_twice || demand.models.len() > 1 && limits.tells_models_apart();
         if selection.is_empty() && !by_attempt {
@@ -147,7 +155,7 @@ impl Quotas {
         model: ForModel<'_>,
         id: &str,
     ) -> Result<ReservationGuard, Box<Rejected>> {
-        let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model, None)));
+        let selected = account.limits.as_ref().map(|limits| (limits, limits.without_postpaid(limits.select(model, None))));
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
             return Ok(ReservationGuard::nothing(self));
         };
@@ -172,6 +180,7 @@ impl Quotas {
             return Ok(ReservationGuard::nothing(self));
         };
         let estimate = Usage { input_tokens, output_tokens, micro_dollars: micro_dollars(account.fee.most(price)), ..ONE_REQUEST };
+        let selection = if estimate == ONE_REQUEST && provider.is_some() { limits.without_postpaid(selection) } else { selection };
         let terms = Terms { patience: PATIENCE.min(timeout), ..Terms::default() };
         self.decide(
             &ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE, terms },

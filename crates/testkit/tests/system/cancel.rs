@@ -105,7 +105,7 @@ async fn a_client_who_leaves_before_the_first_token_ends_the_providers_work() {
         in_time(what, left, seen.at);
         mesh.until_metric("tidegate_edge_requests_total", &[("error_type", "cancelled"), ("model", "m")], |count| count == 1.0).await;
         assert_eq!(mesh.metric("tidegate_edge_attempts_total", &[("outcome", "cancelled")]), 1.0);
-        assert_eq!(mesh.metric("tidegate_edge_cost_microdollars_total", &[]), 6.0, "the provider bills the prompt");
+        assert_eq!(mesh.metric("tidegate_edge_cost_microdollars_total", &[]), 5.0, "the provider bills the prompt");
         mesh.edge.shutdown().await;
     }
 }

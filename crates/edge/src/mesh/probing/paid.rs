@@ -21,6 +21,7 @@ use crate::active_config::state::RoutingState;
 use crate::config::QuotaConfig;
 use crate::context::{Live, RequestContext, Retention};
 use crate::error::EdgeError;
+use crate::forecast::Forecast;
 use crate::hints::Hints;
 use crate::pipeline;
 use crate::pipeline::admit::Permit;
@@ -33,7 +34,6 @@ use crate::pipeline::trace::RequestTrace;
 use crate::records::finished::End;
 use crate::records::times::Times;
 use crate::shared::Shared;
-use crate::spend::forecast::Forecast;
 use crate::spend::quota::{Demand, request_id};
 use crate::worker::{Worker, Workers};
 

@@ -308,14 +308,14 @@ impl Generation {
     }
 }
 
-/// Confirms a prompt cache if the client's prompts for this model were mostly cached in this hour and the last, and mostly by reports.
+/// Confirms a prompt cache if the client's prompts for this model had cache reads in this hour or the last, mostly by reports.
 async fn ask_ledger_for_cache(shared: &Shared, context: &RequestContext) {
     let hour = Period::hour_of(context.arrived.created_ms).number();
     // Other edges must have passed on the turns just before.
     tokio::time::sleep(REPORTED_WITHIN).await;
     let rows = shared.totals.hours(shared.stored_totals(), &context.principal, &[hour.saturating_sub(1), hour]).await.unwrap_or_default();
     let totals = Row::sum(rows.iter().filter(|row| row.facets.model == context.state.model(context.model).slug));
-    if totals.cached_tokens > totals.prompt_tokens / 2 && totals.estimated.picodollars() < totals.charged.picodollars() / 5 {
+    if totals.cached_tokens > totals.prompt_tokens / 10 && totals.estimated.picodollars() < totals.charged.picodollars() / 5 {
         context.live.confirm_cache();
     }
 }

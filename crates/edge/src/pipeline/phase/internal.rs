@@ -14,12 +14,12 @@ use super::{Attempting, Begun, ModelRequest, attempt, policy, reserve, route, se
 use crate::active_config::auth::Principal;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
+use crate::forecast::Forecast;
 use crate::hints::Hints;
 use crate::pipeline::arrive;
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::generation::Part;
 use crate::pipeline::load_shedding::InFlight;
-use crate::spend::forecast::Forecast;
 use crate::worker::Worker;
 
 pub(crate) struct Internal<'a> {

@@ -11,13 +11,13 @@ use super::filter::ResponseFilter;
 use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
+use crate::forecast::Forecast;
 use crate::net::offload::{LARGE_DOCUMENT, offload, offload_if_large};
 use crate::net::request::Request;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::receive::{Received, Sender, receive};
 use crate::pipeline::stored::Conversations;
-use crate::spend::forecast::Forecast;
 use crate::worker::Worker;
 
 /// What a body is read for.

@@ -8,8 +8,8 @@ use tidegate_wire::Task;
 
 use super::ModelRequest;
 use crate::error::EdgeError;
+use crate::forecast::Prompt;
 use crate::pipeline::generation::Part;
-use crate::spend::forecast::Prompt;
 use crate::spend::quota::{self, Demand, Rejected, ReservationGuard};
 
 /// Rejects a request that a limit has no room for. Waits only if the quota store has to be asked.
@@ -38,7 +38,7 @@ pub(crate) async fn without_usage(request: &ModelRequest<'_>) -> Result<Reservat
 #[inline]
 fn forecast(request: &mut ModelRequest<'_>) {
     let prompt = Prompt::of(&request.call, request.principal.salt, request.models[0]);
-    request.forecast = request.worker.shared.quotas.forecasts.of(prompt, request.received);
+    request.forecast = request.worker.shared.quotas.forecasts.of(prompt, request.received).with_marks_of(request.call.as_sent());
 }
 
 #[inline]

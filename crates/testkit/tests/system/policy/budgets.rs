@@ -38,6 +38,23 @@ async fn a_spent_budget_of_a_group_removes_its_models_from_the_choice() {
 }
 
 #[tokio::test]
+async fn a_free_model_is_served_beside_an_overspent_budget() {
+    let world = World::new();
+    let endpoint = |slug: &str, price: u32| json!({ "model": format!("test/{slug}"), "provider": slug, "prices": { "prompt": price, "completion": price }, "context_length": 4_000 });
+    let config = |budget: f64| {
+        let endpoints = [endpoint("gpt", 1_000), endpoint("chat", 0), endpoint("claude", 1), endpoint("gemini", 1)];
+        json!({ "endpoints": endpoints, "ledger": { "directory": world.folder.path().join("ledger") }, "keys": { "ann": { "limits": [{ "spend_total": budget }] } } })
+    };
+    let edge = world.edge(config(10.0)).await;
+    assert_eq!(edge.key("ann").post(CHAT, &chat("test/gpt", "Hi")).await.status, 200);
+    edge.stop().await;
+    let edge = world.edge(config(0.001)).await;
+    until_spent(&edge.key("ann"), &chat("test/claude", "Hi")).await;
+    assert_eq!(edge.key("ann").post(CHAT, &chat("test/chat", "Hi")).await.status, 200);
+    edge.stop().await;
+}
+
+#[tokio::test]
 async fn each_user_has_a_budget_across_edges_and_only_a_trusted_key_names_users() {
     let world = World::new();
     let redis = Redis::start();

@@ -7,6 +7,7 @@ mod recent;
 
 use std::time::Duration;
 
+use memchr::memmem;
 use tidegate_ledger::Usage;
 use tidegate_quality::mix;
 use tidegate_routing::{EndpointId, ModelIndex, Timestamp};
@@ -263,6 +264,16 @@ impl KeyHistory {
     }
 }
 
+impl CacheWrites {
+    /// Within a string of JSON, the closing quote would be escaped.
+    #[cold]
+    fn marked_in(body: &[u8]) -> Self {
+        let Some(at) = memmem::rfind(body, br#""cache_control""#) else { return Self::None };
+        let mark = body[at..].split(|byte| *byte == b'}').next().unwrap_or_default();
+        if memmem::find(mark, br#""1h""#).is_some() { Self::OneHour } else { Self::Short }
+    }
+}
+
 impl Output {
     /// The p95 rises by a twentieth of itself and falls by a 380th, so that it rests where one in twenty responses is longer.
     fn with(self, tokens: f32) -> Self {
@@ -280,6 +291,15 @@ impl Forecast {
     /// The same prompt, for an attempt that teaches nothing about its key.
     pub(crate) fn without_key(self) -> Self {
         Self { prompt: Prompt::default(), has_recent_report: true, ..self }
+    }
+
+    /// Until the key has a report, only the request's own marks say whether it writes to a cache.
+    #[inline]
+    pub(crate) fn with_marks_of(mut self, body: &[u8]) -> Self {
+        if self.prompt.conversation.is_some() && self.output.is_none() {
+            self.writes = CacheWrites::marked_in(body);
+        }
+        self
     }
 
     pub(crate) fn to_reserve(self) -> Usage {

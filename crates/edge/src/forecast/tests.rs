@@ -76,3 +76,15 @@ fn the_output_rests_near_its_mean_and_its_95th_percentile() {
     let output = (0..20_000).fold(Output { mean: 5.0, p95: 5.0 }, |known, _| known.with(1_000.0 * random.f32()));
     assert!((300.0..700.0).contains(&output.mean) && (850.0..1_050.0).contains(&output.p95), "{output:?}");
 }
+
+#[test]
+fn a_key_without_reports_writes_to_the_cache_as_its_request_says() {
+    for (body, expected) in [
+        (r#"{"text":"\"cache_control\""}"#, [0, 0]),
+        (r#"{"cache_control":{"type":"ephemeral"},"text":"1h"}"#, [50_000, 0]),
+        (r#"{"cache_control": {"ttl": "1h"}}"#, [50_000, 50_000]),
+    ] {
+        let usage = Forecasts::default().of(turn(1, 0), NOW).with_marks_of(body.as_bytes()).to_charge(HERE, false);
+        assert_eq!([usage.cache_write_tokens, usage.cache_write_1h_tokens], expected, "{body}");
+    }
+}
