@@ -19,6 +19,7 @@ use tidegate_ledger::Row;
 use tidegate_routing::{ModelIndex, Preferences, Snapshot};
 use tidegate_runtime::BoxFuture;
 
+use crate::access::Scope;
 use crate::catalog::{Catalog, PriceHistory};
 
 /// A control node or a standalone edge. It applies no access control: the console does.
@@ -203,6 +204,10 @@ pub struct KeyInfo {
 impl KeyInfo {
     pub(crate) fn policy(&self) -> Value {
         parse(&self.policy)
+    }
+
+    pub(crate) fn scope(&self) -> Scope {
+        Scope { organisation: self.organisation.clone(), workspace: self.workspace.clone(), key: Some(self.id.clone()) }
     }
 
     pub(crate) fn is_expired(&self, now_ms: u64) -> bool {

@@ -160,7 +160,7 @@ fn webhooks(cx: &Context<'_>, catalog: &Catalog, owner: &Owner) -> Vec<String> {
     let (scope, policy) = match owner {
         Owner::Organisation(name) => (Scope::of(Some(name), None), Value::Null),
         Owner::Workspace(name) => (Scope::of(catalog.organisation_of(name), Some(name)), Value::Null),
-        Owner::Key(id) => cx.data.source.key(id).map(|key| (keys::scope_of(&key), key.policy())).unwrap_or_default(),
+        Owner::Key(id) => cx.data.source.key(id).map(|key| (key.scope(), key.policy())).unwrap_or_default(),
     };
     let above = catalog.teams.iter().filter(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref()).contains(&scope));
     let inherited = catalog.policies.alerts.iter().chain(above.flat_map(|team| &team.alerts)).map(String::as_str);

@@ -13,7 +13,7 @@ use tidegate_admin::Result;
 use tidegate_compact::CompactSort;
 use tidegate_ledger::UnixMillis;
 
-pub(super) use self::visibility::{is_own, is_visible, own_keys, scope_of};
+pub(super) use self::visibility::{is_own, is_visible, own_keys};
 use super::key_use::KeyUse;
 use super::{limits, teams};
 use crate::access::{Right, Scope};

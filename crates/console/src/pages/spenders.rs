@@ -1,16 +1,18 @@
 //! The people behind the keys and tokens of usage, as far as the viewer may know them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use tidegate_admin::Result;
 use tidegate_admin::read::Spender;
 use tidegate_compact::CompactCollect;
 use tidegate_identity::PersonId;
+use tidegate_ledger::{Facet, Filter};
 
 use crate::access::Right;
 use crate::context::{Context, forbidden};
-use crate::data::{Group, Groups};
+use crate::data::{Group, Groups, Slice};
 use crate::params::Link;
 use crate::source::KeyInfo;
 
@@ -84,10 +86,22 @@ pub(super) fn key_parameter(cx: &Context<'_>) -> Result<Option<String>> {
     Ok(key)
 }
 
+/// Usage also finds keys by their name, which must not lead to a hidden one either.
+pub(super) async fn check_key_name(cx: &Context<'_>, filter: &Filter, days: &[Range<u32>]) -> Result<()> {
+    if filter.key.is_none() || cx.rights.has(Right::Names) {
+        return Ok(());
+    }
+    let people = Spenders::of_groups(cx, &cx.data.usage(&Slice::days(filter.clone(), &[Facet::Key]), days).await?, 0);
+    if people.by_key.keys().any(|key| people.hides(key)) {
+        return Err(forbidden("Another person has a key of this name. For a key of your own, use its ID."));
+    }
+    Ok(())
+}
+
 /// Whether the viewer may see the key's name beside what it has spent.
 pub(super) fn may_know(cx: &Context<'_>, key: &KeyInfo) -> bool {
     let is_own = cx.scope.key.is_some() || key.person.as_ref().is_none_or(|person| cx.viewer.is_person(person));
-    cx.scope.contains(&super::keys::scope_of(key)) && (is_own || cx.rights.has(Right::Names))
+    cx.scope.contains(&key.scope()) && (is_own || cx.rights.has(Right::Names))
 }
 
 /// The same groups with another first name.

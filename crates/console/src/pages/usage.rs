@@ -81,6 +81,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let days = days(cx)?;
     let filter = filter(cx)?;
     let periods = periods(&days, by.value.is_none());
+    spenders::check_key_name(cx, &filter, &periods).await?;
     let (mut used, cached) = load(cx, filter, by.value, &periods).await?;
     let mut people = Spenders::default();
     if by.value == Some(Facet::Key) {

@@ -36,6 +36,8 @@ def test_backups_are_private_limited_in_number_and_restore(server):
     server.start("--config", file, "--restore", str(scheduled()[-1]), "--sealing-key", "data/secrets/sealing-key")
     assert server.chat(key, "acme/alpha").status_code == 200
     assert server.status()[0] == 0
+    assert "A backup was restored" in server.console().text("/statement")
+    assert "A backup was restored" not in server.console().text("/statement?month=2020-01")
 
     server.environment["TIDEGATE_DATA_DIR"] = str(server.folder / "without-key")
     server.stop()

@@ -112,6 +112,9 @@ def journey(folder, world, terminals):
         assert "ann@example.org" in until(
             lambda: (text := sign_in("fay", "controlling", console).text("/statement?by=person")) and "ann@" in text and text
         )
+        for path in ("/statement?by=key", "/usage?by=key"):
+            assert ["laptop" in sign_in(name, "engineering", console).text(path) for name in ("ann", "bob")] == [True, False]
+        assert [sign_in(name, "engineering", console).client.get("/usage?key=laptop").status_code for name in ("ann", "bob")] == [200, 403]
         assert "Grant more" in sign_in("lea", "engineering-leads", console).text(f"/people/{anns_page}")
         assert sign_in("pat", "platform", console).client.get("/add/provider").status_code == 200
         assert sign_in("ann", "engineering", console).client.get("/add/provider").status_code == 403

@@ -4,17 +4,13 @@ use std::ops::ControlFlow;
 
 use tidegate_admin::{AdminError, Result, Role as AdminRole};
 
-use crate::access::{Right, Role, Scope};
+use crate::access::{Right, Role};
 use crate::context::Context;
 use crate::source::KeyInfo;
 
-pub(in crate::pages) fn scope_of(key: &KeyInfo) -> Scope {
-    Scope { organisation: key.organisation.clone(), workspace: key.workspace.clone(), key: Some(key.id.clone()) }
-}
-
 /// Whether the key is in the page's scope, and the viewer may see it and its requests.
 pub(in crate::pages) fn is_visible(cx: &Context<'_>, key: &KeyInfo) -> bool {
-    (cx.scope.is_mesh() || cx.scope.contains(&scope_of(key)))
+    (cx.scope.is_mesh() || cx.scope.contains(&key.scope()))
         && (cx.rights.has(Right::AllDetails) || cx.scope.key.is_some() || is_own(cx, key))
 }
 

@@ -71,7 +71,7 @@ pub(super) async fn load(cx: &Context<'_>, id: &str) -> Result<Profile> {
     let this_month = spend(cx, month, &usage_ids).await?;
     let last_month = spend(cx, month.before(), &usage_ids).await?;
     // Finance sees their budgets, but not their keys.
-    let is_in_scope = |id: &&String| cx.data.source.key(id).is_some_and(|key| cx.scope.contains(&crate::pages::keys::scope_of(&key)));
+    let is_in_scope = |id: &&String| cx.data.source.key(id).is_some_and(|key| cx.scope.contains(&key.scope()));
     let tokens = catalog.token_ids(&parsed).filter(|token| cx.scope.is_mesh() || this_month.by_key.contains_key(token));
     let limited = person.keys.iter().filter(is_in_scope).cloned().chain(tokens).take(MOST_KEYS).collect();
     person.narrow(cx, &catalog);
