@@ -230,6 +230,7 @@ impl Node {
         let upgrades = Upgrades::new(proposer.clone(), published.clone(), edges.clone());
         let upgrade_config = UpgradeConfig { finalize: config.finalize_feature_level, auto_join: config.auto_join.is_some() };
         tasks.spawn("feature-level", upgrades.clone().maintain(upgrade_config, tasks.shutdown().clone()));
+        tasks.spawn("earlier-tokens", api.clone().record_earlier_tokens_once_finalized(tasks.shutdown().clone()));
         tasks.spawn("bind-credentials", api.clone().bind_credentials_once_finalized(tasks.shutdown().clone()));
 
         let (waits, waits_for) = watch::channel(String::new());

@@ -2,6 +2,7 @@
 
 mod directory;
 pub(super) mod grants;
+mod token_holders;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

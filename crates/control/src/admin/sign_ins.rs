@@ -6,8 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tidegate_admin::{AdminError, Result};
 use tidegate_identity::Claims;
-use tidegate_proto::Kind;
-use tidegate_proto::v1::{Command, Person, RecordSignIn, RecordToken, RejectionCode, command};
+use tidegate_proto::v1::{Command, Person, RecordSignIn, RejectionCode, command};
 use tokio::sync::oneshot;
 
 use super::Admin;
@@ -15,8 +14,6 @@ use crate::proposer::SubmitError;
 
 /// By person, the sign-in that this node is storing. Dropping the sender gives it up.
 pub(super) type Pending = Mutex<HashMap<String, oneshot::Sender<()>>>;
-
-const MOST_TOKEN_HOLDERS: usize = 50_000;
 
 impl Admin {
     /// Stores what a sign-in to the console says about a person. One that changes nothing needs no leader.
@@ -43,20 +40,6 @@ impl Admin {
             }
         });
         result.await.map_err(|_| AdminError::unavailable("no_leader", "it was given up for a later sign-in, or this node is stopping"))?
-    }
-
-    /// Stores who has used a token, unless that is known.
-    pub async fn record_token(&self, token: RecordToken) -> Result<()> {
-        let state = self.parts.published.load();
-        let known = state.person(&token.person);
-        // Workloads can have a new subject for each job.
-        let is_full = known.is_none() && state.newest().of_kind(Kind::Person).nth(MOST_TOKEN_HOLDERS).is_some();
-        if !is_full && token.added_to(&known.unwrap_or_default()).is_some() {
-            let command =
-                Command { actor: "system/tokens".to_owned(), body: Some(command::Body::RecordToken(token)), ..Command::default() };
-            self.parts.proposer.submit(command).await?;
-        }
-        Ok(())
     }
 
     fn has_stored(&self, sign_in: &RecordSignIn) -> bool {

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::read::{RegionProgress, UsageNames, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 use tidegate_admin::{AdminError, Json, Query, Result};
-use tidegate_compact::CompactCollect;
+use tidegate_compact::{CompactCollect, CompactSort};
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Facet, Filter, Period, Row, is_own_key};
 use tidegate_proto::Kind;
@@ -87,11 +87,12 @@ impl Admin {
         Ok(coverage.await?)
     }
 
-    /// The ids under which tokens have usage. `None` if the store cannot say.
+    /// The ids under which tokens have usage, by falling spend. `None` if the store cannot say.
     pub(super) async fn token_ids(&self) -> Option<Vec<String>> {
         let question = Question { series: Series::Lifetime, filter: Filter::default(), by: vec![Facet::Key], by_period: false };
         let now_ms = self.parts.clock.unix_millis();
-        let rows = store(self).ok()?.report(move |store| Ok(store.query(&[question], &[], now_ms)?.0.concat())).await.ok()?;
+        let mut rows = store(self).ok()?.report(move |store| Ok(store.query(&[question], &[], now_ms)?.0.concat())).await.ok()?;
+        rows.compact_sort_by_key(|row| std::cmp::Reverse(row.totals.charged));
         Some(rows.iter().map(|row| row.facets.key.to_string()).filter(|key| key.starts_with(PersonId::USAGE_PREFIX)).collect())
     }
 

@@ -70,13 +70,20 @@ impl Users {
     }
 
     /// The accounts that were used within a day, each with the ID of its key. Forgets the others.
+    /// The last used come first: after an issuer is renamed, two accounts have one counter, and only the newer one knows both IDs.
     pub(crate) fn active(&self, now: u64) -> Vec<(Arc<str>, Arc<Account>)> {
         let mut all = self.0.lock();
         all.retain(|_, of_key| {
             of_key.sweep(now);
             !of_key.users.is_empty()
         });
-        all.iter().flat_map(|(key, of_key)| of_key.users.values().map(|(user, ..)| (Arc::clone(key), Arc::clone(&user.account)))).collect()
+        let mut active: Vec<_> = all
+            .iter()
+            .flat_map(|(key, of_key)| of_key.users.values().map(move |(user, seen, _)| (*seen, Arc::clone(key), Arc::clone(&user.account))))
+            .collect();
+        drop(all);
+        active.compact_sort_by_key(|(seen, ..)| std::cmp::Reverse(*seen));
+        active.into_iter().map(|(_, key, account)| (key, account)).collect()
     }
 }
 
