@@ -16,7 +16,7 @@ use crate::active_config::state::RoutingState;
 use crate::api::handler::{Data, json_response};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
-use crate::pipeline::user::own_account;
+use crate::pipeline::user::{end_user, own_account};
 use crate::shared::Shared;
 
 /// An API key in OpenRouter's fields. Amounts are US dollars.
@@ -138,10 +138,12 @@ pub(super) async fn current(reading: &Reading<'_>, principal: &Arc<Principal>) -
     let shared = reading.shared;
     let now_ms = shared.clock.unix_millis();
     let used = Used::read(shared, principal, now_ms).await?;
-    let account = principal.account();
+    let mut account = principal.account();
+    let user = end_user(&account, reading.fields, None);
     // A person's counters learn what was spent before a restart at their first request, which may be this one.
-    if principal.is_person() {
-        Box::pin(own_account(shared, reading.state, principal, &account, None)).await?;
+    if principal.is_person() || user.is_some() {
+        let own = Box::pin(own_account(shared, reading.state, principal, &account, user.as_deref())).await?;
+        account = own.unwrap_or(account);
     }
     let preferences = &account.restrictions.preferences;
     // A store that gives no response leaves out what is left; what was used comes from the ledger.
