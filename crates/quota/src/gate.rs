@@ -49,6 +49,8 @@ pub struct Gate {
     work: mpsc::Sender<Work>,
     /// The last call to the store failed.
     down: AtomicBool,
+    /// When the store last began to respond again.
+    back_since: parking_lot::Mutex<Option<Instant>>,
     /// A call of [`QuotaStore::tend`] is under way.
     tending: AtomicBool,
     /// How often [`QuotaStore::tend`] was called and the store responded.
@@ -112,6 +114,7 @@ impl Gate {
             slices: options.slices,
             work,
             down: AtomicBool::new(false),
+            back_since: parking_lot::Mutex::default(),
             tending: AtomicBool::new(false),
             tended: watch::Sender::new(0),
             doubt: Notify::new(),
@@ -155,6 +158,11 @@ impl Gate {
             tracing::debug!(settlements = self.pending.count(), "the store has not confirmed again in time");
         }
         settled
+    }
+
+    /// The time since the end of the store's last outage.
+    pub fn back_for(&self) -> Option<Duration> {
+        self.back_since.lock().map(|since| since.elapsed())
     }
 
     /// How many settlements the store has not confirmed yet.
@@ -494,6 +502,7 @@ impl Gate {
         match &response {
             Ok(_) => {
                 if self.down.swap(false, Ordering::Relaxed) {
+                    *self.back_since.lock() = Some(Instant::now());
                     self.metrics.up.set(1);
                     self.back.notify_waiters();
                     self.doubt.notify_one();

@@ -161,6 +161,10 @@ impl Counters {
                 }
             }
         }
+        // A round may have begun in an outage. What edges send again after it must arrive first, or it would count twice.
+        if let Some(rest) = gate.back_for().and_then(|time| PAUSES[0].checked_sub(time)) {
+            sleep(rest).await;
+        }
         let failed = restore(gate.store().as_ref(), due, &spent, now).await;
         if settled && failed.is_empty() && is_everything {
             gate.reset_local_spend();
