@@ -18,8 +18,8 @@ mod totals;
 
 pub use self::allocator::{Allocator, Assign, Member, Quiet, SHARE_LEASE, ShareReport};
 pub use self::budget::{BudgetAllocator, GRANT_LEASE, GrantRow};
-pub(crate) use self::held::Waiting;
 pub use self::held::{LeaderLink, Share, ShareView, Shares};
+pub(crate) use self::held::{Shortfall, Waiting};
 pub use self::holder::{Holder, Taken};
 pub use self::name::LimitName;
 pub use self::reporter::{Due, MOST_REPORTS, ShareReporter};

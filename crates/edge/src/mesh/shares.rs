@@ -51,7 +51,7 @@ pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutd
         }
         let reports = counted(&shared, &mut reporter, due).await;
         sent = Some(monotonic());
-        let totals_after = is_shared.then(|| reporter.totals_cursor());
+        let totals_after = is_shared.then(|| shares.leader().totals_cursor());
         shared.share_link.send(ShareReports { shared_store: remote, reports, pools, totals_after, ..ShareReports::default() });
     }
 }

@@ -4452,6 +4452,9 @@ pub struct LastGood {
     /// The cluster's feature level, from level 3 on.
     #[prost(uint32, tag = "9")]
     pub feature_level: u32,
+    /// What the regions had spent of global budgets, from level 6 on.
+    #[prost(message, optional, tag = "10")]
+    pub budget_totals: ::core::option::Option<TotalsPage>,
 }
 /// What an edge is about to try. It stays on disk until the edge has served with it for a while: a process that finds it at its start knows
 /// that the one before did not survive.

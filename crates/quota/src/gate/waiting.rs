@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::Gate;
 use crate::clock::Micros;
 use crate::decision::{Decision, Mode, Rejection, RejectionKind};
-use crate::share::{Share, Waiting};
+use crate::share::{Share, Shortfall, Waiting};
 use crate::store::ReserveRequest;
 
 impl Gate {
@@ -58,14 +58,18 @@ fn shortage(rejection: &Rejection, now: Micros) -> Option<Arc<Share>> {
     // When this edge rejected alone, it told the store that the request holds nothing. Asked again under the same id, the store would let the request
     // run without counting it.
     let bucket = rejection.bucket.as_ref().filter(|_| !rejection.too_big && rejection.mode != Mode::Local)?;
-    bucket.share.clone().filter(|share| share.may_grow(&bucket.limit, bucket.period_start(now), rejection))
+    bucket.share.clone().filter(|share| share.may_grow(&bucket.limit, bucket.period_start(now), shortfall(rejection)))
+}
+
+fn shortfall(&Rejection { needed, remaining, beyond, .. }: &Rejection) -> Shortfall {
+    Shortfall { needed, remaining, beyond }
 }
 
 /// Keeps a client from being told that it is out of funds, while the budget may have enough.
 #[cold]
 pub(super) fn say_what_is_unknown(rejection: &mut Rejection, now: Micros) {
     let Some(bucket) = rejection.bucket.as_ref().filter(|_| !rejection.too_big && rejection.mode != Mode::Local) else { return };
-    if bucket.share.as_ref().is_some_and(|share| share.is_unknown(&bucket.limit, bucket.period_start(now), rejection)) {
+    if bucket.share.as_ref().is_some_and(|share| share.is_unknown(&bucket.limit, bucket.period_start(now), shortfall(rejection))) {
         rejection.kind = RejectionKind::Unavailable;
         rejection.retry_after = Some(LEADER_WAIT);
     } else if rejection.is_temporary() {

@@ -12,12 +12,11 @@ use tokio::sync::Notify;
 
 use crate::bucket::{Bucket, POSTPAID_PART};
 use crate::clock::{Micros, monotonic};
-use crate::decision::Rejection;
 use crate::limit::{Funding, Limit, StoreDown};
 use crate::set::{LARGEST_AMOUNT, LimitSet};
 use crate::share::Shared;
 use crate::share::name::LimitName;
-use crate::share::totals::{BudgetTotal, KnownTotals};
+use crate::share::totals::{BudgetTotal, KnownTotals, TotalsPage};
 
 /// The share of one limit in this region.
 #[derive(Debug)]
@@ -91,6 +90,14 @@ pub struct ShareView {
     pub away: bool,
 }
 
+/// The amounts of a [`crate::Rejection`].
+#[derive(Clone, Copy)]
+pub(crate) struct Shortfall {
+    pub(crate) needed: u64,
+    pub(crate) remaining: i64,
+    pub(crate) beyond: u64,
+}
+
 /// The leader is away when it has not responded for this long: the lease of a share of a rate.
 const AWAY: Micros = super::allocator::SHARE_LEASE;
 
@@ -122,6 +129,21 @@ impl LeaderLink {
     /// Waits until a request needs more than its region has. Only one task may wait here. A need that arises while no task waits is kept.
     pub async fn needed(&self) {
         self.urgent.notified().await;
+    }
+
+    /// This edge's position in the leader's log of totals.
+    pub fn totals_cursor(&self) -> u64 {
+        self.totals.read().cursor
+    }
+
+    /// What all cells have spent, to be saved for the next start.
+    pub fn totals_to_save(&self) -> Option<TotalsPage> {
+        self.totals.read().to_page()
+    }
+
+    /// Starts with what [`LeaderLink::totals_to_save`] has returned.
+    pub fn restore_totals(&self, saved: TotalsPage) {
+        self.totals.write().take(saved);
     }
 
     /// A response has arrived and can be taken over.
@@ -262,29 +284,29 @@ impl Share {
     }
 
     /// Whether what a rejected request lacks may come with home's next response, so that it should wait for that.
-    pub(crate) fn may_grow(&self, limit: &Limit, period_start: Micros, rejection: &Rejection) -> bool {
+    pub(crate) fn may_grow(&self, limit: &Limit, period_start: Micros, shortfall: Shortfall) -> bool {
         let now = monotonic();
         if !self.leader.linked.load(Ordering::Relaxed) || self.leader.is_away(now) {
             return false;
         }
         match self.kind {
             Shared::Rate => now >= self.until.load(Ordering::Acquire),
-            Shared::Budget => self.may_have_room(limit, period_start, rejection),
+            Shared::Budget => self.may_have_room(limit, period_start, shortfall),
         }
     }
 
     /// Whether a budget may have enough left although it has rejected a request.
-    pub(crate) fn is_unknown(&self, limit: &Limit, period_start: Micros, rejection: &Rejection) -> bool {
-        self.kind == Shared::Budget && (self.leader.is_away(monotonic()) || self.may_have_room(limit, period_start, rejection))
+    pub(crate) fn is_unknown(&self, limit: &Limit, period_start: Micros, shortfall: Shortfall) -> bool {
+        self.kind == Shared::Budget && (self.leader.is_away(monotonic()) || self.may_have_room(limit, period_start, shortfall))
     }
 
     /// Other cells have left enough, or the leader has said nothing about this period.
-    fn may_have_room(&self, limit: &Limit, period_start: Micros, rejection: &Rejection) -> bool {
+    fn may_have_room(&self, limit: &Limit, period_start: Micros, shortfall: Shortfall) -> bool {
         if self.total(limit, period_start).is_some() {
-            return rejection.beyond.saturating_add_signed(rejection.remaining) >= rejection.needed.max(1);
+            return shortfall.beyond.saturating_add_signed(shortfall.remaining) >= shortfall.needed.max(1);
         }
         // The leader has already taken from `left` what is overspent here.
-        !self.is_of_period(period_start) || rejection.beyond.saturating_add_signed(rejection.remaining.max(0)) >= rejection.needed
+        !self.is_of_period(period_start) || shortfall.beyond.saturating_add_signed(shortfall.remaining.max(0)) >= shortfall.needed
     }
 
     /// The declared amount.

@@ -136,11 +136,6 @@ impl ShareReporter {
         }
     }
 
-    /// The position in the leader's log of totals that the next message asks for.
-    pub fn totals_cursor(&self) -> u64 {
-        self.shares.leader().totals.read().cursor
-    }
-
     /// Takes over what all cells have spent.
     pub fn take_totals(&self, page: TotalsPage) {
         let leader = self.shares.leader();

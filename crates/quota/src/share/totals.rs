@@ -152,6 +152,12 @@ impl KnownTotals {
         (self.cells > 0).then(|| (self.by_name.get(name).copied().unwrap_or_default(), self.cells))
     }
 
+    /// A complete copy as one page for a new process, which then asks the leader for everything.
+    pub(super) fn to_page(&self) -> Option<TotalsPage> {
+        let totals = self.by_name.iter().map(|(name, total)| (Arc::clone(name), *total));
+        (self.cells > 0).then(|| TotalsPage { after: 0, cursor: 0, is_last: true, cells: self.cells, totals: totals.collect() })
+    }
+
     pub(super) fn sweep(&mut self, unix_ms: u64) {
         self.by_name.retain(|_, total| total.period_end_ms > unix_ms);
     }

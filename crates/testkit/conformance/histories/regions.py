@@ -42,7 +42,7 @@ class Regions:
                 "region": name[:2],
                 "listeners": [{"address": self.address(name)}],
                 "runtime": {"workers": 1},
-                "control": {"name": name, "endpoints": [f"http://{self.address('sync')}"]},
+                "control": {"name": name, "state_dir": f"{name}-state", "endpoints": [f"http://{self.address('sync')}"]},
                 "ledger": {"directory": name},
                 "quota": {"redis": {"address": self.address(f"redis-{name[:2]}"), "call_timeout": "1s"}},
             }
@@ -57,6 +57,12 @@ class Regions:
     def start(self, name: str, *command: str) -> None:
         with (self.folder / f"{name}.log").open("ab") as log:
             self.processes[name] = subprocess.Popen(command, cwd=self.folder, env=self.environment, stdout=log, stderr=log)
+
+    def restart_edge(self, name: str) -> None:
+        self.processes[name].terminate()
+        self.processes[name].wait()
+        self.start(name, str(find_binary()), "edge", "--config", f"{name}.yaml")
+        wait_until("start", lambda: not self.get(f"{name} operations", "/readyz"), 90)
 
     def close(self) -> None:
         for process in self.processes.values():

@@ -255,6 +255,16 @@ def test_a_random_day_serves_everybody_and_charges_the_invoice(company, seed):
         agent.person.await_count(0.999, 1.02)
 
 
+def test_an_edge_that_starts_without_the_control_plane_knows_what_is_left(company):
+    agent = Agent(company.person("global-30"))
+    assert {agent.ask(output=20_000) for _ in range(4)} == {200}
+    assert agent.person.billed() > 30 / 40, "more than the region's allowance"
+    with company.regions.without("control"):
+        company.regions.restart_edge(EDGES[0])
+        wait_until("token", lambda: not agent.person.counted(EDGES[0]))
+        assert agent.ask() == 200
+
+
 if is_whole:
 
     def test_a_new_period_begins_without_the_control_plane(company):

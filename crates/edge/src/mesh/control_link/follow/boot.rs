@@ -41,7 +41,10 @@ impl Link {
     }
 
     pub(super) fn restore(&mut self, found: LastGood, age_ms: u64) {
-        let LastGood { cluster_id, cluster_uid, position, floor, mesh, keys, revoked, build, feature_level, .. } = found;
+        let LastGood { cluster_id, cluster_uid, position, floor, mesh, keys, revoked, build, feature_level, budget_totals, .. } = found;
+        if let Some(saved) = budget_totals {
+            self.shared().state.load().owners.shares().leader().restore_totals(saved.into());
+        }
         self.shared().cluster_level.raise(feature_level);
         if build == BUILD {
             self.health.seen_to_work();
@@ -59,7 +62,7 @@ impl Link {
             Ok(state) => {
                 self.route_by(Arc::new(state), self.replica.mesh().clone(), index);
                 self.routed.good = self.routed.mesh.clone();
-                self.kept = Kept { digest: Some(self.replica.digest()), at_micros: shared.clock.micros(), is_urgent: false };
+                self.kept = Kept { digest: Some(self.replica.digest()), at_micros: shared.clock.micros(), ..Kept::default() };
                 tracing::info!(index, age_seconds = age_ms / 1000, keys = self.replica.key_count(), "started with the kept state");
             }
             Err(rejection) => {

@@ -1,5 +1,6 @@
 //! Saves the last good state to disk, for the next start.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message;
@@ -14,6 +15,7 @@ use crate::active_config::auth::{Person, Principal};
 pub(super) struct Kept {
     pub(super) digest: Option<Digest>,
     pub(super) at_micros: u64,
+    pub(super) totals_cursor: u64,
     /// The next change is kept without the usual pause.
     pub(super) is_urgent: bool,
 }
@@ -27,13 +29,15 @@ impl Link {
             return;
         }
         let digest = self.keepable_digest();
-        if self.kept.digest == Some(digest) && self.kept.at_micros.saturating_add(micros(KEEP_AT_LEAST_EVERY)) > now {
+        let totals_cursor = self.shared().state.load().owners.shares().leader().totals_cursor();
+        let due_after = if totals_cursor == self.kept.totals_cursor { KEEP_AT_LEAST_EVERY } else { KEEP_TOTALS_EVERY };
+        if self.kept.digest == Some(digest) && self.kept.at_micros.saturating_add(micros(due_after)) > now {
             return;
         }
         if self.routed.good.is_empty() {
             return;
         }
-        self.kept = Kept { digest: Some(digest), at_micros: now, is_urgent: false };
+        self.kept = Kept { digest: Some(digest), at_micros: now, totals_cursor, is_urgent: false };
         let store = store.clone();
         let what = self.keepable();
         self.keeping = Some(self.offload.run(move || store.keep(&what())));
@@ -59,6 +63,7 @@ impl Link {
         let keys = self.replica.keys().clone();
         let feature_level = self.keepable_level();
         let cluster_uid = self.cluster_uid;
+        let leader = Arc::clone(self.shared().state.load().owners.shares().leader());
         move || LastGood {
             cluster_id,
             cluster_uid,
@@ -71,6 +76,7 @@ impl Link {
             revoked,
             build: BUILD.to_owned(),
             feature_level,
+            budget_totals: leader.totals_to_save().map(Into::into),
         }
     }
 
@@ -136,5 +142,7 @@ pub(super) const BUILD: &str = match option_env!("TIDEGATE_COMMIT") {
 };
 /// Least time between two writes of the file.
 const KEEP_EVERY: Duration = Duration::from_secs(10);
+/// While global budgets are being spent.
+const KEEP_TOTALS_EVERY: Duration = Duration::from_secs(60);
 /// Most time between two writes, so that the age of the file says how long the edge was off.
 const KEEP_AT_LEAST_EVERY: Duration = Duration::from_secs(10 * 60);
