@@ -24,7 +24,7 @@ use tidegate_proto::v1::relay_client::RelayClient;
 use tidegate_proto::v1::shares_client::SharesClient;
 use tidegate_proto::v1::sync_client::SyncClient;
 use tidegate_proto::v1::{self, EdgeMessage, Goodbye, Hello, Position, ShareAssign, ShareReports, control_message, edge_message, proposed};
-use tidegate_quota::{Dimension, Limit, LimitName, Period, Scope, ShareReport, Window};
+use tidegate_quota::{Dimension, Funding, Limit, LimitName, Period, Scope, ShareReport, Window};
 use tidegate_runtime::Clock;
 use tidegate_runtime::dev_ca::{LeafOptions, MeshCa};
 use tidegate_runtime::mesh::{self, MeshName};
@@ -326,7 +326,6 @@ async fn only_what_follows_the_first_declaration_is_staged_and_without_edges_it_
     stop(vec![node]).await;
 }
 
-/// `{"rate": N}`, `{"budget": N}` or `{"regions": […]}`.
 /// A relayed command that is longer than what the leader reads of it comes from a newer node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_does_not_know_all_of_a_command_is_named_and_proposes_nothing_of_it() {
@@ -441,9 +440,10 @@ async fn a_revocation_names_the_edge_that_was_cut_off_and_none_that_stopped() {
 
 fn read_limits(kind: Kind, body: &[u8]) -> Declared {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
-    let limit = |name: &str, dimension| {
+    let limit = |name: &str, dimension: Dimension| {
         let amount = body[name].as_u64()?;
-        Some(Limit { global: true, ..Limit::new(Scope::Organisation, dimension, amount) })
+        let funding = if dimension.is_spend() { Funding::Prepaid } else { Funding::Postpaid };
+        Some(Limit { global: true, funding, ..Limit::new(Scope::Organisation, dimension, amount) })
     };
     match kind {
         Kind::Organisation => {

@@ -12,7 +12,7 @@ use tidegate_edge::control_link::Compile;
 use tidegate_ledger::{Fee, Rate};
 use tidegate_proto::v1::{Key, KeySecret, Resource, ResourceId};
 use tidegate_proto::{Kind, Problem, ResourceMap};
-use tidegate_quota::{Dimension, Limit, Scope, Window};
+use tidegate_quota::{Dimension, Funding, Limit, Scope, Window};
 
 /// What the body of a test's resource says, as JSON.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -28,6 +28,9 @@ pub struct Body {
     pub global_requests_per_minute: Option<u64>,
     /// Of an organisation: US dollars, ever, that its keys share in all regions.
     pub global_spend_total: Option<f64>,
+    /// That amount is credits.
+    #[serde(default)]
+    pub is_prepaid: bool,
     /// Its global limits count each user alone.
     pub per_user: bool,
     /// Of the mesh's defaults (named `mesh`): the regions that share limits.
@@ -50,8 +53,10 @@ impl Body {
         let rate = |amount| Limit::new(Scope::Organisation, Dimension::RequestsPerMinute, amount);
         let regional = self.requests_per_minute.map(rate);
         let global = self.global_requests_per_minute.map(rate);
-        let budget =
-            self.global_spend_total.map(|usd| Limit::new(Scope::Organisation, Dimension::Spend(Window::Total), (usd * 1e6).round() as u64));
+        let budget = self.global_spend_total.map(|usd| Limit {
+            funding: if self.is_prepaid { Funding::Prepaid } else { Funding::Postpaid },
+            ..Limit::new(Scope::Organisation, Dimension::Spend(Window::Total), (usd * 1e6).round() as u64)
+        });
         regional
             .into_iter()
             .chain(global.into_iter().chain(budget).map(|limit| Limit { global: true, per_user: self.per_user, ..limit }))

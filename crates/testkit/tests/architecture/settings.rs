@@ -13,6 +13,7 @@ use super::{TestResult, root, rust_files};
 /// Settings that loading converts, by the field or method that is read instead.
 const CONVERTED: &[(&str, &[&str])] = &[
     ("cached_weight", &["cached_token_weight"]),
+    ("excludes_cache_reads", &["exclude_cache_reads"]),
     ("detectors", &["detect"]),
     ("dimension", &["requests_per_minute", "tokens_per_minute", "input_tokens_per_minute", "output_tokens_per_minute"]),
     ("dimension", &["concurrent_requests", "free_requests_per_day", "spend_per_day", "spend_per_week", "spend_per_month", "spend_total"]),

@@ -225,10 +225,10 @@ async fn two_regions_under_overload_never_let_in_more_than_the_limit_also_while_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_budget_they_share() {
+async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_credits_they_share() {
     // $0.01 a token: a request holds at most $0.33 and the budget covers about ten.
     const BUDGET: f64 = 3.3;
-    let world = World::new(2, Body { global_spend_total: Some(BUDGET), ..Body::default() }, "10000").await;
+    let world = World::new(2, Body { global_spend_total: Some(BUDGET), is_prepaid: true, ..Body::default() }, "10000").await;
     let clients = world.clients();
     let mut asking = JoinSet::new();
     for number in 0..1_000 {
@@ -267,18 +267,17 @@ async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_budge
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_policy() {
-    // A dollar is granted at a time; the region may outrun it by half of a twentieth of the budget.
+async fn without_the_leader_a_region_spends_its_part_of_the_rest_and_of_the_allowance() {
     const BUDGET: f64 = 20.0;
     let mut world = World::new(1, Body { global_spend_total: Some(BUDGET), ..Body::default() }, "10000").await;
     let client = world.clients().remove(0).1;
     let mut request = chat("m", "hi");
     request["max_tokens"] = json!(8);
     let first = client.post(CHAT, &request).await;
-    assert_eq!(first.status, 200, "the first request waits for the first grant: {}", first.text());
+    assert_eq!(first.status, 200, "{}", first.text());
     let mut spent = first.json()["usage"]["cost"].as_f64().expect("a cost");
     world.following.node.kill().await;
-    let granted = world.shown("eu").await["limits"][0]["share"].as_u64().expect("a grant") as f64 / 1e6;
+    let part = BUDGET / 2.0 + BUDGET / 40.0;
     let mut served = 0;
     let mut rejected = 0;
     // Unavailable at first, as home may be back any moment; then by the policy until its part is used up as well.
@@ -296,8 +295,9 @@ async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_pol
             other => panic!("status {other}: {}", response.text()),
         }
     }
-    println!("granted ${granted:.2}; without home {served} more were served, ${spent:.2} spent in all");
-    assert!(spent > granted - 0.5 && spent <= granted + BUDGET / 40.0 + 1e-9, "${spent:.2} of ${granted:.2}");
+    println!("without the leader {served} more were served, ${spent:.2} spent in all");
+    // The first request may have been reported.
+    assert!(spent > part - 0.5 && spent <= part + 0.1, "${spent:.2} of ${part:.2}");
     assert_eq!(rejected, 40, "then nothing is spent");
     // Its Redis knew of that. Without it as well the region has its part once more.
     world.redis[0].kill();
@@ -346,7 +346,7 @@ async fn without_their_redis_all_edges_together_spend_a_twentieth_of_a_shared_bu
             dearest = dearest.max(cost);
             assert!(spent < BUDGET, "nothing ends it");
         };
-        assert_eq!(rejected.status, 402, "{}", rejected.text());
+        assert_eq!(rejected.status, 503, "{}", rejected.text());
         assert_eq!(rejected.json()["error"]["metadata"]["reason"], "local_part_exhausted", "{}", rejected.text());
         assert_eq!(rejected.header("retry-after"), "2", "the store may know of enough");
     }
@@ -375,7 +375,7 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
         (status, body["error"]["metadata"]["reason"].clone(), body["usage"]["cost"].as_f64().unwrap_or(0.0))
     };
     // Whether the whole budget is spent, as the region's Redis has it: 503 is for what is allocated elsewhere and comes back.
-    let is_spent = async || matches!(ask(8).await, (402, reason, _) if reason != "local_part_exhausted");
+    let is_spent = async || ask(8).await.0 == 402;
     let mut spent = 0.0;
     loop {
         let (_, _, cost) = ask(if spent < BUDGET - 2.0 { 100 } else { 8 }).await;
@@ -395,7 +395,7 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
         loop {
             match ask(8).await {
                 (200, _, cost) => beyond += cost,
-                (402, reason, _) if reason == "local_part_exhausted" => break,
+                (503, reason, _) if reason == "local_part_exhausted" => break,
                 _ => {}
             }
         }

@@ -75,7 +75,7 @@ async fn each_outage_outruns_a_budget_by_a_twentieth_and_all_together_by_no_more
                 }
                 served += 1;
             };
-            assert_eq!((rejection.mode, rejection.kind.status(), rejection.retry_after), (Mode::Local, 402, Some(Duration::from_secs(2))));
+            assert_eq!((rejection.mode, rejection.kind.status(), rejection.retry_after), (Mode::Local, 503, Some(Duration::from_secs(2))));
             served
         };
         let back = async || {
