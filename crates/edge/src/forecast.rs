@@ -94,6 +94,8 @@ struct KeyHistory {
     read_cache_at: Option<Timestamp>,
     /// Since the last report: charges that assumed a cache for a conversation that was not known.
     unconfirmed: u8,
+    /// The last of them that rested on other edges' reports.
+    confirmed: Option<u64>,
     /// Reservations that did so without evidence, and when the last one did.
     unproven: (u8, Timestamp),
 }
@@ -159,6 +161,20 @@ impl Forecasts {
             history.read_cache_at = Some(now);
         });
         self.note_turn(forecast, forecast.tokens, endpoint, now, |before| before.saturating_add(had_output.into()));
+    }
+
+    /// Other edges have seen the key read from a cache. Returns whether that holds for this prompt: it does for as many as after a read here.
+    #[cold]
+    pub(crate) fn confirm(&self, forecast: &Forecast) -> bool {
+        self.keys.update(forecast.prompt.key, |history| {
+            let is_retry = history.confirmed == forecast.prompt.conversation;
+            let is_confirmed = is_retry || history.unconfirmed < MOST_UNCONFIRMED;
+            if is_confirmed && !is_retry {
+                history.unconfirmed += 1;
+                history.confirmed = forecast.prompt.conversation;
+            }
+            is_confirmed
+        })
     }
 
     fn note_turn(&self, forecast: &Forecast, tokens: u32, endpoint: EndpointId, now: Timestamp, unconfirmed: impl FnOnce(u8) -> u8) {

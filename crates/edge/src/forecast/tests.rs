@@ -88,3 +88,10 @@ fn a_key_without_reports_writes_to_the_cache_as_its_request_says() {
         assert_eq!([usage.cache_write_tokens, usage.cache_write_1h_tokens], expected, "{body}");
     }
 }
+
+#[test]
+fn other_edges_vouch_for_a_few_conversations_and_their_retries() {
+    let forecasts = Forecasts::default();
+    let confirmed = [1, 1, 1, 2, 3, 4, 4, 3].map(|id| forecasts.confirm(&forecasts.of(turn(id, 3), NOW)));
+    assert_eq!(confirmed, [true, true, true, true, true, false, false, true]);
+}

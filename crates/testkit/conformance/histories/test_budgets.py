@@ -104,7 +104,7 @@ def at_once(agents, edges=("eu-1", "eu-2")):
 
 @pytest.mark.parametrize(
     ("team", "model"),
-    itertools.product(["regional-5", "global-5", "regional-30", "global-30"], [GPT, CLAUDE])
+    list(itertools.product(["regional-5", "global-5", "regional-30", "global-30"], [GPT, CLAUDE]))
     if is_whole
     else [("regional-5", CLAUDE), ("global-5", GPT)],
 )

@@ -315,7 +315,10 @@ async fn ask_ledger_for_cache(shared: &Shared, context: &RequestContext) {
     tokio::time::sleep(REPORTED_WITHIN).await;
     let rows = shared.totals.hours(shared.stored_totals(), &context.principal, &[hour.saturating_sub(1), hour]).await.unwrap_or_default();
     let totals = Row::sum(rows.iter().filter(|row| row.facets.model == context.state.model(context.model).slug));
-    if totals.cached_tokens > totals.prompt_tokens / 10 && totals.estimated.picodollars() < totals.charged.picodollars() / 5 {
+    if totals.cached_tokens > totals.prompt_tokens / 10
+        && totals.estimated.picodollars() < totals.charged.picodollars() / 5
+        && shared.quotas.forecasts.confirm(&context.forecast)
+    {
         context.live.confirm_cache();
     }
 }
