@@ -199,8 +199,8 @@ pub(crate) struct Filtered {
 /// Applies every filter that needs no health.
 pub(crate) fn filter(snapshot: &Snapshot, model: ModelIndex, intent: &Intent) -> Filtered {
     let endpoints = snapshot.endpoints_of(model);
-    if let Some(probed) = intent.probed {
-        return Filtered { kept: endpoints.iter().copied().filter(|at| *at == probed).collect(), ..Filtered::default() };
+    if let Some(probe) = intent.probe {
+        return Filtered { kept: endpoints.iter().copied().filter(|at| *at == probe.endpoint).collect(), ..Filtered::default() };
     }
     let has_flex = || endpoints.iter().map(|at| snapshot.endpoint(*at)).any(|one| one.tier == Tier::Flex && !one.drained);
     let tier_only = intent.eligible_tiers == TierChoice::Flex && has_flex();

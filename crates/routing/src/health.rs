@@ -17,11 +17,13 @@ mod lateness;
 mod latest;
 mod limiter;
 mod log8;
+mod observations;
 mod observed;
 mod outage;
 mod outages;
 mod rejections;
 mod remote;
+mod responses;
 mod ring;
 mod self_test;
 mod silence;
@@ -47,10 +49,8 @@ pub(crate) use failure_rate::{NOTICED, loss_of};
 pub use histogram::{Histogram, HistogramError};
 pub use increment::{FailureCause, Increment};
 pub use log8::Log8;
-pub use observed::{
-    Backdated, Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime,
-    UptimeWindow,
-};
+pub use observations::{Observation, Observations, ProbeRoute, Sign};
+pub use observed::{ObservedState, StateReason, UptimeWindow};
 pub(crate) use outage::{Access, Response, Scope};
 pub use outage::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, domain_id};
 pub(crate) use outages::Scopes;
@@ -69,6 +69,7 @@ pub use verdict::{
 pub use view::{CredentialView, EndpointView};
 
 use breaker::Transition;
+use responses::ResponseCounts;
 
 use crate::outcome::AttemptOutcome;
 use crate::retry_budget::HedgeBudget;
@@ -234,12 +235,6 @@ impl Health {
         })
     }
 
-    /// Attempts that worked, and attempts that failed by the endpoint's fault, since the endpoint was first used. Both counts wrap around.
-    pub fn responses(&self, endpoint: EndpointIndex) -> ResponseCounts {
-        let total = |cell: &Arc<EndpointCell>| cell.with(|state| state.measured.as_ref().map(|all| all.history.total()));
-        self.endpoints.get(endpoint.get()).and_then(total).unwrap_or_default()
-    }
-
     /// What an endpoint's breaker lets through.
     pub fn breaker(&self, endpoint: EndpointIndex, now: Timestamp) -> BreakerState {
         self.endpoints.get(endpoint.get()).map_or(BreakerState::Closed, |cell| cell.with(|state| state.breaker_state(now)))
@@ -307,6 +302,11 @@ impl Health {
         }
         let transition = cell.with(|state| {
             context.wait.into_iter().for_each(|wait| state.learn_wait(wait));
+            if outcome.end == AttemptEnd::Success && context.is_of_client {
+                let observations = state.observations();
+                observations.add(Sign::Served, context.started);
+                observations.add(Sign::Finished, now);
+            }
             state.learn(outcome, &context, settings, now)
         });
         let news = match transition {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::preferences::{Preferences, SortBy};
-use crate::{EndpointIndex, ModalitySet, ModelIndex, ParameterSet, Timestamp};
+use crate::{CredentialIndex, EndpointIndex, ModalitySet, ModelIndex, ParameterSet, Timestamp};
 
 /// Everything a plan is made from besides the snapshot and health.
 #[derive(Clone, Debug)]
@@ -35,8 +35,8 @@ pub struct Intent {
     pub is_unobserved: bool,
     /// The conversation it belongs to, if any.
     pub affinity: Option<Affinity>,
-    /// The one endpoint that this request probes, whatever other endpoints could serve it; `None` for every request of a client.
-    pub probed: Option<EndpointIndex>,
+    /// `None` for every request of a client.
+    pub probe: Option<Probe>,
     /// How to choose when the client does not say.
     pub mode: Mode,
     /// When the client stops waiting.
@@ -72,7 +72,7 @@ impl Intent {
             lowers_output: false,
             is_unobserved: false,
             affinity: None,
-            probed: None,
+            probe: None,
             mode: Mode::default(),
             deadline,
             is_shortened: false,
@@ -118,6 +118,15 @@ pub struct Needs {
     pub has_server_tools: bool,
     /// What a vendor may limit or forbid apart from other requests to the model.
     pub scope: LimitScope,
+}
+
+/// A request of the gateway's own to one endpoint, whatever others could serve it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Probe {
+    /// Where it goes.
+    pub endpoint: EndpointIndex,
+    /// With one, it goes there whatever the endpoint's health is.
+    pub credential: Option<CredentialIndex>,
 }
 
 /// The API and service tier of a request. A rejection says nothing about those of another scope.

@@ -73,17 +73,16 @@ pub use explain::{Candidate, Summary};
 pub use filter::{Constraint, Excluded, Exclusion, NoRoute, NoRouteCode};
 pub use gate::Gate;
 pub use health::{
-    Backdated, BreakerState, Course, CourseReport, CredentialView, Elsewhere, EndpointView, FailureCause, Finding, Health, Histogram,
-    HistogramError, Increment, Judge, Log8, News, Observations, ObservedState, Observer, Opening, Percentiles, Probes, Quality,
-    RecentResponses, RegionEvidence, RegionReport, RegionVerdict, RemoteEvidence, RemoteVerdict, Reporter, ResponseCounts, Rule, Seen,
-    SelfTest, SelfVerdict, Sight, SlowEndpoints, StateReason, StateTimes, Symptoms, UpTime, UptimeWindow, VerdictRules, combine, elsewhere,
-    judge, judge_windows,
+    BreakerState, Course, CourseReport, CredentialView, Elsewhere, EndpointView, FailureCause, Finding, Health, Histogram, HistogramError,
+    Increment, Log8, News, Observation, Observations, ObservedState, Opening, Percentiles, ProbeRoute, Probes, Quality, RegionEvidence,
+    RegionReport, RegionVerdict, RemoteEvidence, RemoteVerdict, Reporter, Rule, Seen, SelfTest, SelfVerdict, Sight, Sign, SlowEndpoints,
+    StateReason, UptimeWindow, VerdictRules, combine, elsewhere, judge, judge_windows,
 };
 pub use health::{
     Evidence, EvidenceReport, FailureRate, FailureRates, Outage, OutageNotice, OutageReason, Phase, RegionOutages, Tally, domain_id,
 };
 pub use id::{CredentialIndex, EndpointId, EndpointIndex, ModelIndex, ProviderIndex, Timestamp};
-pub use intent::{Affinity, Intent, LimitScope, Mode, Needs, Placement, PoorQuality, ReasoningEffort, Strategy, TierChoice};
+pub use intent::{Affinity, Intent, LimitScope, Mode, Needs, Placement, PoorQuality, Probe, ReasoningEffort, Strategy, TierChoice};
 pub use modality::ModalitySet;
 pub use model::{Credential, CredentialSpec, Model, ModelSpec, Provider, ProviderSpec};
 pub use outcome::{AttemptEnd, AttemptOutcome, BlockReason, RateHint};

@@ -115,7 +115,7 @@ impl Credential {
     }
 
     /// Stable over snapshots: made of the provider's slug and the name.
-    pub(crate) fn id(&self) -> u64 {
+    pub fn id(&self) -> u64 {
         self.id
     }
 }

@@ -6,6 +6,7 @@
 mod accounts;
 mod candidate;
 mod capacity;
+mod classify;
 pub(crate) mod decide;
 mod exhausted;
 mod failover;
@@ -29,6 +30,7 @@ use fastrand::Rng;
 use smallvec::SmallVec;
 
 use self::candidate::{Candidate, CandidateState, Rank, hashed_conversation, is_comparable, sticky_endpoint, strategy_of};
+use self::classify::Disputed;
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
 use self::failover::can_absorb_failover;
@@ -37,7 +39,7 @@ use self::timeouts::FailoverTimeout;
 use self::watch::Watch;
 use crate::filter::{self, Excluded, NoRoute, NoRouteCode};
 use crate::gate::Gate;
-use crate::health::{Access, Context, Health, Slot, State, WaitKind, prompt_class};
+use crate::health::{Access, Context, Health, Sign, Slot, State, WaitKind, prompt_class};
 use crate::id::mix;
 use crate::outcome::AttemptOutcome;
 use crate::record::{Choice, Chosen, Considered, Decision, Pick, Reason};
@@ -63,6 +65,7 @@ pub struct Plan {
     tried_credentials: SmallVec<[(EndpointIndex, CredentialIndex); 4]>,
     /// See [`Plan::hold_back`].
     held_back: Vec<(EndpointIndex, CredentialIndex)>,
+    disputed: Vec<Disputed>,
     used_providers: SmallVec<[ProviderIndex; 4]>,
     same_endpoint: Option<EndpointIndex>,
     fallbacks: Fallbacks,
@@ -197,6 +200,7 @@ impl Plan {
             max_attempts,
             tried_credentials: SmallVec::new(),
             held_back: Vec::new(),
+            disputed: Vec::new(),
             used_providers: SmallVec::new(),
             same_endpoint: None,
             fallbacks,
@@ -245,6 +249,8 @@ impl Plan {
         self.gather(snapshot, health, now);
         if let Some(beside) = beside {
             beside.narrow(&mut self.decision.considered[first..]);
+        } else if self.forced_credential().is_some() && self.held_back.is_empty() {
+            self.decision.considered[first..].iter_mut().for_each(|one| one.gate = Gate::Open);
         }
         let found = loop {
             let scene = Scene {
@@ -304,12 +310,18 @@ impl Plan {
         if self.intent.is_unobserved {
             return;
         }
+        if !self.disputed.is_empty() {
+            self.contradict(snapshot, health, attempt);
+        }
         let head = watch.head_wait();
         let wait = self.watch_response(&mut watch, snapshot.settings(), health, attempt, after, now);
         self.store(attempt, watch);
         let learn = |state: &mut State| {
             state.learn_first_token(wait.seconds, self.intent.needs.prompt_tokens, in_flight, snapshot.settings(), now);
             state.learn_wait(wait);
+            if self.intent.probe.is_none() {
+                state.observations().add(Sign::Responded, attempt.started);
+            }
             let first_token = wait.seconds as f32;
             state.heads.learn(self.head_kind(), self.thinks(), head.unwrap_or(first_token), first_token, self.prefill() as f32);
         };
@@ -323,6 +335,9 @@ impl Plan {
         let Some(mut running) = self.running.take_if(is_it).or_else(|| self.waiting.take_if(is_it)) else {
             return;
         };
+        if outcome.end != AttemptEnd::Success || self.intent.probe.is_some() || !self.disputed.is_empty() {
+            self.classify(&running, snapshot, health, attempt, outcome, now);
+        }
         if !self.intent.is_unobserved {
             self.observe(&mut running, snapshot, health, attempt, outcome, now);
         }
@@ -360,6 +375,7 @@ impl Plan {
         let context = Context {
             wait,
             probe: running.slot.is_probe(),
+            is_of_client: self.intent.probe.is_none(),
             credential: attempt.credential_id(snapshot),
             client: self.intent.client,
             scope: self.intent.needs.scope,
@@ -432,13 +448,20 @@ impl Plan {
             && health.budget(self.intent.models[0]).is_some_and(|budget| budget.balance(snapshot.settings(), now) >= 1.0)
     }
 
+    fn forced_credential(&self) -> Option<CredentialIndex> {
+        self.intent.probe?.credential
+    }
+
     /// Takes a place at the chosen endpoint, an account, and the probe token if needed; or returns the gate that has closed meanwhile.
     fn take(&self, at: usize, pick: Pick, snapshot: &Snapshot, health: &Health, now: Timestamp) -> Result<(Slot, Chosen), Gate> {
         let considered = &self.decision.considered[at];
         let endpoint = snapshot.endpoint(considered.endpoint);
         let cell = health.cell(considered.endpoint).ok_or(Gate::Full)?;
-        let credential = match considered.gate {
-            Gate::Blocked { until, reason } => self.last_resort_account(considered.endpoint, (until, reason), snapshot, health, now)?,
+        let credential = match (self.forced_credential(), considered.gate) {
+            (Some(credential), _) => credential,
+            (None, Gate::Blocked { until, reason }) => {
+                self.last_resort_account(considered.endpoint, (until, reason), snapshot, health, now)?
+            }
             _ => self.take_account(cell, considered.endpoint, snapshot, health, now)?,
         };
         let mut slot = Slot::take(cell, endpoint.max_concurrency.unwrap_or(u32::MAX)).ok_or(Gate::Full)?;

@@ -83,7 +83,7 @@ pub struct Settings {
     pub probe_probability: f64,
     /// While an endpoint is down and has no traffic, probe its provider's model list. This is free, and shows only that the host responds.
     pub probe_hosts: bool,
-    /// Daily budget per region, in US dollars, for small probe requests to endpoints that are down and have no traffic. 0 disables them.
+    /// Daily budget per region, in US dollars, for small probe requests to endpoints that fail or are silent. Uptime needs them. 0 disables them.
     pub probe_spend_per_day: f64,
     /// Length of the ramp after a circuit breaker closed or an endpoint appeared.
     pub ramp: Duration,
@@ -233,7 +233,7 @@ impl Default for Settings {
             breaker_close_successes: 3,
             probe_probability: 1.0,
             probe_hosts: true,
-            probe_spend_per_day: 0.0,
+            probe_spend_per_day: 0.1,
             ramp: Duration::from_secs(30),
             ramp_floor: 0.1,
 

@@ -19,6 +19,7 @@ use super::heads::Heads;
 use super::history::History;
 use super::increment::{FailureCause, Pending};
 use super::limiter::Limiter;
+use super::observations::Observations;
 use super::observed::UptimeWindow;
 use super::outage::Scope;
 use super::remote::RemoteEvidence;
@@ -89,6 +90,7 @@ pub(crate) struct Measured {
     pub(crate) history: History,
     /// Counts that were not reported yet.
     pub(crate) pending: Pending,
+    pub(super) observations: Observations,
     pub(super) unjudged: Unjudged,
     pub(super) silences: Vec<Silence>,
     assessed: Assessed,
@@ -174,6 +176,8 @@ const _: () = assert!(size_of::<[usize; 2]>() + offset_of!(EndpointCell, state) 
 pub(crate) struct Context {
     /// Whether the attempt was a probe.
     pub(crate) probe: bool,
+    /// It was no request of the gateway's own.
+    pub(crate) is_of_client: bool,
     /// Stable id of the credential it used.
     pub(crate) credential: u64,
     pub(crate) client: u64,
@@ -190,6 +194,10 @@ pub(crate) struct Context {
 }
 
 impl State {
+    pub(crate) fn observations(&mut self) -> &mut Observations {
+        &mut self.measured.get_or_insert_default().observations
+    }
+
     /// Probability that a request succeeds: local samples added to a prior. What others say counts as a few samples at most.
     pub(crate) fn success(&self, counts: &Counts, settings: &Settings, now: Timestamp) -> f64 {
         let remote = settings.remote_samples * self.remote.confidence_at(settings, now);

@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use super::latest::Latest;
-use super::observed::{ResponseCounts, UptimeWindow};
+use super::observed::UptimeWindow;
+use super::responses::ResponseCounts;
 use super::ring::{MINUTE, Ring, Windows};
 use super::sketch::{Percentiles, Sketch, percentiles};
 use crate::{Settings, Timestamp};

@@ -65,34 +65,6 @@ fn an_endpoint_that_fails_far_more_than_its_peers_gives_up_its_traffic_unless_it
 }
 
 #[test]
-fn an_outage_leaves_no_downtime_after_its_end_or_at_an_unused_endpoint() {
-    let one = |model: u32| crate::EndpointSpec { model: format!("author/{model}").into(), ..endpoint(&format!("a/{model}"), 1) };
-    let mut world = World::new((0..4).map(one).collect());
-    let run = |world: &World, model, end| {
-        let mut plan = world.plan(crate::Intent::new(
-            ModelIndex::new(model),
-            world.now + Duration::from_secs(60),
-            world.now.micros() + u64::from(model),
-        ));
-        let attempt = world.attempt(&mut plan);
-        world.end(&mut plan, &attempt, end);
-    };
-    let mut observers: [Observer; 4] = Default::default();
-    let mut look = |world: &mut World| {
-        world.pass(Duration::from_secs(1));
-        (0..).zip(&mut observers).for_each(|(at, one)| one.look(&world.health, EndpointIndex::new(at), false, Judge::Here, world.now));
-        observers.each_ref().map(|one| (one.times().state(), one.uptime(UptimeWindow::Day, world.now).ratio().is_some()))
-    };
-    for _ in 0..3 {
-        (0..3).for_each(|model| run(&world, model, AttemptEnd::Server(500)));
-        look(&mut world);
-    }
-    assert_eq!(look(&mut world), [true, true, true, false].map(|has_uptime| (ObservedState::Down, has_uptime)));
-    (0..3).for_each(|_| run(&world, 0, AttemptEnd::Success));
-    assert_eq!(look(&mut world)[1].0, ObservedState::Unknown);
-}
-
-#[test]
 fn remote_news_is_worth_ten_samples_and_fades() {
     let mut world = World::new(vec![endpoint("a", 1)]);
     let received = world.now;

@@ -109,7 +109,7 @@ impl Plan {
     ) -> Result<CredentialIndex, Gate> {
         let is_spent = |chosen: Chosen| chosen.endpoint == endpoint && self.tried_credentials.contains(&(endpoint, chosen.credential));
         let mut here = self.decision.attempts.iter().filter(|choice| choice.chosen.is_some_and(is_spent));
-        if self.intent.probed.is_some() || here.any(|choice| choice.end == Some(AttemptEnd::RateLimited)) {
+        if self.intent.probe.is_some() || here.any(|choice| choice.end == Some(AttemptEnd::RateLimited)) {
             return Err(Gate::Denied { until, reason });
         }
         let scope = self.intent.needs.scope;

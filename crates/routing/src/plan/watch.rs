@@ -7,10 +7,11 @@
 
 use std::time::Duration;
 
+use super::classify::DOUBT_AFTER;
 use super::timeouts::{FailoverTimeout, MIN_OVERDUE, OVERDUE_FACTOR, seconds, without_baseline};
 use super::{AttemptPlan, CandidateState, Plan, Running};
 use crate::health::{
-    Access, Baseline, Evidence, Health, NOTICED, Outage, OutageReason, Phase, Response, Scopes, Silence, Wait, WaitKind, loss_of,
+    Access, Baseline, Evidence, Health, NOTICED, Outage, OutageReason, Phase, Response, Scopes, Sign, Silence, Wait, WaitKind, loss_of,
 };
 use crate::id::mix;
 use crate::{AttemptEnd, AttemptOutcome, Settings, Snapshot, Timestamp};
@@ -82,6 +83,8 @@ pub(super) struct Watch {
     is_lost: bool,
     /// It counts among the silent streams.
     is_silent: bool,
+    /// Its present silence was noted for uptime.
+    pub(super) is_in_doubt: bool,
     /// It has outlasted the median, and counts as weak evidence.
     is_past_median: bool,
     /// It is the probe of an outage, and has not shown anything yet.
@@ -119,6 +122,7 @@ impl Watch {
             is_overdue: false,
             is_lost: false,
             is_silent: false,
+            is_in_doubt: false,
             is_past_median: false,
             is_probe,
             longest_pause: 0.0,
@@ -217,6 +221,7 @@ impl Plan {
     #[cold]
     pub fn resumed(&mut self, health: &Health, attempt: &AttemptPlan, pause: Duration, now: Timestamp) {
         let Some(mut watch) = self.running_mut(attempt).map(|running| running.watch) else { return };
+        watch.is_in_doubt = false;
         watch.longest_pause = watch.longest_pause.max(pause.as_secs_f32());
         watch.set_lost(false, health, attempt, now);
         if std::mem::take(&mut watch.is_overdue) {
@@ -243,6 +248,10 @@ impl Plan {
         let lacks_head = self.head_overdue_after(watch, settings, health, attempt).is_some_and(|after| waited >= after);
         self.set_silent(watch, lacks_head.then_some(now), health, attempt);
         let overdue_after = self.start_overdue_after(watch, settings, health, attempt);
+        let is_unusual = waited >= watch.baseline.map_or(DOUBT_AFTER, |usual| seconds(usual.p95).max(DOUBT_AFTER));
+        if (is_unusual || lacks_head) && !std::mem::replace(&mut watch.is_in_doubt, true) {
+            self.note(Sign::Silent, attempt.started, snapshot, health, attempt);
+        }
         let first_check = self.first_check(watch.baseline, settings).min(overdue_after);
         if waited >= overdue_after {
             self.count_overdue(watch, snapshot, health, attempt, Phase::Start, now);
@@ -316,6 +325,9 @@ impl Plan {
             usual.map_or(idle_timeout, |usual| seconds(usual.p95 * OVERDUE_FACTOR).max(Self::MIN_OVERDUE_PAUSE).min(idle_timeout));
         let silent_after = if usual.is_none() && !self.intent.needs.buffered { overdue_after.min(UNKNOWN_PAUSE) } else { overdue_after };
         self.set_silent(watch, (silent >= silent_after).then_some(last_chunk), health, attempt);
+        if silent >= silent_after.max(DOUBT_AFTER) && !std::mem::replace(&mut watch.is_in_doubt, true) {
+            self.note(Sign::Stalled, last_chunk, snapshot, health, attempt);
+        }
         if silent < overdue_after {
             if silent < Self::NOTABLE_PAUSE && last_chunk.since(watch.since) >= Self::NOTABLE_PAUSE {
                 scopes.both().iter().for_each(|scope| scope.flowing(attempt.started, now));
@@ -419,6 +431,7 @@ impl Plan {
         watch.since = now;
         self.set_silent(watch, None, health, attempt);
         watch.heard = None;
+        watch.is_in_doubt = false;
         watch.is_kept_alive = false;
         watch.set_lost(false, health, attempt, now);
         watch.is_probe = watch.is_probe && scopes.outage(now).is_some_and(|outage| outage.phase == Phase::Stream);

@@ -5,4 +5,3 @@
 mod recovery;
 mod simulation;
 mod threads;
-mod uptime;

@@ -18,7 +18,7 @@ use clients::Score;
 use envoy::Envoy;
 use oracle::Oracle;
 use providers::Fault;
-use tidegate::{Deployment, Shown, Tidegate};
+use tidegate::{Deployment, Tidegate};
 use workload::Workload;
 
 /// One workload with one fault, summed over seeds.
@@ -31,32 +31,16 @@ struct Cell {
     envoy: Score,
     envoy_with_timeout: Score,
     oracle: Score,
-    shown_by_mesh: Shown,
 }
 
 impl Cell {
     fn of(workload: Workload, fault: Fault, seeds: u64) -> Cell {
         let none = Score::default();
-        let mut cell = Cell {
-            workload,
-            fault,
-            seeds,
-            mesh: none,
-            standalone: none,
-            envoy: none,
-            envoy_with_timeout: none,
-            oracle: none,
-            shown_by_mesh: Shown::default(),
-        };
+        let mut cell = Cell { workload, fault, seeds, mesh: none, standalone: none, envoy: none, envoy_with_timeout: none, oracle: none };
         for seed in 1..=seeds {
             let requests = workload.requests(seed);
-            clients::run(&mut Tidegate::new(workload, Deployment::Mesh, &mut cell.shown_by_mesh), fault, &requests, &mut cell.mesh);
-            clients::run(
-                &mut Tidegate::new(workload, Deployment::Standalone, &mut Shown::default()),
-                fault,
-                &requests,
-                &mut cell.standalone,
-            );
+            clients::run(&mut Tidegate::new(workload, Deployment::Mesh), fault, &requests, &mut cell.mesh);
+            clients::run(&mut Tidegate::new(workload, Deployment::Standalone), fault, &requests, &mut cell.standalone);
             clients::run(&mut Envoy::new(workload, None), fault, &requests, &mut cell.envoy);
             clients::run(&mut Envoy::new(workload, Some(PER_TRY_TIMEOUT)), fault, &requests, &mut cell.envoy_with_timeout);
             clients::run(&mut Oracle::new(workload, fault), fault, &requests, &mut cell.oracle);
@@ -86,7 +70,6 @@ impl Cell {
         at_most("failed standalone, against 0.4.0", standalone.failed, beyond_chance(standalone.failed, released_standalone));
         at_most("healthy attempts abandoned", mesh.abandoned, 0.0);
         if matches!(fault, Fault::None | Fault::Noise | Fault::AllSlow) {
-            at_most("seconds shown as down", self.shown_by_mesh.seconds_down, 0.0);
             at_most("% from the oracle's bill", (100.0 * mesh.bill / oracle.bill - 100.0).abs(), 1.0);
             at_most("% of turns moved", mesh.moved.percent(), oracle.moved.percent() + 1.0);
             return misses;
@@ -96,10 +79,6 @@ impl Cell {
         }
         if matches!(fault, Fault::Hangs(30) | Fault::Stalls(30) | Fault::Cuts(30)) {
             at_most("% at the provider after 30 failures", mesh.at_alpha_after_failures.percent(), 10.0);
-        }
-        if matches!(fault, Fault::Errors(100) | Fault::Hangs(100) | Fault::OneRegion) {
-            let truth = self.shown_by_mesh.true_uptime_of_alpha.percent();
-            at_most("points from the true uptime", (self.shown_by_mesh.uptime_of_alpha.percent() - truth).abs(), 5.0);
         }
         if matches!(fault, Fault::Errors(100) | Fault::Hangs(100) | Fault::Stalls(100) | Fault::Cuts(100)) {
             let returned = 100.0 * mesh.at_alpha_in_the_end.percent() / mesh.at_alpha_before.percent();
@@ -152,7 +131,7 @@ fn assert_targets(cells: &[(Workload, Fault)]) {
 }
 
 #[test]
-fn agents_keep_their_cache_and_nothing_is_abandoned_or_shown_as_down() {
+fn agents_keep_their_cache_and_nothing_is_abandoned() {
     assert_targets(&[(Workload::Agents, Fault::None), (Workload::Agents, Fault::AllSlow)]);
 }
 

@@ -8,14 +8,13 @@ use std::time::Duration;
 
 use tidegate_routing::{
     Affinity, AttemptEnd, AttemptOutcome, AttemptPlan, Check, CredentialSpec, EndpointIndex, EndpointSpec, FailureRate, FailureRates,
-    Health, Intent, Judge, ModelIndex, ModelSpec, Needs, Next, Observer, Placement, Plan, Price, Progress, ProviderIndex, ProviderSpec,
-    RegionOutages, SelfTest, SelfVerdict, Settings, Sight, SlowEndpoints, Snapshot, SnapshotSpec, Tally, Timestamp, UpTime, UptimeWindow,
-    domain_id,
+    Health, Intent, ModelIndex, ModelSpec, Needs, Next, Placement, Plan, Price, Progress, ProviderIndex, ProviderSpec, RegionOutages,
+    SelfTest, SelfVerdict, Settings, Sight, SlowEndpoints, Snapshot, SnapshotSpec, Tally, Timestamp, domain_id,
 };
 
-use super::clients::{AttemptId, Gateway, Share, time};
-use super::providers::{ALPHA, PROVIDERS};
-use super::workload::{EDGES, EDGES_PER_REGION, END, FAULT, IMPATIENT, MENDED, REGIONS, Request, Workload};
+use super::clients::{AttemptId, Gateway, time};
+use super::providers::PROVIDERS;
+use super::workload::{EDGES, EDGES_PER_REGION, FAULT, IMPATIENT, REGIONS, Request, Workload};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deployment {
@@ -23,25 +22,13 @@ pub(super) enum Deployment {
     Standalone,
 }
 
-/// What one edge of the first region shows at the end, since its start.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Shown {
-    /// Summed over endpoints.
-    pub(super) seconds_down: f64,
-    pub(super) uptime_of_alpha: Share,
-    /// Of the same endpoints, each from its first use on.
-    pub(super) true_uptime_of_alpha: Share,
-}
-
-pub(super) struct Tidegate<'a> {
+pub(super) struct Tidegate {
     workload: Workload,
     snapshot: Snapshot,
     edges: Vec<Edge>,
     /// Empty for standalone edges.
     regions: Vec<Region>,
     running: HashMap<usize, Running>,
-    observers: Vec<Observer>,
-    shown: &'a mut Shown,
 }
 
 struct Edge {
@@ -73,39 +60,16 @@ struct Running {
     attempts: Vec<AttemptPlan>,
 }
 
-impl<'a> Tidegate<'a> {
-    pub(super) fn new(workload: Workload, deployment: Deployment, shown: &'a mut Shown) -> Tidegate<'a> {
+impl Tidegate {
+    pub(super) fn new(workload: Workload, deployment: Deployment) -> Tidegate {
         let snapshot = snapshot(workload, Settings::default());
         let regions = if deployment == Deployment::Mesh { REGIONS } else { 0 };
         Tidegate {
             workload,
             edges: (0..EDGES).map(|number| Edge::new(number, &snapshot)).collect(),
             regions: (0..regions).map(|_| Region::default()).collect(),
-            observers: snapshot.endpoints().iter().map(|_| Observer::default()).collect(),
             snapshot,
             running: HashMap::new(),
-            shown,
-        }
-    }
-
-    fn observe(&mut self, now: Timestamp) {
-        let is_up = |observer: &Observer| observer.times().state().is_uptime() == Some(true);
-        let responds = [0, 1, 2].map(|provider| self.observers.iter().skip(provider).step_by(PROVIDERS.len()).any(is_up));
-        for (endpoint, observer) in (0..).map(EndpointIndex::new).zip(&mut self.observers) {
-            observer.domain_responds(responds[provider_of(endpoint)]);
-            observer.look(&self.edges[1].health, endpoint, false, Judge::Here, now);
-            let is_observed = self.workload != Workload::FreshEdges || now >= time(FAULT);
-            if provider_of(endpoint) == ALPHA && is_observed && now < time(END) && observer.uptime(UptimeWindow::Day, now).ratio().is_some()
-            {
-                self.shown.true_uptime_of_alpha.add(f64::from(!(time(FAULT)..time(MENDED)).contains(&now)), 1.0);
-            }
-            if now == time(END - 1.0) {
-                let UpTime { up, down } = observer.uptime(UptimeWindow::HalfHour, now);
-                self.shown.seconds_down += down.as_secs_f64();
-                if provider_of(endpoint) == ALPHA {
-                    self.shown.uptime_of_alpha.add(up.as_secs_f64(), (up + down).as_secs_f64());
-                }
-            }
         }
     }
 }
@@ -185,11 +149,10 @@ fn test_edges(edges: &mut [Edge], now: Timestamp) {
     }
 }
 
-impl Gateway for Tidegate<'_> {
+impl Gateway for Tidegate {
     fn tick(&mut self, now: Timestamp) {
         if self.workload == Workload::FreshEdges && now == time(FAULT) {
             self.edges = (0..EDGES).map(|number| Edge::new(number, &self.snapshot)).collect();
-            self.observers.fill_with(Observer::default);
         }
         let is_every = |seconds: u64| now.micros().is_multiple_of(seconds * 1_000_000);
         for (region, edges) in self.regions.iter_mut().zip(self.edges.chunks_mut(EDGES_PER_REGION)) {
@@ -208,9 +171,6 @@ impl Gateway for Tidegate<'_> {
                 edge.failure_rates.judge(&self.snapshot, &edge.health, of_region, now);
                 edge.slow.judge(&self.snapshot, &edge.health, now);
                 edge.recent.retain(|(at, _, _)| now.since(*at) < Duration::from_secs(30));
-            }
-            if !self.regions.is_empty() {
-                self.observe(now);
             }
         }
     }
