@@ -59,6 +59,9 @@ impl Command {
         match &self.body {
             Some(Body::SetFeatureLevel(set)) => FeatureLevel(set.level).max(FeatureLevel::V3),
             Some(Body::RecordToken(_)) => FeatureLevel::V6,
+            Some(Body::HealthBatch(batch)) if batch.shares.iter().flat_map(|share| &share.counts).any(|count| count.provider.is_some()) => {
+                FeatureLevel::V6
+            }
             Some(Body::ErasePerson(_) | Body::GrantPerson(_)) => FeatureLevel::V5,
             Some(Body::Change(change)) if change.credentials.iter().any(has_replaced) => FeatureLevel::V5,
             Some(Body::PutCredential(put)) if put.credential.iter().any(has_replaced) => FeatureLevel::V5,
@@ -88,6 +91,9 @@ impl Command {
 
     /// Clears the fields above `level` that the command works without. What it cannot do without stays, and shows in [`Self::required_level`].
     pub fn clear_fields_above(&mut self, level: FeatureLevel) {
+        if let Some(Body::HealthBatch(batch)) = self.body.as_mut().filter(|_| level < FeatureLevel::V6) {
+            batch.shares.iter_mut().flat_map(|share| &mut share.counts).for_each(|count| count.provider = None);
+        }
         match self.body.as_mut().filter(|_| level < FeatureLevel::V5) {
             Some(Body::Change(change)) => change.credentials.iter_mut().for_each(|sealed| sealed.replaced.clear()),
             Some(Body::PutCredential(put)) => put.credential.iter_mut().for_each(|sealed| sealed.replaced.clear()),

@@ -17,6 +17,7 @@ mod pools;
 mod problem;
 mod resource;
 mod shares;
+mod uptime;
 mod usage;
 
 pub use feature_level::FeatureLevel;

@@ -39,13 +39,50 @@ pub struct HealthReport {
     /// What the edge saw itself in minutes in which it did not hear its region. Absent before 0.4.0.
     #[prost(message, repeated, tag = "12")]
     pub missed: ::prost::alloc::vec::Vec<MissedMinute>,
+    /// The start of `window_ms` by the edge's clock, in Unix seconds. 0 from an edge that sends no observations.
+    #[prost(uint64, tag = "13")]
+    pub window_start: u64,
+    #[prost(message, repeated, tag = "14")]
+    pub observations: ::prost::alloc::vec::Vec<EndpointObservations>,
+}
+/// See `tidegate_routing::Observations`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EndpointObservations {
+    #[prost(fixed64, tag = "1")]
+    pub endpoint: u64,
+    /// These three have one element for each observation. Seconds count from `HealthReport.window_start`.
+    #[prost(sint64, repeated, tag = "2")]
+    pub seconds: ::prost::alloc::vec::Vec<i64>,
+    #[prost(uint32, repeated, tag = "3")]
+    pub signs: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint32, repeated, tag = "4")]
+    pub counts: ::prost::alloc::vec::Vec<u32>,
+    #[prost(message, optional, tag = "5")]
+    pub route: ::core::option::Option<ProbeRoute>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeRoute {
+    #[prost(uint32, tag = "1")]
+    pub api: u32,
+    #[prost(fixed64, tag = "2")]
+    pub credential: u64,
+}
+/// See `tidegate_uptime::Doubt`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Doubt {
+    #[prost(fixed64, tag = "1")]
+    pub endpoint: u64,
+    #[prost(uint64, tag = "2")]
+    pub age_seconds: u64,
+    #[prost(message, optional, tag = "3")]
+    pub route: ::core::option::Option<ProbeRoute>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MissedMinute {
     /// Unix time / 60.
     #[prost(uint64, tag = "1")]
     pub minute: u64,
-    /// Only seconds up and down.
+    /// Without `ok` and `failed`.
     #[prost(message, repeated, tag = "2")]
     pub counts: ::prost::alloc::vec::Vec<UptimeCount>,
 }
@@ -273,6 +310,12 @@ pub struct HealthView {
     /// All notable failure rates, in every view. Absent before 0.4.0.
     #[prost(message, repeated, tag = "12")]
     pub failure_rates: ::prost::alloc::vec::Vec<FailureRateCell>,
+    /// The node keeps the record of uptime, and chooses the edges that probe.
+    #[prost(bool, tag = "13")]
+    pub records_uptime: bool,
+    /// All that this edge is to probe, in every view.
+    #[prost(message, repeated, tag = "14")]
+    pub doubts: ::prost::alloc::vec::Vec<Doubt>,
 }
 /// One endpoint as the region sees it, and what other regions add.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -305,6 +348,8 @@ pub struct ViewCell {
     pub elsewhere: ::core::option::Option<Elsewhere>,
     #[prost(enumeration = "State", tag = "11")]
     pub state: i32,
+    #[prost(enumeration = "StateReason", tag = "12")]
+    pub reason: i32,
 }
 /// What other regions say about an endpoint, taken together.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -357,6 +402,9 @@ pub struct EndpointSummary {
     pub month: ::core::option::Option<UptimeCount>,
     #[prost(enumeration = "State", tag = "10")]
     pub state: i32,
+    /// `tidegate_uptime::StateTimes::known` since the node's start. Only in the edge's own region.
+    #[prost(uint64, repeated, tag = "11")]
+    pub state_ms: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Quantiles {
@@ -481,9 +529,9 @@ pub struct UptimeShare {
     #[prost(message, repeated, tag = "5")]
     pub counts: ::prost::alloc::vec::Vec<UptimeCount>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UptimeCount {
-    /// 0 where the surroundings say which.
+    /// Or `tidegate_uptime::provider_id`. 0 where the surroundings say which.
     #[prost(fixed64, tag = "1")]
     pub endpoint: u64,
     #[prost(uint64, tag = "2")]
@@ -499,6 +547,76 @@ pub struct UptimeCount {
     /// Why it was down, the last time that it was. Without downtime, whether it was slow.
     #[prost(enumeration = "StateReason", tag = "6")]
     pub down_reason: i32,
+    /// Of a provider, from feature level 6.
+    #[prost(message, optional, tag = "7")]
+    pub provider: ::core::option::Option<ProviderDetails>,
+}
+/// What a provider's report needs besides its uptime. The counts are those of the whole region.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProviderDetails {
+    #[prost(string, tag = "1")]
+    pub slug: ::prost::alloc::string::String,
+    /// Attempts.
+    #[prost(uint64, tag = "2")]
+    pub served: u64,
+    #[prost(uint64, tag = "3")]
+    pub failed: u64,
+    #[prost(uint64, tag = "4")]
+    pub account_faults: u64,
+    #[prost(uint64, tag = "5")]
+    pub gateway_faults: u64,
+    /// `tidegate_routing::Histogram` of milliseconds.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub first_token: ::prost::bytes::Bytes,
+    /// Only in a minute.
+    #[prost(message, optional, tag = "7")]
+    pub incident: ::core::option::Option<Incident>,
+}
+/// A time in which endpoints of one provider were down in one region.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Incident {
+    /// Unix seconds.
+    #[prost(uint64, tag = "1")]
+    pub start: u64,
+    #[prost(uint64, tag = "2")]
+    pub end: u64,
+    /// In which any endpoint was down.
+    #[prost(uint64, tag = "3")]
+    pub down_seconds: u64,
+    #[prost(enumeration = "StateReason", tag = "4")]
+    pub reason: i32,
+    /// The names of the first few.
+    #[prost(string, repeated, tag = "5")]
+    pub endpoints: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Requests.
+    #[prost(uint64, tag = "6")]
+    pub saved: u64,
+    #[prost(uint64, tag = "7")]
+    pub lost: u64,
+}
+/// 13 months of one provider in one region.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProviderArchive {
+    #[prost(string, tag = "1")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub slug: ::prost::alloc::string::String,
+    /// Those that another node may still correct.
+    #[prost(message, repeated, tag = "3")]
+    pub minutes: ::prost::alloc::vec::Vec<ArchivedPeriod>,
+    /// All earlier minutes.
+    #[prost(message, repeated, tag = "4")]
+    pub days: ::prost::alloc::vec::Vec<ArchivedPeriod>,
+    #[prost(message, repeated, tag = "5")]
+    pub incidents: ::prost::alloc::vec::Vec<Incident>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchivedPeriod {
+    /// Unix time / 60, or / 86400.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(message, optional, tag = "2")]
+    pub count: ::core::option::Option<UptimeCount>,
 }
 /// Health as a section of a snapshot of the state.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -517,6 +635,9 @@ pub struct HealthSection {
     pub leader_time_ms: u64,
     #[prost(message, repeated, tag = "6")]
     pub quality: ::prost::alloc::vec::Vec<QualityRecord>,
+    /// From feature level 6.
+    #[prost(message, repeated, tag = "7")]
+    pub archives: ::prost::alloc::vec::Vec<ProviderArchive>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AgreedCell {

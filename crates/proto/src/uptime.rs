@@ -1,0 +1,46 @@
+//! Observations as messages.
+
+use tidegate_routing::{EndpointId, Observation, Observations, ProbeRoute, Sign};
+
+use crate::v1::{self, EndpointObservations, UptimeCount};
+
+impl EndpointObservations {
+    /// Their seconds count from `start`.
+    pub fn of(endpoint: EndpointId, Observations { all, route }: &Observations, start: u64) -> Self {
+        Self {
+            endpoint: endpoint.0,
+            seconds: all.iter().map(|one| one.second.wrapping_sub(start).cast_signed()).collect(),
+            signs: all.iter().map(|one| one.sign as u32).collect(),
+            counts: all.iter().map(|one| one.count).collect(),
+            route: route.map(Into::into),
+        }
+    }
+
+    /// Without the signs of a newer build.
+    pub fn observations(&self, start: u64) -> Observations {
+        let all = self.seconds.iter().zip(&self.signs).zip(&self.counts).filter_map(|((second, sign), count)| {
+            Some(Observation { second: start.saturating_add_signed(*second), sign: *Sign::ALL.get(*sign as usize)?, count: *count })
+        });
+        Observations { all: all.collect(), route: self.route.map(Into::into) }
+    }
+}
+
+impl From<ProbeRoute> for v1::ProbeRoute {
+    fn from(ProbeRoute { api, credential }: ProbeRoute) -> Self {
+        Self { api: api.into(), credential }
+    }
+}
+
+impl From<v1::ProbeRoute> for ProbeRoute {
+    fn from(v1::ProbeRoute { api, credential }: v1::ProbeRoute) -> Self {
+        Self { api: api.try_into().unwrap_or_default(), credential }
+    }
+}
+
+impl UptimeCount {
+    /// Orders the accounts of one minute: who has seen most of it counts, and of two that have seen equally much, the worse result.
+    pub fn completeness(&self) -> (u64, u64, u64) {
+        let attempts = self.provider.as_ref().map_or(0, |details| details.served.saturating_add(details.failed));
+        (self.up_seconds.saturating_add(self.down_seconds), self.down_seconds, attempts)
+    }
+}
