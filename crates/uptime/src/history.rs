@@ -1,4 +1,4 @@
-//! The success counts and uptime of one endpoint in one region: by minute for a day, and by hour for 90 days.
+//! The success counts and uptime of one endpoint or provider in one region: by minute for a day, and by hour for 90 days.
 //!
 //! Two bytes each for attempts and two for time, in chunks that exist only when there was something to tell: an hour of minutes, a day of
 //! hours. Full, that is 14.7 KB, so 2,000 endpoints in 8 regions take 235 MB after 90 days of traffic everywhere. Chunks are shared between
@@ -9,17 +9,16 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidegate_admin::read::UptimeSlot;
 use tidegate_compact::CompactCollect;
 use tidegate_proto::state_reason;
 use tidegate_proto::v1::{DownReasons, UptimeChunk, UptimeCount, UptimeHistory};
 use tidegate_routing::{StateReason, UptimeWindow};
 
-use super::minifloat::{decode, encode};
+use crate::minifloat::{decode, encode};
 
 /// One endpoint in one region.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct History {
+pub struct History {
     /// By number of the hour.
     minutes: BTreeMap<u64, Arc<[Slot; 60]>>,
     /// By number of the day.
@@ -48,6 +47,19 @@ pub struct UptimeCounts {
     pub down: u64,
 }
 
+/// One minute or hour of an endpoint's history in one region.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct UptimeSlot {
+    /// Seconds in which it was up or degraded.
+    pub up: u32,
+    /// Seconds in which it was down.
+    pub down: u32,
+    /// Attempts that failed by its fault.
+    pub failed: u32,
+    /// Why it was down, if that was recorded. Without downtime, whether it was slow.
+    pub reason: Option<StateReason>,
+}
+
 impl UptimeCounts {
     /// Share of successes, 0 to 1; `None` below `least` attempts.
     #[must_use]
@@ -61,6 +73,16 @@ impl UptimeCounts {
     pub fn uptime(&self) -> Option<f64> {
         let known = self.up + self.down;
         (known > 0).then(|| self.up as f64 / known as f64)
+    }
+
+    /// Time known divided by the length of the window that [`History::sum`] has for this minute, 0 to 1.
+    #[must_use]
+    pub fn coverage(&self, window: UptimeWindow, minute: u64) -> f64 {
+        let minutes = match length_of(window) {
+            (minutes, 0) => minutes,
+            (_, hours) => (hours - 1) * 60 + minute % 60,
+        };
+        ((self.up + self.down) as f64 / (minutes * 60) as f64).min(1.0)
     }
 
     fn add(&mut self, slot: Slot) {
@@ -78,9 +100,15 @@ impl UptimeCounts {
     }
 }
 
+impl From<&UptimeCount> for UptimeCounts {
+    fn from(count: &UptimeCount) -> Self {
+        Self { ok: count.ok, failed: count.failed, up: count.up_seconds, down: count.down_seconds }
+    }
+}
+
 impl History {
     /// Takes in what one node says of a minute (Unix time / 60), and brings the hour it belongs to up to date.
-    pub(super) fn take(&mut self, minute: u64, reported: &UptimeCount) {
+    pub fn take(&mut self, minute: u64, reported: &UptimeCount) {
         if (reported.ok, reported.failed) != (0, 0) {
             self.add(minute, reported.ok, reported.failed);
         }
@@ -133,7 +161,7 @@ impl History {
     }
 
     /// Drops what is older than a day of minutes and 90 days of hours. Whether nothing is left.
-    pub(super) fn forget(&mut self, minute: u64) -> bool {
+    pub fn forget(&mut self, minute: u64) -> bool {
         let hour = minute / 60;
         self.minutes = self.minutes.split_off(&hour.saturating_sub(MINUTE_HOURS - 1));
         self.hours = self.hours.split_off(&(hour / 24).saturating_sub(HOUR_DAYS - 1));
@@ -148,14 +176,9 @@ impl History {
 
     /// Everything of a window: the present minute or hour and those before it. A minute is told when it is over, so the shorter windows hold
     /// the last five and thirty whole minutes.
-    pub(super) fn sum(&self, window: UptimeWindow, minute: u64) -> UptimeCounts {
+    pub fn sum(&self, window: UptimeWindow, minute: u64) -> UptimeCounts {
         let mut sum = UptimeCounts::default();
-        let (minutes, hours) = match window {
-            UptimeWindow::FiveMinutes => (5, 0),
-            UptimeWindow::HalfHour => (30, 0),
-            UptimeWindow::Day => (0, 24),
-            UptimeWindow::Month => (0, 30 * 24),
-        };
+        let (minutes, hours) = length_of(window);
         if hours == 0 {
             let window = minute.saturating_sub(minutes)..=minute;
             within(&self.minutes, &window).for_each(|slot| sum.add(slot));
@@ -164,13 +187,18 @@ impl History {
             let hour = minute / 60;
             let window = hour.saturating_sub(hours - 1)..=hour;
             within(&self.hours, &window).for_each(|slot| sum.add(slot));
-            within(&self.hour_seconds, &window).for_each(|seconds| sum.add_time(seconds.map(decode)));
+            // Minutes are exact, and hours are rounded.
+            let first_exact = hour.saturating_sub(23);
+            within(&self.minute_seconds, &(first_exact * 60..=minute)).for_each(|seconds| sum.add_time(seconds.map(u64::from)));
+            if *window.start() < first_exact {
+                within(&self.hour_seconds, &(*window.start()..=first_exact - 1)).for_each(|seconds| sum.add_time(seconds.map(decode)));
+            }
         }
         sum
     }
 
     /// Every hour of which something is known, from one on.
-    pub(super) fn hours(&self, from: u64) -> Vec<(u64, UptimeCounts)> {
+    pub fn hours(&self, from: u64) -> Vec<(u64, UptimeCounts)> {
         let days = self.hours.keys().chain(self.hour_seconds.keys()).copied().filter(|day| *day >= from / 24);
         let days: BTreeSet<u64> = days.compact_collect();
         let hours = days.into_iter().flat_map(|day| day * 24..(day + 1) * 24).filter(|hour| *hour >= from);
@@ -178,7 +206,7 @@ impl History {
     }
 
     /// Fills `slots` with the minutes from `first` on.
-    pub(super) fn copy_minutes(&self, first: u64, slots: &mut [UptimeSlot]) {
+    pub fn copy_minutes(&self, first: u64, slots: &mut [UptimeSlot]) {
         copy(&self.minute_seconds, &self.minutes, u64::from, first, slots);
         for (hour, reasons) in self.down_reasons.range(first / 60..) {
             for minute in (hour * 60).max(first)..(hour + 1) * 60 {
@@ -189,8 +217,12 @@ impl History {
     }
 
     /// Fills `slots` with the hours from `first` on.
-    pub(super) fn copy_hours(&self, first: u64, slots: &mut [UptimeSlot]) {
+    pub fn copy_hours(&self, first: u64, slots: &mut [UptimeSlot]) {
         copy(&self.hour_seconds, &self.hours, decode, first, slots);
+        for (hour, minutes) in self.minute_seconds.range(first..first + slots.len() as u64) {
+            let slot = &mut slots[(hour - first) as usize];
+            [slot.up, slot.down] = [0, 1].map(|of| minutes.iter().map(|seconds| u32::from(seconds[of])).sum());
+        }
         for (hour, reasons) in self.down_reasons.range(first..) {
             let Some(slot) = slots.get_mut((hour - first) as usize) else { return };
             slot.reason = reason_of(slot, reasons, u64::MAX);
@@ -205,11 +237,13 @@ impl History {
         UptimeCounts { ok: decode(ok), failed: decode(failed), up: decode(up), down: decode(down) }
     }
 
-    pub(super) fn has_seconds(&self) -> bool {
+    /// Whether it has any uptime, and not only attempts.
+    pub fn has_seconds(&self) -> bool {
         !self.hour_seconds.is_empty()
     }
 
-    pub(super) fn to_proto(&self, endpoint: u64, region: &str) -> UptimeHistory {
+    /// For a snapshot.
+    pub fn to_proto(&self, endpoint: u64, region: &str) -> UptimeHistory {
         fn chunk<const N: usize>((number, slots): (&u64, &Arc<[Slot; N]>)) -> UptimeChunk {
             UptimeChunk { number: *number, counts: Bytes::copy_from_slice(slots.as_flattened()) }
         }
@@ -224,7 +258,8 @@ impl History {
         }
     }
 
-    pub(super) fn from_proto(proto: &UptimeHistory) -> Option<History> {
+    /// `None` if it is damaged.
+    pub fn from_proto(proto: &UptimeHistory) -> Option<History> {
         fn chunk<const N: usize>(chunk: &UptimeChunk) -> Option<(u64, Arc<[Slot; N]>)> {
             let (slots, rest) = chunk.counts.as_chunks::<2>();
             let slots: [Slot; N] = slots.try_into().ok()?;
@@ -237,6 +272,16 @@ impl History {
             hour_seconds: proto.hour_seconds.iter().map(chunk).collect::<Option<_>>()?,
             down_reasons: Arc::new(proto.down_reasons.iter().map(|reasons| (reasons.hour, *reasons)).compact_collect()),
         })
+    }
+}
+
+/// Minutes, or else hours.
+fn length_of(window: UptimeWindow) -> (u64, u64) {
+    match window {
+        UptimeWindow::FiveMinutes => (5, 0),
+        UptimeWindow::HalfHour => (30, 0),
+        UptimeWindow::Day => (0, 24),
+        UptimeWindow::Month => (0, 30 * 24),
     }
 }
 

@@ -4,7 +4,7 @@
 //! ratio of two of them is good to a few percent of the *failures*: 99.90 % may read 99.89 or 99.91.
 
 /// The nearest byte.
-pub(super) fn encode(count: u64) -> u8 {
+pub(crate) fn encode(count: u64) -> u8 {
     let count = count.min(LARGEST);
     if count < 16 {
         return count as u8;
@@ -21,7 +21,7 @@ pub(super) fn encode(count: u64) -> u8 {
 }
 
 /// The count that a byte stands for.
-pub(super) fn decode(byte: u8) -> u64 {
+pub(crate) fn decode(byte: u8) -> u64 {
     let exponent = byte >> 4;
     let mantissa = u64::from(byte & 15);
     if exponent == 0 { mantissa } else { (16 + mantissa) << (exponent - 1) }

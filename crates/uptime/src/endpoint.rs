@@ -1,0 +1,181 @@
+//! The record of one endpoint. Its last seconds are provisional, because attempts that began in them may still show something.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use tidegate_proto::v1::{self, UptimeCount};
+use tidegate_routing::{EndpointId, Histogram, Observation, Observations, ObservedState, ProbeRoute, Sign, StateReason};
+
+use crate::probes::{Doubt, PROBE_TIMEOUT};
+use crate::rules::{Evidence, Signs, Status};
+use crate::state_times::StateTimes;
+
+#[derive(Debug, Default)]
+pub(crate) struct EndpointRecord {
+    pub(crate) name: String,
+    /// Of the provisional seconds.
+    signs: BTreeMap<u64, Signs>,
+    statuses: VecDeque<Status>,
+    /// After the settled seconds, and after all.
+    pub(crate) settled: Evidence,
+    latest: Evidence,
+    /// The newest attempt with a first token or a whole response, and the newest complete one.
+    newest: [Success; 2],
+    /// Probes that begin before then may time out.
+    queues_until: u64,
+    route: ProbeRoute,
+    /// The last time in which it was so.
+    drained: Range<u64>,
+    slow: Range<u64>,
+    pub(crate) first_token: Histogram,
+    /// About the requests of the last hour that were meant for it.
+    pub(crate) demand: f64,
+    /// The settled part of the minute.
+    minute: (StateTimes, Option<StateReason>),
+    total: StateTimes,
+    /// With the provisional seconds up to the last evidence. It never falls.
+    pub(crate) counter: StateTimes,
+    pub(crate) has_news: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Success {
+    began: u64,
+    heard: u64,
+}
+
+impl EndpointRecord {
+    pub(crate) fn after(unknown: StateTimes) -> Self {
+        Self { total: unknown, counter: unknown, ..Self::default() }
+    }
+
+    /// `first` is the first provisional second.
+    pub(crate) fn add(&mut self, observations: &Observations, first: u64, now: u64) {
+        self.has_news = true;
+        self.route = observations.route.unwrap_or(self.route);
+        for &Observation { second, sign, count } in &observations.all {
+            let second = match sign {
+                Sign::Responded | Sign::Served => self.note_success(sign, second.min(now), first, now),
+                Sign::ProbeSilent if second < self.queues_until => None,
+                _ => Some(second.min(now).max(first)),
+            };
+            second.into_iter().for_each(|second| self.signs.entry(second).or_default().add(sign, count));
+        }
+    }
+
+    /// Returns the second for which it counts. A long attempt from before the provisional seconds must not contradict later failures.
+    fn note_success(&mut self, sign: Sign, began: u64, first: u64, now: u64) -> Option<u64> {
+        let is_newest = self.newest[0].began < began;
+        let proven = &mut self.newest[..if sign == Sign::Served { 2 } else { 1 }];
+        proven.iter_mut().filter(|newest| newest.began < began).for_each(|newest| *newest = Success { began, heard: now });
+        let status = self.statuses.get(began.saturating_sub(first) as usize).copied().unwrap_or_default();
+        let has_met_hang = status.reason == Some(StateReason::NotResponding) && status.down_since < Some(began);
+        // The provider serves the attempts of a silence in the end, so it works through a queue. Probes time out there, but it is not down.
+        let has_met_silence = self.latest.streak.is_some_and(|streak| streak.since < began) || now < self.queues_until;
+        if is_newest && has_met_silence && began + PROBE_TIMEOUT.as_secs() < now {
+            self.queues_until = now + PROBE_TIMEOUT.as_secs();
+        }
+        // A hang that has held the attempt has lasted until now.
+        if has_met_hang && began + HELD_FOR < now { Some(now) } else { (began >= first).then_some(began) }
+    }
+
+    pub(crate) fn set_flags(&mut self, is_drained: bool, is_slow: bool, now: u64) {
+        for (time, holds) in [(&mut self.drained, is_drained), (&mut self.slow, is_slow)] {
+            if holds != (time.end == u64::MAX) {
+                *time = if holds { now..u64::MAX } else { time.start..now };
+                self.has_news = true;
+            }
+        }
+    }
+
+    /// Decides the provisional seconds anew.
+    pub(crate) fn evaluate(&mut self, first: u64, now: u64) {
+        self.has_news = false;
+        self.statuses.clear();
+        self.latest = self.settled;
+        let mut certain = self.total;
+        if !self.signs.is_empty() || !self.settled.has_expired(first) || self.drained.end > first {
+            self.replay(first, now);
+            let last_evidence = self.latest.streak.filter(|streak| streak.is_outage).map_or(self.latest.served_at, |streak| streak.last);
+            let end = if self.drained.contains(&now) { now } else { last_evidence };
+            self.statuses.iter().zip(first..end).for_each(|(status, _)| certain.add(status.state, 1_000));
+        }
+        self.counter.add_growth(self.counter, certain);
+    }
+
+    fn replay(&mut self, first: u64, now: u64) {
+        let mut all = self.signs.iter().peekable();
+        for second in first..=now {
+            let (status, since) = self.latest.step(second, all.next_if(|(at, _)| **at == second).map(|(_, signs)| signs));
+            if self.statuses.back() != Some(&status) {
+                self.statuses.range_mut(since.saturating_sub(first) as usize..).for_each(|earlier| *earlier = status);
+            }
+            self.statuses.push_back(status);
+        }
+        for (status, second) in self.statuses.iter_mut().zip(first..) {
+            if self.drained.contains(&second) {
+                *status = Status { state: ObservedState::Drained, ..Status::default() };
+            } else if self.slow.contains(&second) && status.state == ObservedState::Up {
+                status.reason = Some(StateReason::Slow);
+            }
+        }
+    }
+
+    /// Makes the first provisional second final.
+    pub(crate) fn settle(&mut self, second: u64) -> (Status, Signs) {
+        let status = self.statuses.pop_front().unwrap_or_default();
+        let signs = self.signs.remove(&second);
+        self.settled.step(second, signs.as_ref());
+        self.total.add(status.state, 1_000);
+        self.counter.add_growth(self.counter, self.total);
+        let (times, reason) = &mut self.minute;
+        times.add(status.state, 1_000);
+        *reason = status.reason.filter(|_| status.state != ObservedState::Degraded).map(|new| new.after(*reason)).or(*reason);
+        let signs = signs.unwrap_or_default();
+        // A request that fails takes several attempts.
+        let unserved = (signs.of(Sign::Saved) as f64).max(signs.failures_in_outage() as f64 / 3.0);
+        self.demand = self.demand * (1.0 - 1.0 / 3_600.0) + signs.of(Sign::Finished) as f64 + status.down_since.map_or(0.0, |_| unserved);
+        (status, signs)
+    }
+
+    /// `None` if nothing is known of the minute.
+    pub(crate) fn close_minute(&mut self, id: EndpointId) -> Option<UptimeCount> {
+        let (times, reason) = std::mem::take(&mut self.minute);
+        let (up_seconds, down_seconds) = times.up_and_down();
+        let down_reason = v1::StateReason::from(reason) as i32;
+        (up_seconds + down_seconds > 0).then(|| UptimeCount {
+            endpoint: id.0,
+            up_seconds,
+            down_seconds,
+            down_reason,
+            ..UptimeCount::default()
+        })
+    }
+
+    /// Drops the provisional seconds, after a jump of the clock.
+    pub(crate) fn restart(&mut self) {
+        *self = Self::after(self.counter);
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        self.statuses.back().copied().unwrap_or_default()
+    }
+
+    /// The time after the last complete minute.
+    pub(crate) fn unrecorded(&self) -> StateTimes {
+        let mut times = self.minute.0;
+        self.statuses.iter().for_each(|status| times.add(status.state, 1_000));
+        times
+    }
+
+    /// Clients' attempts get a moment to contradict the trouble for free.
+    pub(crate) fn doubt(&self, endpoint: EndpointId, now: u64) -> Option<Doubt> {
+        let streak = self.latest.streak.filter(|streak| streak.wants_probe() && !self.drained.contains(&now))?;
+        let quiet_since = streak.since.max(self.newest[usize::from(streak.is_in_stream)].heard);
+        (now >= quiet_since + GRACE).then(|| Doubt { endpoint, age_seconds: now - streak.since, route: self.route })
+    }
+}
+
+/// Seconds.
+const HELD_FOR: u64 = 10;
+const GRACE: u64 = 4;

@@ -1,0 +1,25 @@
+//! The record of uptime. It is made of what attempts and probes have shown, and not of routing's state, which is cautious on purpose.
+//!
+//! A control node keeps one [`Recorder`] for its region, and an edge one for what it sees itself. Their minutes go into a [`History`] for each
+//! endpoint and provider, and into the [`Archive`] of the report. Times are Unix seconds.
+
+#![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod archive;
+mod endpoint;
+mod history;
+mod minifloat;
+mod probes;
+mod provider;
+mod recorder;
+mod rules;
+mod state_times;
+
+pub use archive::{Archive, ReportedIncident, ReportedProvider};
+pub use history::{History, UptimeCounts, UptimeSlot};
+pub use probes::{Doubt, PROBE_TIMEOUT, ProbeSchedule};
+pub use provider::{PROVIDER_STATES, provider_id};
+pub use recorder::{Configured, Recorder, SETTLED_AFTER, newest_minute};
+pub use rules::Status;
+pub use state_times::StateTimes;

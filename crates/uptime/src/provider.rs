@@ -1,0 +1,85 @@
+//! The record of one provider, made of the settled seconds of its endpoints.
+
+use std::collections::BTreeMap;
+
+use tidegate_proto::v1::{self, Incident, ProviderDetails, UptimeCount};
+use tidegate_routing::{EndpointId, Histogram, ObservedState, Sign};
+
+use crate::archive::add_names;
+use crate::endpoint::EndpointRecord;
+use crate::state_times::StateTimes;
+
+/// The states in which a provider has time.
+pub const PROVIDER_STATES: [ObservedState; 3] = [ObservedState::Up, ObservedState::Down, ObservedState::Unknown];
+
+/// The id under which histories have a provider. No endpoint's name has a space.
+pub fn provider_id(slug: &str) -> EndpointId {
+    EndpointId::of(&format!("provider {slug}"))
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ProviderRecord {
+    /// Those that were used or drained.
+    pub(crate) endpoints: BTreeMap<EndpointId, EndpointRecord>,
+    pub(crate) total: StateTimes,
+    /// The settled part of the minute.
+    pub(crate) minute: StateTimes,
+    pub(crate) details: ProviderDetails,
+}
+
+impl ProviderRecord {
+    pub(crate) fn settle(&mut self, second: u64) {
+        let mut is_up = false;
+        let (mut down, mut down_since, mut saved, mut lost) = (0.0, 0, 0, 0);
+        for endpoint in self.endpoints.values_mut() {
+            let (status, signs) = endpoint.settle(second);
+            is_up |= status.state.is_uptime() == Some(true);
+            self.details.served += signs.of(Sign::Finished);
+            self.details.failed += signs.errors();
+            self.details.account_faults += signs.of(Sign::AccountFault);
+            self.details.gateway_faults += signs.of(Sign::GatewayFault);
+            saved += signs.of(Sign::Saved);
+            lost += signs.of(Sign::Lost);
+            if let Some(since) = status.down_since {
+                down += endpoint.demand.max(f64::MIN_POSITIVE);
+                down_since = since.max(down_since);
+                self.details.failed += signs.failures_in_outage() - signs.errors();
+                self.details.account_faults -= signs.of(Sign::Contradicted).min(signs.of(Sign::AccountFault));
+                let incident = self.details.incident.get_or_insert_with(|| Incident { start: second, ..Incident::default() });
+                incident.reason = v1::StateReason::from(status.reason) as i32;
+                add_names(incident, [&endpoint.name]);
+            }
+        }
+        let Some(incident) = self.details.incident.as_mut().filter(|_| down > 0.0) else {
+            return self.count(if is_up { ObservedState::Up } else { ObservedState::Unknown }, 1_000);
+        };
+        incident.end = second + 1;
+        incident.down_seconds += 1;
+        incident.saved += saved;
+        incident.lost += lost;
+        // Only a model that has served since the outage began shows that the provider works in part.
+        let serving =
+            self.endpoints.values().filter(|endpoint| endpoint.settled.served_at > down_since).map(|endpoint| endpoint.demand).sum::<f64>();
+        let down_ms = (down / (down + serving) * 1e3).round() as u64;
+        self.count(ObservedState::Down, down_ms);
+        self.count(ObservedState::Up, 1_000 - down_ms);
+    }
+
+    fn count(&mut self, state: ObservedState, millis: u64) {
+        self.total.add(state, millis);
+        self.minute.add(state, millis);
+    }
+
+    /// Adds the minute of the provider and of its endpoints to `counts`, where anything is known of it.
+    pub(crate) fn close_minute(&mut self, slug: &str, counts: &mut Vec<UptimeCount>) {
+        counts.extend(self.endpoints.iter_mut().filter_map(|(id, endpoint)| endpoint.close_minute(*id)));
+        let (up_seconds, down_seconds) = std::mem::take(&mut self.minute).up_and_down();
+        let details = std::mem::take(&mut self.details);
+        if up_seconds + down_seconds > 0 || details != ProviderDetails::default() {
+            let mut first_token = Histogram::default();
+            self.endpoints.values_mut().for_each(|endpoint| first_token.merge(&std::mem::take(&mut endpoint.first_token)));
+            let provider = Some(ProviderDetails { slug: slug.to_owned(), first_token: first_token.encode().into(), ..details });
+            counts.push(UptimeCount { endpoint: provider_id(slug).0, up_seconds, down_seconds, provider, ..UptimeCount::default() });
+        }
+    }
+}

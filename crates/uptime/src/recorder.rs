@@ -1,0 +1,169 @@
+//! The records of all endpoints and providers, as one region or one edge sees them.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use tidegate_proto::v1::UptimeCount;
+use tidegate_routing::{EndpointId, Histogram, Observations};
+
+use crate::endpoint::EndpointRecord;
+use crate::probes::Doubt;
+use crate::provider::{ProviderRecord, provider_id};
+use crate::rules::Status;
+use crate::state_times::StateTimes;
+
+/// A second is final this many seconds later. By then, probes have shown whether a silence that began in it was an outage.
+pub const SETTLED_AFTER: u64 = 50;
+
+/// The number of the minute after the last complete one.
+pub fn newest_minute(now: u64) -> u64 {
+    now.saturating_sub(SETTLED_AFTER) / 60
+}
+
+/// An endpoint as it is configured now.
+#[derive(Clone, Copy, Debug)]
+pub struct Configured<'a> {
+    /// Its id.
+    pub id: EndpointId,
+    /// Its name.
+    pub name: &'a str,
+    /// The slug of its provider.
+    pub provider: &'a str,
+    /// An operator took it out.
+    pub is_drained: bool,
+    /// It is far slower than usual.
+    pub is_slow: bool,
+}
+
+/// Observations may come in any order, and from any number of edges.
+#[derive(Debug, Default)]
+pub struct Recorder {
+    /// By [`provider_id`], with the slug.
+    providers: BTreeMap<EndpointId, (String, ProviderRecord)>,
+    provider_of: HashMap<EndpointId, EndpointId>,
+    /// For the next update.
+    arrived: HashMap<EndpointId, (Observations, Histogram)>,
+    /// The first provisional second, and that of the last update.
+    first: u64,
+    updated: u64,
+    settled_seconds: u64,
+}
+
+impl Recorder {
+    /// Takes in what an edge has seen.
+    pub fn add(&mut self, endpoint: EndpointId, observations: &Observations) {
+        let (arrived, _) = self.arrived.entry(endpoint).or_default();
+        arrived.all.extend(&observations.all);
+        arrived.route = observations.route.or(arrived.route);
+    }
+
+    /// Takes in milliseconds to the first token.
+    pub fn add_first_tokens(&mut self, endpoint: EndpointId, times: &Histogram) {
+        if !times.is_empty() {
+            self.arrived.entry(endpoint).or_default().1.merge(times);
+        }
+    }
+
+    /// Decides all states. Call it at least once a second. Returns the minutes that have become complete, by their number.
+    pub fn update(&mut self, configured: &mut dyn Iterator<Item = Configured<'_>>, now: u64) -> Vec<(u64, Vec<UptimeCount>)> {
+        if !(self.first..self.first + LONGEST_PAUSE).contains(&now) {
+            self.restart(now);
+        }
+        self.take_arrived(configured, now);
+        let is_new_second = std::mem::replace(&mut self.updated, now) != now;
+        for endpoint in self.providers.values_mut().flat_map(|(_, provider)| provider.endpoints.values_mut()) {
+            if is_new_second || endpoint.has_news {
+                endpoint.evaluate(self.first, now);
+            }
+        }
+        let mut minutes = Vec::new();
+        while self.first + SETTLED_AFTER < now {
+            self.providers.values_mut().for_each(|(_, provider)| provider.settle(self.first));
+            self.first += 1;
+            self.settled_seconds += 1;
+            if self.first.is_multiple_of(60) {
+                let mut counts = Vec::new();
+                self.providers.values_mut().for_each(|(slug, provider)| provider.close_minute(slug, &mut counts));
+                minutes.push((self.first / 60 - 1, counts));
+            }
+        }
+        minutes
+    }
+
+    fn restart(&mut self, now: u64) {
+        // Attempts may have begun just before.
+        self.first = now.saturating_sub(2);
+        for (_, provider) in self.providers.values_mut() {
+            (provider.minute, provider.details) = Default::default();
+            provider.endpoints.values_mut().for_each(EndpointRecord::restart);
+        }
+    }
+
+    fn take_arrived(&mut self, configured: &mut dyn Iterator<Item = Configured<'_>>, now: u64) {
+        let unknown = StateTimes::unknown(self.settled_seconds);
+        let mut kept = HashSet::with_capacity(self.provider_of.len());
+        for one in configured {
+            let arrived = self.arrived.remove(&one.id);
+            if arrived.is_none() && !one.is_drained && !self.provider_of.contains_key(&one.id) {
+                continue;
+            }
+            let of = *self.provider_of.entry(one.id).or_insert_with(|| provider_id(one.provider));
+            let new = || (one.provider.to_owned(), ProviderRecord { total: unknown, ..ProviderRecord::default() });
+            let (slug, provider) = self.providers.entry(of).or_insert_with(new);
+            // An endpoint that has moved to another provider begins anew.
+            kept.extend((slug == one.provider).then_some(one.id));
+            let endpoint = provider.endpoints.entry(one.id).or_insert_with(|| EndpointRecord::after(unknown));
+            one.name.clone_into(&mut endpoint.name);
+            endpoint.set_flags(one.is_drained, one.is_slow, now);
+            if let Some((observations, first_token)) = arrived {
+                endpoint.add(&observations, self.first, now);
+                endpoint.first_token.merge(&first_token);
+            }
+        }
+        self.arrived.clear();
+        if kept.len() < self.provider_of.len() {
+            self.provider_of.retain(|id, _| kept.contains(id));
+            self.providers.values_mut().for_each(|(_, provider)| provider.endpoints.retain(|id, _| kept.contains(id)));
+            self.providers.retain(|_, (_, provider)| !provider.endpoints.is_empty());
+        }
+    }
+
+    fn endpoint(&self, id: EndpointId) -> Option<&EndpointRecord> {
+        self.providers.get(self.provider_of.get(&id)?)?.1.endpoints.get(&id)
+    }
+
+    /// The present state of an endpoint.
+    pub fn status(&self, endpoint: EndpointId) -> Status {
+        self.endpoint(endpoint).map(EndpointRecord::status).unwrap_or_default()
+    }
+
+    /// The time of an endpoint or a provider in each state. It never falls, and lags by up to [`SETTLED_AFTER`].
+    pub fn times(&self, id: EndpointId) -> StateTimes {
+        let of_provider = || self.providers.get(&id).map(|(_, provider)| provider.total);
+        self.endpoint(id).map(|endpoint| endpoint.counter).or_else(of_provider).unwrap_or_else(|| StateTimes::unknown(self.settled_seconds))
+    }
+
+    /// The endpoints that were used or drained, and their providers.
+    pub fn ids(&self) -> impl Iterator<Item = EndpointId> {
+        self.providers.iter().flat_map(|(id, (_, provider))| provider.endpoints.keys().chain([id]).copied())
+    }
+
+    /// The time since the start that is final.
+    pub fn settled_seconds(&self) -> u64 {
+        self.settled_seconds
+    }
+
+    /// The seconds that an endpoint or a provider was up and down after the last complete minute.
+    pub fn unrecorded(&self, id: EndpointId) -> (u64, u64) {
+        let of_provider = || self.providers.get(&id).map(|(_, provider)| provider.minute);
+        self.endpoint(id).map(EndpointRecord::unrecorded).or_else(of_provider).unwrap_or_default().up_and_down()
+    }
+
+    /// The endpoints that are to be probed.
+    pub fn doubts(&self) -> Vec<Doubt> {
+        let endpoints = self.providers.values().flat_map(|(_, provider)| &provider.endpoints);
+        endpoints.filter_map(|(id, endpoint)| endpoint.doubt(*id, self.updated)).collect()
+    }
+}
+
+/// A longer time between two updates is a jump of the clock, or a suspended process.
+const LONGEST_PAUSE: u64 = 600;

@@ -1,0 +1,276 @@
+//! The rules that turn an endpoint's signs into its state, one second after the other.
+
+use tidegate_routing::{ObservedState, Sign, StateReason};
+
+use crate::probes::PROBE_TIMEOUT;
+
+/// How often each sign was seen for one second.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Signs([u32; Sign::ALL.len()]);
+
+/// The state of an endpoint in one second.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// What it is.
+    pub state: ObservedState,
+    /// Why it is not simply up.
+    pub reason: Option<StateReason>,
+    /// While it is down: when the first attempt met the outage.
+    pub down_since: Option<u64>,
+}
+
+/// What the seconds so far have shown.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Evidence {
+    /// When the newest attempt began that was served.
+    pub(crate) served_at: u64,
+    up_until: u64,
+    pub(crate) streak: Option<Streak>,
+    /// Clients' attempts that have fallen silent since the last complete one, and when the first did.
+    unanswered: (u64, u64),
+    /// About the last 20 attempts of a minute, outside outages.
+    recent_successes: f32,
+    recent_failures: f32,
+}
+
+/// Trouble that no later attempt of a client contradicts.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Streak {
+    pub(crate) since: u64,
+    pub(crate) last: u64,
+    until: u64,
+    /// A first token does not end it.
+    pub(crate) is_in_stream: bool,
+    errors: u64,
+    /// Without one for each earlier attempt that has succeeded meanwhile. Errors come at once, so they always seem newer than slow successes.
+    excess_errors: u64,
+    silences: u64,
+    rejections: u64,
+    /// Later, a rejected probe may as well be our mistake.
+    rejections_until: u64,
+    probe_errors: u64,
+    probe_silences: u64,
+    probes: Probes,
+    /// Clients fail again and again although probes are served.
+    has_recurred: bool,
+    pub(crate) is_outage: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Probes {
+    #[default]
+    Wanted,
+    /// One was served, and no client has failed since.
+    Served,
+    /// A client has failed after one was served.
+    Refuted,
+}
+
+impl Signs {
+    pub(crate) fn add(&mut self, sign: Sign, count: u32) {
+        self.0[sign as usize] = self.0[sign as usize].saturating_add(count);
+    }
+
+    pub(crate) fn of(&self, sign: Sign) -> u64 {
+        self.0[sign as usize].into()
+    }
+
+    pub(crate) fn errors(&self) -> u64 {
+        self.of(Sign::Failed) + self.of(Sign::Broken)
+    }
+
+    /// A late error was a silence first.
+    pub(crate) fn failures_in_outage(&self) -> u64 {
+        self.errors() + self.suspicions() - self.of(Sign::Failed).min(self.of(Sign::Silent))
+    }
+
+    fn silences(&self) -> u64 {
+        self.of(Sign::Silent) + self.of(Sign::Stalled)
+    }
+
+    /// They are failures only in an outage.
+    fn suspicions(&self) -> u64 {
+        self.silences() + self.of(Sign::Contradicted)
+    }
+}
+
+impl Evidence {
+    /// Goes on by one second. Returns its status, and the second from which that holds in hindsight.
+    pub(crate) fn step(&mut self, second: u64, signs: Option<&Signs>) -> (Status, u64) {
+        self.streak.take_if(|streak| second >= streak.until);
+        let kept = (RECENT_ATTEMPTS / (self.recent_successes + self.recent_failures)).min(1.0 - 1.0 / LIFETIME as f32);
+        self.recent_successes *= kept;
+        self.recent_failures *= kept;
+        if let Some(signs) = signs {
+            self.take(second, signs);
+        } else if let Some(streak) = self.streak.as_mut().filter(|streak| second > streak.last + 1) {
+            streak.confirm();
+        }
+        match self.streak.filter(|streak| streak.probes != Probes::Served) {
+            Some(streak) if streak.is_outage && streak.probes == Probes::Refuted && second > streak.last + LONGEST_GAP => {
+                (Status::default(), streak.last + 1)
+            }
+            Some(streak) if streak.is_outage => {
+                (self.up_until, self.recent_failures, self.unanswered) = (0, 0.0, (0, 0));
+                (Status { state: ObservedState::Down, reason: Some(streak.reason()), down_since: Some(streak.since) }, streak.since)
+            }
+            // Nothing was served since, and no probe has told why.
+            Some(streak) if second >= streak.since + UNRESOLVED_AFTER && self.up_until <= streak.since + LIFETIME => {
+                (Status::default(), streak.since)
+            }
+            // A probe's success does not speak for clients that fail or wait.
+            _ if self.streak.is_some_and(|streak| streak.has_recurred) => (Status::default(), second),
+            _ if self.unanswered.0 >= IN_A_ROW && second >= self.unanswered.1 + UNRESOLVED_AFTER => (Status::default(), self.unanswered.1),
+            _ if second >= self.up_until => (Status::default(), second),
+            _ if self.recent_failures >= DEGRADED_FAILURES.max(self.recent_successes / 4.0) => {
+                (Status { state: ObservedState::Degraded, reason: Some(StateReason::Errors), down_since: None }, second)
+            }
+            _ => (Status { state: ObservedState::Up, ..Status::default() }, second),
+        }
+    }
+
+    /// Whether every later second is unknown, unless it has signs.
+    pub(crate) fn has_expired(&self, second: u64) -> bool {
+        self.streak.is_none() && second >= self.up_until + LIFETIME
+    }
+
+    fn take(&mut self, second: u64, signs: &Signs) {
+        let has = |sign| signs.of(sign) > 0;
+        self.recent_successes += signs.of(Sign::Finished) as f32;
+        self.recent_failures += signs.errors() as f32;
+        if [Sign::Responded, Sign::Served, Sign::Finished, Sign::ProbeServed].into_iter().any(has) {
+            self.up_until = second + LIFETIME;
+        }
+        let is_in_stream = has(Sign::Broken) || has(Sign::Stalled);
+        self.unanswered = match self.unanswered {
+            _ if has(Sign::Served) || has(Sign::Finished) => (0, 0),
+            (count, since) => (count + signs.silences(), if count == 0 { second } else { since }),
+        };
+        if has(Sign::Served) {
+            self.served_at = second;
+        }
+        if has(Sign::Served) || (has(Sign::Responded) && !is_in_stream && self.streak.is_none_or(|streak| !streak.is_in_stream)) {
+            // The order within a second is not known. A busy endpoint can lose all its traffic in the one in which it begins to fail.
+            let errors = signs.errors();
+            let excess_errors = if errors > signs.of(Sign::Served).max(signs.of(Sign::Responded)) { errors } else { 0 };
+            self.streak = (errors >= IN_A_ROW).then(|| Streak {
+                since: second,
+                last: second,
+                until: second + LIFETIME,
+                errors,
+                excess_errors,
+                ..Streak::default()
+            });
+            return;
+        }
+        let counts_rejections = self.streak.is_some_and(|streak| second < streak.rejections_until);
+        let probe_errors = signs.of(Sign::ProbeFailed) + if counts_rejections { signs.of(Sign::ProbeRejected) } else { 0 };
+        if signs.errors() + signs.suspicions() + probe_errors + signs.of(Sign::ProbeSilent) > 0 {
+            // Only a client's error refutes a probe.
+            self.streak.take_if(|streak| streak.probes == Probes::Served && signs.errors() == 0);
+            let streak = self.streak.get_or_insert(Streak { since: second, ..Streak::default() });
+            streak.is_in_stream |= is_in_stream;
+            streak.add(second, signs, probe_errors);
+        }
+        let Some(streak) = &mut self.streak else { return };
+        streak.excess_errors = streak.excess_errors.saturating_sub(signs.of(Sign::Finished));
+        streak.confirm();
+        if has(Sign::ProbeServed) && streak.wants_probe() {
+            let cleared = Streak { probes: Probes::Served, silences: 0, rejections: 0, probe_errors: 0, probe_silences: 0, ..*streak };
+            self.streak = (cleared.errors > 0).then_some(cleared);
+        }
+    }
+}
+
+impl Streak {
+    /// Probes never outvote failing clients.
+    pub(crate) fn wants_probe(&self) -> bool {
+        self.probes == Probes::Wanted || (self.probes == Probes::Refuted && !self.is_outage)
+    }
+
+    fn add(&mut self, second: u64, signs: &Signs, probe_errors: u64) {
+        let has_failed_probe = probe_errors + signs.of(Sign::ProbeSilent) > 0;
+        if self.probes != Probes::Wanted && second > self.last + LONGEST_GAP {
+            (self.since, self.probes, self.has_recurred) = (second, Probes::Wanted, true);
+        }
+        self.probes = match self.probes {
+            _ if has_failed_probe => Probes::Wanted,
+            Probes::Served | Probes::Refuted => Probes::Refuted,
+            Probes::Wanted => Probes::Wanted,
+        };
+        self.last = second;
+        // The next probe needs its time to fail.
+        self.until = self.until.max(second + LIFETIME + if has_failed_probe { PROBE_TIMEOUT.as_secs() } else { 0 });
+        self.errors += signs.errors();
+        self.excess_errors += signs.errors();
+        self.silences += signs.silences();
+        self.probe_errors += probe_errors;
+        self.probe_silences += signs.of(Sign::ProbeSilent);
+        if signs.of(Sign::Contradicted) > 0 {
+            self.rejections += signs.of(Sign::Contradicted);
+            self.rejections_until = second + REJECTION_LIFETIME;
+        }
+    }
+
+    fn confirm(&mut self) {
+        self.is_outage |= self.failures() >= if self.last - self.since >= LEAST_SPAN { IN_A_ROW } else { IN_A_BURST };
+    }
+
+    /// One error of a probe may be chance, and does not make failures of long thoughts.
+    fn failures(&self) -> u64 {
+        match (self.probe_errors, self.probe_silences) {
+            (1, 0) if self.errors >= IN_A_BURST => self.errors + 1,
+            (errors @ 0..=1, 0) => self.excess_errors + errors,
+            (errors, silences) => self.errors + self.silences + self.rejections + errors + silences,
+        }
+    }
+
+    fn reason(&self) -> StateReason {
+        if self.probe_silences > self.probe_errors { StateReason::NotResponding } else { StateReason::Errors }
+    }
+}
+
+/// Seconds for which evidence lasts.
+const LIFETIME: u64 = 60;
+/// Routing tries an endpoint that rejects requests again within this time.
+const REJECTION_LIFETIME: u64 = 360;
+/// Probes have confirmed an outage by then.
+const UNRESOLVED_AFTER: u64 = 45;
+/// While probes are served, the time between two clients' failures is downtime up to this length. Routing tries again sooner.
+const LONGEST_GAP: u64 = 30;
+const IN_A_ROW: u64 = 3;
+/// With 2% of errors, three quick ones in a row happen daily. So within fewer seconds than this, it takes more.
+const LEAST_SPAN: u64 = 5;
+const IN_A_BURST: u64 = 5;
+const RECENT_ATTEMPTS: f32 = 20.0;
+/// Four, of which the first have faded.
+const DEGRADED_FAILURES: f32 = 3.1;
+
+#[cfg(test)]
+mod tests {
+    use Sign::{Failed, Finished, ProbeFailed, ProbeServed, ProbeSilent, Responded, Served, Silent, Stalled};
+
+    use super::*;
+
+    #[test]
+    fn downtime_needs_three_failures_in_a_row_and_counts_from_the_first() {
+        for (name, seen, expected) in [
+            ("two errors", &[(1, Failed, 1), (9, Failed, 1)][..], None),
+            ("three quick errors", &[(1, Failed, 3)], None),
+            ("an error and two probes", &[(1, Failed, 1), (6, ProbeFailed, 1), (16, ProbeFailed, 1)], Some(1)),
+            ("errors beside slow successes", &[(1, Failed, 4), (1, Finished, 200), (9, Failed, 4), (9, Finished, 200)], None),
+            ("ejected within a second", &[(1, Served, 50), (1, Failed, 5), (6, ProbeFailed, 1)], Some(1)),
+            ("thoughts and a probe's error", &[(1, Silent, 6), (12, ProbeFailed, 1)], None),
+            ("a hang", &[(1, Silent, 2), (12, ProbeSilent, 1)], Some(1)),
+            ("stalls", &[(1, Stalled, 1), (4, Responded, 1), (5, Stalled, 1), (12, ProbeSilent, 1)], Some(1)),
+            ("a blip", &[(1, Failed, 6), (6, ProbeServed, 1)], None),
+            ("only clients fail", &[(1, Failed, 2), (6, ProbeServed, 1), (12, Failed, 1), (16, ProbeServed, 1)], Some(1)),
+        ] {
+            let mut seconds = [Signs::default(); 20];
+            seen.iter().for_each(|&(second, sign, count)| seconds[second].add(sign, count));
+            let mut evidence = Evidence::default();
+            let status = (0..).zip(&seconds).fold(Status::default(), |_, (second, signs)| evidence.step(second, Some(signs)).0);
+            assert_eq!(status.down_since, expected, "{name}");
+        }
+    }
+}
