@@ -1,0 +1,121 @@
+//! Compares the record with seeded outages of known length. `TIDEGATE_SEEDS` multiplies the runs; `--nocapture` prints the results.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod company;
+mod scripts;
+
+use company::{Company, EPOCH, Fault, Scenario};
+use fastrand::Rng;
+use tidegate_routing::{EndpointId, ObservedState, UptimeWindow};
+use tidegate_uptime::{Archive, ReportedProvider, provider_id};
+
+#[expect(clippy::disallowed_methods, reason = "the test is no part of the pure crate")]
+fn runs(each: u64) -> std::ops::Range<u64> {
+    0..each * std::env::var("TIDEGATE_SEEDS").map_or(1, |seeds| seeds.parse().unwrap())
+}
+
+/// The fault begins after 5 minutes.
+fn scenario(seed: u64, fault: Fault, seconds: f64) -> Scenario {
+    let mut rng = Rng::with_seed(seed);
+    let during = 300.0..300.0 + seconds;
+    Scenario {
+        seed,
+        scale: 1,
+        edges: rng.usize(1..=2),
+        providers: rng.usize(1..=2),
+        fault,
+        only_model: None,
+        has_probes: true,
+        last_request: during.end + 60.0,
+        end: during.end as u64 + 700,
+        during,
+    }
+}
+
+fn seconds_down(company: &Company, id: EndpointId) -> f64 {
+    company.recorder.times(id).0[ObservedState::Down as usize] as f64 / 1e3
+}
+
+fn report(archive: &Archive) -> Option<ReportedProvider> {
+    archive.report(EPOCH / 86_400..EPOCH / 86_400 + 1, 0.999, EPOCH + 90_000).into_iter().next()
+}
+
+#[test]
+fn downtime_is_within_20_seconds_or_5_percent_of_the_truth() {
+    let (mut compared, mut misses) = (0, Vec::new());
+    for seed in runs(40) {
+        let mut rng = Rng::with_seed(!seed);
+        let scale = if seed % 10 == 9 { 100 } else { 1 };
+        let fault = rng.choice([Fault::Errors, Fault::Hangs, Fault::Stalls]).unwrap();
+        let only_model = rng.choice([None, None, Some(0), Some(1)]).unwrap();
+        let scenario = Scenario { scale, only_model, ..scenario(seed, fault, 3.0 * 1_200_f64.powf(rng.f64())) };
+        let company = Company::run(&scenario);
+        let endpoints = [0, 1, 2].map(|model| (EndpointId::of(&format!("m{model}@a")), company.met_at[model]));
+        let provider = only_model.is_none().then(|| (provider_id("a"), company.met_at.into_iter().flatten().reduce(f64::min)));
+        for (number, (id, met_at)) in endpoints.into_iter().chain(provider).enumerate() {
+            let (truth, counted) = (met_at.map_or(0.0, |at| scenario.during.end - at), seconds_down(&company, id));
+            compared += usize::from(met_at.is_some());
+            if (counted - truth).abs() > (truth / 20.0).max(20.0) {
+                misses.push(format!("record {number}: {counted} s for {truth:.0} s in {scenario:?}"));
+            }
+        }
+        assert_eq!(company.probes[2], 0, "an unused model costs nothing");
+        let [up, _, down, ..] = company.recorder.times(provider_id("a")).0.map(|millis| millis as f64);
+        let gauge = company.histories[&provider_id("a").0].sum(UptimeWindow::Month, (EPOCH + scenario.end) / 60).uptime();
+        for uptime in [gauge, report(&company.archive).unwrap().uptime] {
+            assert!((uptime.unwrap() - up / (up + down)).abs() < 0.01, "{uptime:?} for {up} and {down} in {scenario:?}");
+        }
+    }
+    println!("{} of {compared} downtimes are off:\n{}", misses.len(), misses.join("\n"));
+    assert!(misses.len() * 100 <= compared);
+}
+
+#[test]
+fn a_day_with_scattered_errors_and_a_silent_night_has_no_downtime() {
+    for (seed, (scale, hours)) in runs(2).zip([(1, 10.0), (100, 0.1)].into_iter().cycle()) {
+        let scenario =
+            Scenario { scale, last_request: hours * 3_600.0, end: (hours * 2.4 * 3_600.0) as u64, ..scenario(seed, Fault::Errors, 0.0) };
+        let company = Company::run(&scenario);
+        let row = report(&company.archive).unwrap();
+        println!(
+            "{hours} h at {scale} times the traffic, {} providers: {:?} probes, {} s down, unwell for {} s",
+            scenario.providers, company.probes, row.down_seconds, company.unwell.0
+        );
+        assert_eq!((row.uptime, &*row.incidents), (Some(1.0), &[][..]), "{scenario:?}");
+        assert!(company.unwell.0 < 15, "it would alert: {scenario:?}");
+        assert!((row.coverage - hours / 24.0).abs() < 0.02 && (0.015..0.025).contains(&row.failed_share.unwrap()), "{row:?}");
+    }
+}
+
+#[test]
+fn only_the_providers_own_faults_are_downtime() {
+    for (fault, providers, has_probes, expected) in [
+        (Fault::Rejections, 2, true, 280.0..=320.0),
+        (Fault::Rejections, 1, true, 0.0..=0.0),
+        (Fault::LacksFeature, 2, true, 0.0..=0.0),
+        (Fault::NoCredit, 2, true, 0.0..=0.0),
+        (Fault::LargeRequests, 1, true, 280.0..=320.0),
+        (Fault::Errors, 1, false, 280.0..=320.0),
+        (Fault::Hangs, 1, false, 0.0..=0.0),
+    ] {
+        let company = Company::run(&Scenario { providers, has_probes, last_request: 620.0, ..scenario(1, fault, 300.0) });
+        let row = report(&company.archive).unwrap();
+        assert!(expected.contains(&(row.down_seconds as f64)), "{fault:?} {providers}: {row:?}");
+        assert_eq!(row.account_faults > 0, fault == Fault::NoCredit);
+        assert!(fault != Fault::Hangs || row.up_seconds < 520, "what could not be probed is unknown: {row:?}");
+    }
+}
+
+#[test]
+fn one_of_two_models_counts_with_its_share_and_its_incident_is_kept_for_13_months() {
+    let mut archive = Company::run(&Scenario { only_model: Some(0), providers: 1, ..scenario(1, Fault::Errors, 600.0) }).archive;
+    let row = report(&archive).unwrap();
+    let [incident] = &*row.incidents else { panic!("{row:?}") };
+    assert!(row.down_seconds.abs_diff(270) < 60 && incident.down_seconds.abs_diff(600) < 30 && incident.endpoints == ["m0"], "{row:?}");
+    for (minutes, expected) in [(8, Some(&row)), (397 * 1_440, Some(&row)), (430 * 1_440, None)] {
+        archive.compact(EPOCH / 60 + minutes);
+        archive = Archive::from_proto(archive.to_proto());
+        assert_eq!(report(&archive).as_ref(), expected);
+    }
+}

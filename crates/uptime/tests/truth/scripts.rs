@@ -1,0 +1,59 @@
+//! Courses of events that random outages do not have.
+
+use tidegate_routing::Sign::{Failed, Finished, ProbeFailed, ProbeServed, ProbeSilent, Served, Silent};
+use tidegate_routing::{EndpointId, Observation, Observations, Sign};
+use tidegate_uptime::{Configured, Recorder, provider_id};
+
+use crate::company::EPOCH;
+
+/// The endpoint, the sign, its count, the second for which it counts, and the one in which it is seen.
+type Seen = (u64, Sign, u32, u64, u64);
+
+fn seconds_up_and_down(seen: impl Iterator<Item = Seen>) -> (u64, u64) {
+    let seen: Vec<Seen> = seen.collect();
+    let mut recorder = Recorder::default();
+    for now in 0..600 {
+        for &(endpoint, sign, count, second, _) in seen.iter().filter(|one| one.4 == now) {
+            recorder
+                .add(EndpointId(endpoint), &Observations { all: vec![Observation { second: EPOCH + second, sign, count }], route: None });
+        }
+        recorder.update(
+            &mut (0..2).map(|id| Configured { id: EndpointId(id), name: "", provider: "a", is_drained: false, is_slow: false }),
+            EPOCH + now,
+        );
+    }
+    let [up, _, down, ..] = recorder.times(provider_id("a")).0;
+    (up / 1_000, down / 1_000)
+}
+
+fn served(endpoint: u64, began: u64, ended: u64) -> [Seen; 2] {
+    [(endpoint, Served, 1, began, ended), (endpoint, Finished, 1, ended, ended)]
+}
+
+#[test]
+fn a_model_with_one_request_has_hardly_any_weight() {
+    let busy = || (0..300).flat_map(|at| served(0, at, at));
+    let rare_one_fails = (100..300).step_by(10).map(|at| (1, if at == 100 { Failed } else { ProbeFailed }, 1, at, at));
+    assert!(seconds_up_and_down(busy().chain(rare_one_fails)).1 <= 3);
+    let busy_one_fails = (300..400).map(|at| (0, Failed, 1, at, at)).chain(served(1, 305, 305)).chain(served(0, 400, 400));
+    assert_eq!(seconds_up_and_down(busy().chain(busy_one_fails)).1, 99);
+}
+
+#[test]
+fn the_time_between_blips_is_no_downtime() {
+    let blips = [10, 60, 110].into_iter().flat_map(|at| [(0, Failed, 6, at, at), (0, ProbeServed, 1, at + 5, at + 5)]);
+    assert_eq!(seconds_up_and_down(blips).1, 15);
+}
+
+#[test]
+fn while_only_probes_are_served_nothing_is_known() {
+    let hang = (0..200).step_by(10).flat_map(|at| [(0, Silent, 5, at, at + 10), (0, ProbeServed, 1, at + 15, at + 15)]);
+    assert_eq!(seconds_up_and_down(hang), (0, 0));
+}
+
+#[test]
+fn a_freeze_lasts_until_its_requests_are_served_and_a_queue_is_no_outage() {
+    let waits = |until| (0..until).step_by(10).flat_map(|at| [(0, Silent, 5, at, at + 10), (0, ProbeSilent, 1, at + 11, at + 31)]);
+    assert_eq!(seconds_up_and_down(waits(90).chain((0..105).flat_map(|at| served(0, at, 120)))).1, 120);
+    assert_eq!(seconds_up_and_down(waits(300).chain((1..320).step_by(4).flat_map(|at| served(0, at, at + 25)))).1, 0);
+}
