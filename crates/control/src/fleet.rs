@@ -9,6 +9,7 @@ mod digest;
 mod endpoint;
 mod gauges;
 mod guests;
+mod minutes;
 mod observing;
 mod probe;
 mod report;
@@ -25,9 +26,9 @@ use std::time::Duration;
 
 use tidegate_proto::v1::{CredentialOut, FieldRejection, FleetExchange, HealthReport};
 use tidegate_routing::{
-    EndpointId, FailureRate, FailureRates, ObservedState, Outage, RegionOutages, RegionVerdict, Seen, Settings, StateTimes, Tally,
-    Timestamp, VerdictRules,
+    EndpointId, FailureRate, FailureRates, Outage, RegionOutages, RegionVerdict, Seen, Settings, Tally, Timestamp, VerdictRules,
 };
+use tidegate_uptime::{Doubt, Recorder};
 
 pub use configured::{ConfiguredEndpoint, ConfiguredFleet};
 pub use digest::Digested;
@@ -62,8 +63,11 @@ pub struct Fleet {
     /// The notable ones, and when they were computed.
     failing: (Vec<FailureRate>, Timestamp),
     summaries: Summaries,
-    /// Every declared endpoint.
-    observed: BTreeMap<EndpointId, StateTimes>,
+    uptime: Recorder,
+    /// Its last update, in Unix seconds.
+    observed_at: u64,
+    /// What each edge is to probe.
+    doubts: BTreeMap<Arc<str>, Vec<Doubt>>,
     /// The failure domain of every declared endpoint.
     domains: BTreeMap<EndpointId, u64>,
     /// Whether the log may carry outages.
@@ -74,7 +78,7 @@ pub struct Fleet {
     concludes: bool,
     agreed: Agreed,
     outbox: Vec<HealthReport>,
-    minutes: digest::Minutes,
+    minutes: minutes::Minutes,
     digest_seq: u64,
     /// Guests' edges, by the node that they follow.
     hosted: BTreeMap<u64, guests::Hosted>,
@@ -111,8 +115,6 @@ struct Edges {
     active: u32,
     /// How many edges have reported lately and do not trust themselves.
     suspects: u32,
-    /// False only if no known edge is suspect, which saves looking each reporter up.
-    any_suspect: bool,
 }
 
 impl Edges {
@@ -120,13 +122,8 @@ impl Edges {
         self.known.get(name)
     }
 
-    fn is_suspect(&self, name: &str) -> bool {
-        self.any_suspect && self.of(name).is_some_and(|edge| edge.suspect)
-    }
-
     fn count(&mut self, now: Timestamp) {
         self.known.retain(|_, edge| now.since(edge.seen) <= EDGE_FORGOTTEN);
-        self.any_suspect = self.known.values().any(|edge| edge.suspect);
         let is_here = |edge: &&Edge| now.since(edge.seen) <= EDGE_SILENT;
         let suspects = self.known.values().filter(is_here).filter(|edge| edge.suspect).count();
         self.suspects = suspects as u32;
@@ -145,6 +142,8 @@ struct Edge {
     /// 0 to 1.
     confidence: f64,
     suspect: bool,
+    /// It is new enough to probe what is in doubt.
+    probes: bool,
     /// Credentials that providers have rejected at this edge.
     credentials_out: Vec<CredentialOut>,
     /// Fields of requests that endpoints reject, as this edge has learnt.
@@ -199,12 +198,14 @@ impl Fleet {
             domains: BTreeMap::new(),
             shares_outages: false,
             summaries: Summaries::default(),
-            observed: BTreeMap::new(),
+            uptime: Recorder::default(),
+            observed_at: epoch / 1_000,
+            doubts: BTreeMap::new(),
             began: None,
             concludes: false,
             agreed: Agreed::default(),
             outbox: Vec::new(),
-            minutes: digest::Minutes::default(),
+            minutes: minutes::Minutes::default(),
             digest_seq: 0,
             hosted: BTreeMap::new(),
             #[cfg(test)]
@@ -236,7 +237,7 @@ impl Fleet {
         let taken = self.merge(edge, &report, true, now);
         if taken == Taken::New {
             self.minutes.count(&report, unix_ms);
-            self.minutes.fill_in(&std::mem::take(&mut report.missed), unix_ms);
+            self.minutes.fill_in(std::mem::take(&mut report.missed), unix_ms);
             if self.outbox.len() < MOST_OUTGOING {
                 report.edge = edge.to_owned();
                 self.outbox.push(report);
@@ -283,6 +284,7 @@ impl Fleet {
             here,
             confidence: 0.0,
             suspect: false,
+            probes: false,
             credentials_out: Vec::new(),
             rejections: Vec::new(),
         });
@@ -304,7 +306,7 @@ impl Fleet {
         known.here = here;
         known.seq = report.seq;
         known.suspect = report.suspect;
-        self.edges.any_suspect |= report.suspect;
+        known.probes = report.window_start != 0;
         known.credentials_out.clone_from(&report.credentials_out);
         known.rejections.clone_from(&report.rejections);
         known.confidence = if report.suspect { 0.0 } else { f64::from(report.confidence.min(100)) / 100.0 };
@@ -315,6 +317,9 @@ impl Fleet {
         };
         for evidence in report.evidence.iter().take(2 * MOST_ENDPOINTS).filter(|_| age == Age::New && !report.suspect) {
             self.outages.merge(edge, &evidence.report(now), self.edges.active as usize, &self.judges.settings, now);
+        }
+        if !report.suspect {
+            self.take_observations(report, age, now);
         }
         for cell in &report.cells {
             let id = EndpointId(cell.endpoint);
@@ -330,7 +335,8 @@ impl Fleet {
                 state.forget_reporters();
             }
             if !report.suspect && age != Age::Old {
-                state.heard(cell, now);
+                state.heard(cell);
+                self.uptime.add_first_tokens(id, &reported.sketches.first_token);
                 if let Some(domain) = self.domains.get(&id) {
                     let (ok, failed) = report::uptime_of(cell);
                     self.failure_rates.add(*domain, id.0, edge, Tally { attempts: ok + failed, loss: cell.loss });
@@ -364,7 +370,7 @@ impl Fleet {
         self.hand_out_probes(now);
         self.publish(now);
         let agreed_now_ms = self.agreed.now_ms(now);
-        self.summaries.refresh(&self.region, &self.endpoints, agreed, agreed_now_ms, now);
+        self.summaries.refresh(&self.region, (&self.endpoints, &self.uptime), agreed, agreed_now_ms, now);
         // During an outage, the turn to probe moves with time.
         before != (self.version, self.edges()) || self.outages.has_outages()
     }
@@ -405,10 +411,10 @@ impl Fleet {
         self.endpoints.get(&endpoint).map(EndpointState::verdict).unwrap_or_default()
     }
 
-    /// The outage of an endpoint or of its provider, as of the last [`Fleet::observe`].
+    /// The outage of an endpoint or of its provider, by which routing avoids it.
     #[must_use]
     pub fn outage(&self, endpoint: EndpointId) -> Option<Outage> {
-        self.endpoints.get(&endpoint)?.outage
+        [endpoint.0, *self.domains.get(&endpoint)?].into_iter().filter_map(|scope| self.outages.outage(scope)).reduce(Outage::with)
     }
 
     /// Edges that reported in the last ten seconds: those that trust themselves, and those that do not.
@@ -451,9 +457,7 @@ impl Fleet {
             if speaks && state.republish(*id, &mut self.version, &mut self.changed) {
                 continue;
             }
-            // An endpoint stays down until a request succeeds.
-            let is_down = self.observed.get(id).is_some_and(|times| times.state() == ObservedState::Down);
-            if state.is_forgettable(now) && !is_down {
+            if state.is_forgettable(now) {
                 gone.push((*id, state.version()));
             }
         }

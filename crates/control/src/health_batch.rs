@@ -248,6 +248,7 @@ mod tests {
         let mut agreed = Health::default();
         assert!(batcher.take(digest(1, (0..6_000).map(|at| cell(at, 500)).collect())));
         let count = |endpoint| UptimeCount {
+            provider: None,
             endpoint: u64::MAX - endpoint,
             ok: 100_000,
             failed: 1_000,

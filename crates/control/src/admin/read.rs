@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use tidegate_admin::read::{
     BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailureList, FailureQuery, FileList, Health, Model, ModelEndpoint,
-    ModelList, OverrideEntry, Owner, ReadSource, RequestList, RequestQuery, UsageQuery, UsageReport,
+    ModelList, OverrideEntry, Owner, ReadSource, RequestList, RequestQuery, UptimeQuery, UptimeReport, UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::Rate;
-use tidegate_proto::Kind;
+use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::BoxFuture;
 
 use super::{Admin, edge_queries, usage};
@@ -41,6 +41,15 @@ impl ReadSource for Admin {
             spec: (&value).into(),
         });
         Ok(Health { table: fleet.table(), overrides: overrides.collect() })
+    }
+
+    fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport> {
+        let state = self.parts.published.load();
+        if state.feature_level() < FeatureLevel::V6 {
+            let message = "uptime is recorded for reports from feature level 6 on: finish the upgrade with `tidegate control finalize`";
+            return Err(AdminError::new(http::StatusCode::CONFLICT, "feature_level", message));
+        }
+        query.report(state.health().archive(), self.parts.clock.unix_millis())
     }
 
     fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList> {

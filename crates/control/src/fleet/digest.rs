@@ -1,14 +1,13 @@
 //! The health digest that a region sends to the leader: cells that differ materially from the log, and completed minutes for the history.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidegate_proto::v1::{self, HealthCell, HealthReport, MissedMinute, RegionDigest, UptimeCount, UptimeShare};
+use tidegate_proto::v1::{HealthCell, RegionDigest};
 use tidegate_proto::{FeatureLevel, observed_state, region_verdict};
-use tidegate_routing::{Backdated, EndpointId, ObservedState, RegionReport, RegionVerdict, StateReason, Timestamp, UpTime};
+use tidegate_routing::{EndpointId, ObservedState, RegionReport, RegionVerdict, Timestamp};
 
 use super::Fleet;
-use super::report::uptime_of;
 use crate::state::Health;
 
 /// A digest, and whether it should not wait for the next second.
@@ -70,7 +69,7 @@ impl Fleet {
 
 /// Whether a cell should go into the log.
 fn is_material(cell: &HealthCell, known: Option<&HealthCell>, age: Duration) -> bool {
-    let speaks = |cell: &HealthCell| cell.samples > 0 || state_of(cell) != ObservedState::Unknown;
+    let speaks = |cell: &HealthCell| cell.samples > 0 || (cell.verdict, cell.outage) != (0, 0) || state_of(cell) != ObservedState::Unknown;
     let Some(known) = known else { return speaks(cell) };
     if has_new_verdict(cell, known) {
         return true;
@@ -182,147 +181,6 @@ fn says(cell: &HealthCell, age_ms: u64) -> Option<RegionReport> {
     })
 }
 
-/// What this node's own edges counted in each minute, and how long it saw endpoints up and down: the minutes that are not over, and the shares that
-/// are not in the history yet.
-#[derive(Debug, Default)]
-pub(super) struct Minutes {
-    open: BTreeMap<u64, BTreeMap<u64, Minute>>,
-    waiting: VecDeque<UptimeShare>,
-    last_seq: u64,
-    /// Unix milliseconds of the last look.
-    looked: u64,
-    /// Recent minutes of which this node has missed a part.
-    blind: BTreeSet<u64>,
-    /// Unix milliseconds of the first evidence of a suspected outage. Its minute stays open for a while, because it may still become downtime.
-    pub(super) suspected_since: Option<u64>,
-}
-
-/// One endpoint in one minute.
-#[derive(Clone, Copy, Debug, Default)]
-struct Minute {
-    ok: u64,
-    failed: u64,
-    time: UpTime,
-    down_reason: Option<StateReason>,
-}
-
-impl Minute {
-    fn reported(&self, endpoint: u64) -> UptimeCount {
-        let seconds = |length: Duration| length.as_secs_f64().round() as u64;
-        UptimeCount {
-            endpoint,
-            ok: self.ok,
-            failed: self.failed,
-            up_seconds: seconds(self.time.up),
-            down_seconds: seconds(self.time.down),
-            down_reason: v1::StateReason::from(self.down_reason) as i32,
-        }
-    }
-}
-
-impl Minutes {
-    /// Returns whether this node has missed the time since its last look: it hears no edge, was suspended, or has just started.
-    pub(super) fn look(&mut self, hears_edges: bool, unix_ms: u64) -> bool {
-        let before = std::mem::replace(&mut self.looked, unix_ms);
-        let is_blind = !hears_edges || unix_ms.saturating_sub(before) > LONGEST_PAUSE_MS;
-        if is_blind {
-            let oldest = (unix_ms / MINUTE_MS).saturating_sub(BLIND_MINUTES);
-            self.blind.extend((before / MINUTE_MS).max(oldest)..=unix_ms / MINUTE_MS);
-            self.blind = self.blind.split_off(&oldest);
-        }
-        is_blind
-    }
-
-    /// Takes what an edge saw of minutes that this node has missed. An edge that alone was cut off is not believed: its own network may have failed.
-    ///
-    /// As in the history, who has seen most of a minute counts, and of two that have seen equally much, the worse result.
-    pub(super) fn fill_in(&mut self, missed: &[MissedMinute], unix_ms: u64) {
-        for MissedMinute { minute, counts } in
-            missed.iter().filter(|one| self.blind.contains(&one.minute) && one.minute < unix_ms / MINUTE_MS)
-        {
-            let known = self.open.entry(*minute).or_default();
-            for count in counts.iter().take(super::MOST_ENDPOINTS) {
-                let seen =
-                    UpTime { up: Duration::from_secs(count.up_seconds.min(60)), down: Duration::from_secs(count.down_seconds.min(60)) };
-                let time = &mut known.entry(count.endpoint).or_default().time;
-                *time = std::cmp::max_by_key(*time, seen, |time| (time.up + time.down, time.down));
-            }
-        }
-    }
-
-    /// Adds time that ended now.
-    pub(super) fn add_time(&mut self, endpoint: EndpointId, time: UpTime, unix_ms: u64) {
-        if time != UpTime::default() {
-            self.open.entry(unix_ms / MINUTE_MS).or_default().entry(endpoint.0).or_default().time.add(time);
-        }
-    }
-
-    /// Notes why an endpoint is down now, or that it is slow. The reason for downtime stays.
-    pub(super) fn note_reason(&mut self, endpoint: EndpointId, reason: StateReason, unix_ms: u64) {
-        let minute = self.open.entry(unix_ms / MINUTE_MS).or_default().entry(endpoint.0).or_default();
-        minute.down_reason = Some(reason.after(minute.down_reason));
-    }
-
-    /// Turns earlier time into downtime, in the minutes that are still open.
-    pub(super) fn backdate(&mut self, endpoint: EndpointId, earlier: Backdated, reason: Option<StateReason>, unix_ms: u64, now: Timestamp) {
-        for (at, length) in earlier.seconds() {
-            if let Some(open) = self.open.get_mut(&(unix_ms.saturating_sub(now.since(at).as_millis() as u64) / MINUTE_MS)) {
-                let minute = open.entry(endpoint.0).or_default();
-                minute.time.backdate(earlier.state, length);
-                minute.down_reason = reason;
-            }
-        }
-    }
-
-    pub(super) fn count(&mut self, report: &HealthReport, unix_ms: u64) {
-        if report.cells.is_empty() {
-            return;
-        }
-        let minute = self.open.entry(unix_ms / MINUTE_MS).or_default();
-        for cell in &report.cells {
-            let (ok, failed) = uptime_of(cell);
-            if ok + failed > 0 {
-                let sum = minute.entry(cell.endpoint).or_default();
-                sum.ok += ok;
-                sum.failed += failed;
-            }
-        }
-    }
-
-    /// The shares after `applied`, oldest first. Only a few at a time, so that there is room for health beside them.
-    fn shares(&mut self, region: &str, node_id: u64, applied: u64, unix_ms: u64) -> Vec<UptimeShare> {
-        self.close(region, node_id, unix_ms);
-        while self.waiting.front().is_some_and(|share| share.seq <= applied) {
-            self.waiting.pop_front();
-        }
-        self.waiting.iter().take(SHARES_AT_ONCE).cloned().collect()
-    }
-
-    fn close(&mut self, region: &str, node_id: u64, unix_ms: u64) {
-        let present =
-            self.suspected_since.map_or(unix_ms, |since| since.clamp(unix_ms.saturating_sub(LONGEST_HOLD_MS), unix_ms)) / MINUTE_MS;
-        // A clock that was set back leaves minutes in the future; they are closed when it gets there.
-        let still_open = self.open.split_off(&present);
-        for (minute, counts) in std::mem::replace(&mut self.open, still_open) {
-            let counts: Vec<UptimeCount> = counts.into_iter().map(|(endpoint, minute)| minute.reported(endpoint)).collect();
-            for chunk in counts.chunks(SHARE_COUNTS) {
-                self.last_seq = (self.last_seq + 1).max(unix_ms);
-                self.waiting.push_back(UptimeShare {
-                    region: region.to_owned(),
-                    node_id,
-                    seq: self.last_seq,
-                    minute,
-                    counts: chunk.to_vec(),
-                });
-            }
-        }
-        // Without a leader for long, the oldest minutes are lost.
-        while self.waiting.len() > MOST_WAITING {
-            self.waiting.pop_front();
-        }
-    }
-}
-
 /// Larger than every movement of numbers.
 const CHANGED_VERDICT: u32 = u32::MAX;
 /// A quarter of all requests: a change of this size halves the weight of an endpoint that is not used here.
@@ -338,15 +196,3 @@ const CELL_LIFETIME: Duration = Duration::from_secs(15);
 const FADE: Duration = Duration::from_secs(5);
 /// An ejection was decided by a quorum, however few samples are left now.
 const VERDICT_CONFIDENCE: f64 = 1.0;
-const MINUTE_MS: u64 = 60_000;
-/// A node looks four times a second.
-const LONGEST_PAUSE_MS: u64 = 5_000;
-/// How far back edges can fill in.
-const BLIND_MINUTES: u64 = 1_440;
-/// Probes usually confirm an outage in less time.
-const LONGEST_HOLD_MS: u64 = 30_000;
-/// Some 18 bytes each: a share takes at most an eighth of an entry.
-const SHARE_COUNTS: usize = 400;
-const SHARES_AT_ONCE: usize = 4;
-/// Fifteen minutes of 2,000 endpoints.
-const MOST_WAITING: usize = 60;

@@ -7,9 +7,10 @@ use std::time::Duration;
 use tidegate_proto::v1::{Elsewhere as ElsewhereMessage, HealthCell, ReportCell, Verdict, VerdictCourse, VerdictRule, ViewCell};
 use tidegate_proto::{observed_state, state_beside};
 use tidegate_routing::{
-    Course, CourseReport, Elsewhere, EndpointId, Finding, Log8, Observations, ObservedState, Opening, Outage, OutageReason, Percentiles,
-    Probes, RecentResponses, RegionVerdict, Reporter, ResponseCounts, Seen, Settings, StateReason, Symptoms, Timestamp, judge_windows,
+    Course, CourseReport, Elsewhere, EndpointId, Finding, Log8, Opening, Percentiles, Probes, RegionVerdict, Reporter, Seen, Settings,
+    Timestamp, judge_windows,
 };
+use tidegate_uptime::Status;
 
 use super::probe::Held;
 use super::report::{Reported, uptime_of};
@@ -33,16 +34,10 @@ pub(super) struct EndpointState {
     rate_limited: f64,
     /// Results of probes since the last judgement.
     probes: Probes,
-    /// Its last responses to edges that trust themselves.
-    responses: RecentResponses,
-    /// Whether its host responded to an edge that asked it after the last of these responses.
+    /// Whether its host responded to an edge that asked it after the last attempt.
     pub(super) host_answers: Option<bool>,
-    /// The last observations, without those that [`EndpointState::observed`] adds because they are known at any time.
-    seen_by: Observations,
-    /// An operator has drained it.
-    pub(super) drained: bool,
-    /// Its own outage, or its provider's.
-    pub(super) outage: Option<Outage>,
+    /// By the record of uptime.
+    pub(super) status: Status,
     pub(super) token: Option<Held>,
     /// A token of another node of the region: its id, and until when.
     pub(super) foreign_token: Option<(u64, Timestamp)>,
@@ -51,7 +46,7 @@ pub(super) struct EndpointState {
     pub(super) elsewhere: Option<Elsewhere>,
     /// When it was last put in use again. Failures that opened a breaker before that prove nothing any more.
     taken_back: Timestamp,
-    seen: Timestamp,
+    pub(super) seen: Timestamp,
     /// It is neither declared nor used any more.
     pub(super) is_abandoned: bool,
     last_published: ViewCell,
@@ -89,33 +84,19 @@ pub(super) enum Age {
 }
 
 impl EndpointState {
-    /// Counts the responses that an edge which trusts itself has got.
-    pub(super) fn heard(&mut self, cell: &ReportCell, now: Timestamp) {
-        let (ok, failed) = uptime_of(cell);
-        let count = |count: u64| u32::try_from(count).unwrap_or(u32::MAX);
-        if ok + failed > 0 {
+    /// Notes what an edge that trusts itself knows of the host.
+    pub(super) fn heard(&mut self, cell: &ReportCell) {
+        if uptime_of(cell) != (0, 0) {
             self.host_answers = None;
-            self.responses.add(ResponseCounts { ok: count(ok), failed: count(failed) }, now);
         } else if cell.host_ok + cell.host_failed > 0 {
             self.host_answers = Some(cell.host_ok > 0);
         }
     }
 
-    /// The state of the endpoint, seen from the region.
-    pub(super) fn observed(&self) -> ObservedState {
-        let drained = self.drained;
-        let verdict = self.verdict();
-        let host_answers = self.host_answers;
-        let is_out = self.outage.is_some_and(|outage| outage.is_confirmed);
-        Observations { drained, verdict, is_out, host_answers, ..self.seen_by }.state()
-    }
-
-    /// The reason for its state. It is slow if at least half of the edges that used it lately say so.
-    pub(super) fn reason(&self, now: Timestamp) -> Option<StateReason> {
+    /// It is slow if at least half of the edges that used it lately say so.
+    pub(super) fn is_slow(&self, now: Timestamp) -> bool {
         let users = || self.reporters.values().filter(|reports| now.since(reports.seen) <= USED_LATELY);
-        let is_slow = self.slow_reporters > 0 && 2 * users().filter(|reports| reports.is_slow).count() >= users().count().max(1);
-        let is_silent = self.host_answers == Some(false) || self.outage.is_some_and(|outage| outage.reason == OutageReason::NotResponding);
-        StateReason::of(self.observed(), Symptoms { is_silent, is_slow })
+        self.slow_reporters > 0 && 2 * users().filter(|reports| reports.is_slow).count() >= users().count().max(1)
     }
 
     /// Takes a report in. True when it may change the verdict, so that the endpoint should be judged soon.
@@ -170,22 +151,7 @@ impl EndpointState {
             self.failed_when_out = self.finding.failure_ratio;
         }
         self.followed(&before, now);
-        self.seen_by = self.observe(edges, now);
         self.course.is_after(&before)
-    }
-
-    fn observe(&self, edges: &Edges, now: Timestamp) -> Observations {
-        let mut observations = Observations {
-            responses: self.responses.last(now),
-            failures_in_a_row: self.responses.failures_in_a_row(now),
-            ..Observations::default()
-        };
-        for (name, reports) in &self.reporters {
-            let is_user = now.since(reports.seen) <= USED_LATELY && !edges.is_suspect(name);
-            observations.edges += u32::from(is_user);
-            observations.open_breakers += u32::from(is_user && reports.opening(now).is_some());
-        }
-        observations
     }
 
     /// Continues from the course of another node of the region, if that is further; true when it was. `failed` is the share of failures that took the
@@ -237,14 +203,6 @@ impl EndpointState {
                 reports.counts.clear();
             }
             reports.opening = reports.opening.take().filter(|(opening, _)| opening.at > since);
-        }
-        self.responses.clear();
-    }
-
-    /// The failures of a confirmed outage are forgotten with it.
-    pub(super) fn set_outage(&mut self, outage: Option<Outage>) {
-        if std::mem::replace(&mut self.outage, outage).is_some_and(|before| before.is_confirmed) && outage.is_none() {
-            self.responses.clear();
         }
     }
 
@@ -366,6 +324,7 @@ impl EndpointState {
             confidence: (self.finding.confidence * 100.0).round() as u32,
             rate_limited_permille: permille(self.rate_limited),
             closings: self.closings,
+            reason: tidegate_proto::v1::StateReason::from(self.status.reason) as i32,
             elsewhere: self.elsewhere.map(|others| ElsewhereMessage {
                 verdict: if others.degraded { Verdict::Degraded } else { Verdict::Healthy } as i32,
                 success_permille: permille(others.success),
@@ -373,7 +332,7 @@ impl EndpointState {
                 regions: others.regions as u32,
                 ejected: others.against as u32,
             }),
-            state: state_beside(self.observed(), verdict, samples),
+            state: state_beside(self.status.state, verdict, samples),
         }
     }
 
@@ -395,8 +354,8 @@ impl EndpointState {
             reporters: self.finding.reporters as u32,
             confidence: (self.finding.confidence * 100.0).round() as u32,
             ours: self.finding.ours,
-            state: state_beside(self.observed(), verdict, samples),
-            reason: tidegate_proto::v1::StateReason::from(self.reason(now)) as i32,
+            state: state_beside(self.status.state, verdict, samples),
+            reason: tidegate_proto::v1::StateReason::from(self.status.reason) as i32,
             outage: 0,
         }
     }
@@ -437,6 +396,7 @@ fn is_news(cell: &ViewCell, last_published: &ViewCell) -> bool {
     let state = |cell: &ViewCell| observed_state(cell.state, cell.verdict, cell.samples);
     cell.verdict != last_published.verdict
         || cell.rule != last_published.rule
+        || cell.reason != last_published.reason
         || cell.closings != last_published.closings
         || state(cell) != state(last_published)
         || moved(cell.success_permille, last_published.success_permille, 10)

@@ -7,7 +7,8 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, GaugeVec, Registry};
 use tidegate_metrics::opts;
-use tidegate_routing::{ObservedState, StateReason, UptimeWindow};
+use tidegate_routing::{StateReason, UptimeWindow};
+use tidegate_uptime::PROVIDER_STATES;
 
 use super::service::Inner;
 
@@ -19,6 +20,10 @@ pub(super) struct HealthGauges {
     uptime: GaugeVec,
     success: GaugeVec,
     state_seconds: CounterVec,
+    coverage: GaugeVec,
+    overall_uptime: GaugeVec,
+    overall_coverage: GaugeVec,
+    overall_seconds: CounterVec,
     findings: prometheus::IntGaugeVec,
 }
 
@@ -37,12 +42,27 @@ impl HealthGauges {
             uptime: GaugeVec::new(uptime, &["provider", "endpoint", "region", "window"])?,
             success: GaugeVec::new(success, &["provider", "endpoint", "region", "window"])?,
             state_seconds: CounterVec::new(state_seconds, &["provider", "endpoint", "region", "state"])?,
+            coverage: GaugeVec::new(opts("tidegate_provider_coverage_ratio"), &["provider", "endpoint", "region", "window"])?,
+            overall_uptime: GaugeVec::new(opts("tidegate_provider_overall_uptime_ratio"), &["provider", "region", "window"])?,
+            overall_coverage: GaugeVec::new(opts("tidegate_provider_overall_coverage_ratio"), &["provider", "region", "window"])?,
+            overall_seconds: CounterVec::new(opts("tidegate_provider_overall_seconds_total"), &["provider", "region", "state"])?,
             findings: tidegate_admin::read::QualityTable::gauge()?,
         }))
     }
 
-    fn parts(&self) -> [&dyn Collector; 6] {
-        [&self.up, &self.state, &self.uptime, &self.success, &self.state_seconds, &self.findings]
+    fn parts(&self) -> [&dyn Collector; 10] {
+        [
+            &self.up,
+            &self.state,
+            &self.uptime,
+            &self.success,
+            &self.state_seconds,
+            &self.coverage,
+            &self.overall_uptime,
+            &self.overall_coverage,
+            &self.overall_seconds,
+            &self.findings,
+        ]
     }
 }
 
@@ -53,11 +73,11 @@ impl Collector for HealthGauges {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let Some(inner) = self.inner.upgrade() else { return Vec::new() };
-        self.up.reset();
-        self.state.reset();
-        self.uptime.reset();
-        self.success.reset();
+        for gauge in [&self.up, &self.state, &self.uptime, &self.success, &self.coverage, &self.overall_uptime, &self.overall_coverage] {
+            gauge.reset();
+        }
         self.state_seconds.reset();
+        self.overall_seconds.reset();
         let table = inner.table();
         table.quality.fill(&self.findings);
         for row in table.rows {
@@ -72,6 +92,9 @@ impl Collector for HealthGauges {
                     self.state.with_label_values(&[provider, endpoint, region, row.state.label(), StateReason::label(row.reason)]).set(1.0);
                 }
             }
+            row.coverage
+                .known()
+                .for_each(|(window, share)| self.coverage.with_label_values(&[provider, endpoint, region, window.label()]).set(share));
             for window in UptimeWindow::ALL {
                 let (uptime, success) = row.over(window);
                 for (gauge, ratio) in [(&self.uptime, uptime), (&self.success, success)] {
@@ -81,10 +104,24 @@ impl Collector for HealthGauges {
                 }
             }
         }
-        for (configured, times) in inner.state_times() {
-            for state in ObservedState::ALL {
-                let labels = [configured.provider.as_str(), configured.name.as_str(), inner.region(), state.label()];
-                self.state_seconds.with_label_values(&labels).inc_by(times.spent(state).as_secs_f64());
+        for one in &table.providers {
+            for (gauge, shares) in [(&self.overall_uptime, one.uptime), (&self.overall_coverage, one.coverage)] {
+                shares
+                    .known()
+                    .for_each(|(window, share)| gauge.with_label_values(&[&*one.provider, &one.region, window.label()]).set(share));
+            }
+        }
+        for (provider, endpoint, times) in inner.state_times() {
+            for (state, seconds) in times.seconds() {
+                match &endpoint {
+                    Some(endpoint) => {
+                        self.state_seconds.with_label_values(&[&*provider, endpoint, inner.region(), state.label()]).inc_by(seconds)
+                    }
+                    None if PROVIDER_STATES.contains(&state) => {
+                        self.overall_seconds.with_label_values(&[&*provider, inner.region(), state.label()]).inc_by(seconds)
+                    }
+                    None => {}
+                }
             }
         }
         self.parts().into_iter().flat_map(Collector::collect).filter(|family| !family.get_metric().is_empty()).collect()

@@ -25,7 +25,7 @@ impl Fleet {
         for state in self.endpoints.values_mut() {
             // Where there are too few edges to take an endpoint out, each edge tries it by itself. The token then says which edge asks the host when
             // no requests come.
-            let is_down_but_in = !state.verdict().is_out() && state.observed() == ObservedState::Down;
+            let is_down_but_in = !state.verdict().is_out() && state.status.state == ObservedState::Down;
             if state.verdict() != RegionVerdict::Probing && !is_down_but_in {
                 state.token = None;
                 continue;

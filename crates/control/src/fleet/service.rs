@@ -11,6 +11,7 @@ mod peers;
 mod quality;
 mod sending;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,11 +19,12 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{HealthReport, HealthView, fleet_server};
-use tidegate_routing::{StateTimes, Timestamp};
+use tidegate_routing::Timestamp;
 use tidegate_runtime::{Clock, Shutdown, Tasks};
+use tidegate_uptime::{StateTimes, provider_id};
 use tokio::sync::{Notify, watch};
 
-use super::configured::{ConfiguredEndpoint, Known};
+use super::configured::Known;
 use super::gauges::HealthGauges;
 use super::guests::Guests;
 use super::{Fleet, HealthTable, Taken, ViewCursor};
@@ -231,11 +233,13 @@ impl Inner {
         table
     }
 
-    /// Every declared endpoint of the own region with the time that it has been in each state.
-    pub(super) fn state_times(&self) -> Vec<(ConfiguredEndpoint, StateTimes)> {
+    /// The time in each state of every declared endpoint of the own region, by provider and name. A provider's own has no name.
+    pub(super) fn state_times(&self) -> Vec<(String, Option<String>, StateTimes)> {
         let configured = self.configured.get(&self.peers.published.load(), &self.region);
+        let slugs: HashSet<&String> = configured.iter().map(|(_, one)| &one.provider).collect();
         let fleet = self.fleet.lock();
-        fleet.state_times().filter_map(|(id, times)| Some((configured.get(id)?.clone(), times.clone()))).collect()
+        let endpoints = configured.iter().map(|(id, one)| (one.provider.clone(), Some(one.name.clone()), fleet.state_times(id)));
+        endpoints.chain(slugs.into_iter().map(|slug| (slug.clone(), None, fleet.state_times(provider_id(slug))))).collect()
     }
 
     pub(super) fn region(&self) -> &str {

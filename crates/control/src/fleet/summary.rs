@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidegate_proto::v1::{EndpointSummary, Quantiles, State, UptimeCount};
-use tidegate_routing::{EndpointId, Log8, ObservedState, Percentiles, Timestamp, UptimeWindow};
+use tidegate_routing::{EndpointId, Log8, ObservedState, Percentiles, Timestamp};
+use tidegate_uptime::Recorder;
 
 use super::digest::state_at;
 use super::endpoint::EndpointState;
@@ -57,7 +58,7 @@ impl Summaries {
     pub(super) fn refresh(
         &mut self,
         region: &str,
-        own: &BTreeMap<EndpointId, EndpointState>,
+        (own, uptime): (&BTreeMap<EndpointId, EndpointState>, &Recorder),
         agreed: &Health,
         agreed_now_ms: u64,
         now: Timestamp,
@@ -69,11 +70,8 @@ impl Summaries {
         let mut fresh = BTreeMap::new();
         for (endpoint, of) in agreed.with_history() {
             let summary = fresh.entry((endpoint.0, of.to_owned())).or_insert_with(|| named(endpoint, of));
-            let counts = |window| Some(message(agreed.uptime(endpoint, of, window, agreed_now_ms)));
-            summary.five_minutes = counts(UptimeWindow::FiveMinutes);
-            summary.half_hour = counts(UptimeWindow::HalfHour);
-            summary.day = counts(UptimeWindow::Day);
-            summary.month = counts(UptimeWindow::Month);
+            [summary.five_minutes, summary.half_hour, summary.day, summary.month] =
+                agreed.windows(endpoint, of, agreed_now_ms).map(|counts| Some(message(counts)));
         }
         for (of, cell, at) in agreed.cells().filter(|(of, _, _)| *of != region) {
             let endpoint = EndpointId(cell.endpoint);
@@ -87,10 +85,14 @@ impl Summaries {
         for (endpoint, state) in own {
             let summary = fresh.entry((endpoint.0, region.to_owned())).or_insert_with(|| named(*endpoint, region));
             summary.verdict = state.published().verdict;
-            summary.state = number_of(state.observed());
+            summary.state = number_of(state.status.state);
             let [first_token, speed] = state.half_hour();
             summary.first_token_ms = first_token.map(quantiles);
             summary.tokens_per_second = speed.map(quantiles);
+        }
+        for id in uptime.ids() {
+            let summary = fresh.entry((id.0, region.to_owned())).or_insert_with(|| named(id, region));
+            summary.state_ms = uptime.times(id).known().into();
         }
         self.known.retain(|key, _| fresh.contains_key(key));
         let version = self.version + 1;
@@ -124,7 +126,7 @@ fn number_of(state: ObservedState) -> i32 {
 }
 
 fn message(counts: UptimeCounts) -> UptimeCount {
-    UptimeCount { endpoint: 0, ok: counts.ok, failed: counts.failed, up_seconds: counts.up, down_seconds: counts.down, down_reason: 0 }
+    UptimeCount { ok: counts.ok, failed: counts.failed, up_seconds: counts.up, down_seconds: counts.down, ..UptimeCount::default() }
 }
 
 fn quantiles((all, p95): (Percentiles, f64)) -> Quantiles {

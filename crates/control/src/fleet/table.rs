@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidegate_admin::read::{CredentialRow, HealthRow, HealthTable, RejectionRow};
-use tidegate_compact::CompactSort;
+use tidegate_admin::read::{ByWindow, CredentialRow, HealthRow, HealthTable, ProviderHealth, RejectionRow};
+use tidegate_compact::{CompactCollect, CompactSort};
 use tidegate_proto::{region_verdict, state_reason};
-use tidegate_routing::{EndpointId, Log8, ObservedState, RegionVerdict, Timestamp, UptimeWindow};
+use tidegate_routing::{EndpointId, Log8, ObservedState, RegionVerdict, Timestamp};
+use tidegate_uptime::{newest_minute, provider_id};
 
 use super::Fleet;
 use super::configured::ConfiguredFleet;
@@ -23,9 +24,9 @@ impl Fleet {
             let published = state.published();
             let mut row = row(*id, &self.region);
             shown.insert((*id, &self.region));
-            row.state = state.observed();
-            row.reason = state.reason(now);
-            row.outage_ms = state.outage.filter(|outage| outage.is_confirmed).map(|outage| now.since(outage.since).as_millis() as u64);
+            row.state = state.status.state;
+            row.reason = state.status.reason;
+            row.outage_ms = state.status.down_since.map(|since| self.observed_at.saturating_sub(since) * 1_000);
             row.host_answers = state.host_answers;
             row.verdict = state.verdict();
             row.rule = state.finding().rule.label();
@@ -70,6 +71,7 @@ impl Fleet {
         }
         rows.compact_sort_by(|a, b| (&a.provider, &a.endpoint, &a.region).cmp(&(&b.provider, &b.endpoint, &b.region)));
         HealthTable {
+            providers: providers(&rows, agreed, now_ms),
             region: self.region.clone(),
             active_edges: self.edges.active,
             suspect_edges: self.edges.suspects,
@@ -121,17 +123,8 @@ fn named(id: EndpointId, configured: &ConfiguredFleet) -> (String, Option<String
 
 fn row(id: EndpointId, region: &str, agreed: &Health, configured: &ConfiguredFleet, now_ms: u64) -> HealthRow {
     let (endpoint, provider) = named(id, configured);
-    let over = |window| {
-        let counts = agreed.uptime(id, region, window, now_ms);
-        (counts.uptime(), counts.success(LEAST_ATTEMPTS))
-    };
-    let [five, half, day, month] = UptimeWindow::ALL.map(over);
-    let hour = now_ms / 3_600_000;
-    let known = agreed.hours(id, region, hour.saturating_sub(23));
-    let hours = (hour.saturating_sub(23)..=hour).map(|hour| {
-        let counts: Option<&UptimeCounts> = known.iter().find(|(of, _)| *of == hour).map(|(_, counts)| counts);
-        counts?.uptime()
-    });
+    let counts = agreed.windows(id, region, now_ms);
+    let [five, half, day, month] = counts.map(|counts| (counts.uptime(), counts.success(LEAST_ATTEMPTS)));
     HealthRow {
         endpoint,
         provider,
@@ -159,8 +152,36 @@ fn row(id: EndpointId, region: &str, agreed: &Health, configured: &ConfiguredFle
         success_30m: half.1,
         success_1d: day.1,
         success_30d: month.1,
-        hours: hours.collect(),
+        coverage: ByWindow::uptime_and_coverage(&counts, newest_minute(now_ms / 1_000)).1,
+        hours: hours(id, region, agreed, now_ms),
     }
+}
+
+fn providers(rows: &[HealthRow], agreed: &Health, now_ms: u64) -> Vec<ProviderHealth> {
+    let places: BTreeSet<(&str, &str)> = rows.iter().filter_map(|row| Some((row.provider.as_deref()?, &*row.region))).compact_collect();
+    let health = |(provider, region): (&str, &str)| {
+        let id = provider_id(provider);
+        let counts = agreed.windows(id, region, now_ms);
+        let (uptime, coverage) = ByWindow::uptime_and_coverage(&counts, newest_minute(now_ms / 1_000));
+        ProviderHealth {
+            provider: provider.to_owned(),
+            region: region.to_owned(),
+            uptime,
+            coverage,
+            hours: hours(id, region, agreed, now_ms),
+        }
+    };
+    places.into_iter().map(health).collect()
+}
+
+fn hours(id: EndpointId, region: &str, agreed: &Health, now_ms: u64) -> Vec<Option<f64>> {
+    let hour = now_ms / 3_600_000;
+    let known = agreed.hours(id, region, hour.saturating_sub(23));
+    let hours = (hour.saturating_sub(23)..=hour).map(|hour| {
+        let counts: Option<&UptimeCounts> = known.iter().find(|(of, _)| *of == hour).map(|(_, counts)| counts);
+        counts?.uptime()
+    });
+    hours.collect()
 }
 
 /// As in the reference: a ratio of fewer than about a hundred attempts says little.

@@ -1,8 +1,8 @@
 mod courses;
 mod outages;
 
-use tidegate_proto::v1::{MissedMinute, OpenBreaker, ReportCell, UptimeCount, Verdict};
-use tidegate_routing::{Histogram, ObservedState};
+use tidegate_proto::v1::{self, MissedMinute, OpenBreaker, ReportCell, UptimeCount, Verdict};
+use tidegate_routing::{Histogram, ObservedState, Sign};
 
 use super::*;
 
@@ -281,7 +281,7 @@ fn an_increment_over_a_long_silence_counts_for_uptime_only() {
     fleet.take_report("edge-0", late, UNIX_MS, at(0));
     fleet.tick(&agreed, at(10));
     assert_eq!(fleet.endpoints[&EndpointId(ENDPOINT)].published().samples, 0);
-    let shares = fleet.digest(&agreed, UNIX_MS + 60_000, at(60_000)).unwrap().digest.shares;
+    let shares = fleet.digest(&agreed, UNIX_MS + 110_000, at(60_000)).unwrap().digest.shares;
     assert_eq!((shares[0].counts[0].ok, shares[0].counts[0].failed), (0, 500));
 }
 
@@ -375,16 +375,16 @@ fn uptime_comes_back_from_the_log_as_a_summary() {
     let mut fleet = fleet();
     let mut agreed = Health::default();
     all(&mut fleet, 2, 1, &cell(99, 1), at(0));
-    let digest = fleet.digest(&agreed, UNIX_MS + 61_000, at(61_000)).unwrap().digest;
-    agreed.apply(tidegate_proto::v1::HealthBatch { regions: Vec::new(), shares: digest.shares, quality: Vec::new() }, UNIX_MS + 61_000);
+    let digest = fleet.digest(&agreed, UNIX_MS + 111_000, at(61_000)).unwrap().digest;
+    agreed.apply(tidegate_proto::v1::HealthBatch { regions: Vec::new(), shares: digest.shares, quality: Vec::new() }, UNIX_MS + 111_000);
     assert!(
-        fleet.digest(&agreed, UNIX_MS + 62_000, at(62_000)).is_none_or(|next| next.digest.shares.is_empty()),
+        fleet.digest(&agreed, UNIX_MS + 112_000, at(62_000)).is_none_or(|next| next.digest.shares.is_empty()),
         "acknowledged by the log"
     );
     fleet.tick(&agreed, at(70_000));
     let view = fleet.view_for("edge-0", &mut ViewCursor::default(), at(70_000)).unwrap();
     let summary = &view.summaries[0];
-    let five = summary.five_minutes.unwrap();
+    let five = summary.five_minutes.as_ref().unwrap();
     assert_eq!((five.ok.div_ceil(10), five.failed), (20, 2), "within the precision of a byte");
     assert!((summary.first_token_ms.unwrap().p50 / 500.0 - 1.0).abs() < 0.02);
     let row = &fleet.table(&agreed, &ConfiguredFleet::default(), at(70_000)).rows[0];
@@ -406,21 +406,43 @@ fn every_declared_endpoint_has_a_state_and_time_in_it() {
         fleet.tick(&agreed, at(millis));
         fleet.observe(&configured(drained), UNIX_MS + millis, at(millis));
         let row = fleet.table(&agreed, &configured(drained), at(millis)).rows.into_iter().next();
-        (fleet.state_times().next().unwrap().1.state(), row.map(|row| row.state))
+        (fleet.observed(acme), row.map(|row| row.state))
     };
     assert_eq!(seen(&mut fleet, false, 0), (ObservedState::Unknown, None));
     assert_eq!(seen(&mut fleet, true, 1_000), (ObservedState::Drained, Some(ObservedState::Drained)), "although nobody has used it");
+    seen(&mut fleet, false, 2_000);
     all(&mut fleet, 2, 1, &ReportCell { endpoint: acme.0, ..cell(9, 0) }, at(2_000));
     assert_eq!(seen(&mut fleet, false, 2_000), (ObservedState::Up, Some(ObservedState::Up)));
     assert_eq!(seen(&mut fleet, true, 5_000), (ObservedState::Drained, Some(ObservedState::Drained)));
-    all(&mut fleet, 1, 2, &ReportCell { endpoint: acme.0, ..opened(80, 0) }, at(6_000));
-    assert_eq!(seen(&mut fleet, false, 6_000).0, ObservedState::Degraded, "one of two breakers");
-    all(&mut fleet, 2, 3, &ReportCell { endpoint: acme.0, ..opened(80, 0) }, at(7_000));
+    all(&mut fleet, 2, 2, &ReportCell { endpoint: acme.0, server_error: 0, ..opened(80, 0) }, at(6_000));
+    assert_eq!(seen(&mut fleet, false, 6_000).0, ObservedState::Up, "a circuit breaker is no evidence");
+    all(&mut fleet, 2, 3, &ReportCell { endpoint: acme.0, ..cell(0, 3) }, at(7_000));
     assert_eq!(seen(&mut fleet, false, 7_000).0, ObservedState::Down);
-    let (_, times) = fleet.state_times().next().unwrap();
-    assert_eq!(ObservedState::ALL.map(|state| times.spent(state).as_secs()), [3, 1, 0, 2, 1]);
-    let share = fleet.digest(&agreed, UNIX_MS + 60_000, at(60_000)).unwrap().digest.shares[0].counts[0];
-    assert_eq!((share.up_seconds, share.down_seconds), (4, 0));
+    assert_eq!(seen(&mut fleet, false, 200_000).0, ObservedState::Unknown);
+    assert_eq!(fleet.state_times(acme).known(), [3_000, 0, 60_000, 1_000], "of two drains within a minute, the last counts");
+}
+
+#[test]
+fn one_edge_probes_a_failure_whatever_the_clock_of_its_witness_says() {
+    for skew in [0, 7_200] {
+        let mut fleet = fleet();
+        let acme = EndpointId::of("acme-model").0;
+        fleet.observe(&configured(false), UNIX_MS, at(0));
+        let route = Some(v1::ProbeRoute { api: 2, credential: 77 });
+        let failure =
+            v1::EndpointObservations { endpoint: acme, seconds: vec![0], signs: vec![Sign::Failed as u32], counts: vec![1], route };
+        for (edge, observations) in [("a", vec![failure]), ("b", Vec::new())] {
+            fleet.take_report(
+                edge,
+                HealthReport { window_start: UNIX_MS / 1_000 + skew, observations, ..report(1, Vec::new()) },
+                UNIX_MS,
+                at(0),
+            );
+        }
+        fleet.observe(&configured(false), UNIX_MS + 6_000, at(6_000));
+        let doubts = ["a", "b"].map(|edge| fleet.view_for(edge, &mut ViewCursor::default(), at(6_000)).unwrap().doubts).concat();
+        assert_eq!(doubts, [v1::Doubt { endpoint: acme, age_seconds: 6, route }]);
+    }
 }
 
 #[test]
@@ -429,6 +451,7 @@ fn edges_fill_in_only_the_minutes_that_the_node_has_missed() {
     let agreed = Health::default();
     let acme = EndpointId::of("acme-model").0;
     let first = UNIX_MS / 60_000;
+    fleet.observe(&configured(false), UNIX_MS, at(0));
     // The node runs for two minutes, and is suspended for the next two.
     for second in (0..=120).chain([240]) {
         let unix_ms = UNIX_MS + second * 1_000;
@@ -441,9 +464,10 @@ fn edges_fill_in_only_the_minutes_that_the_node_has_missed() {
     let missed = (1..4).map(|minute| MissedMinute { minute: first + minute, counts: counts.clone() }).collect();
     fleet.take_report("edge-0", HealthReport { missed, ..report(300, Vec::new()) }, UNIX_MS + 240_100, at(240_100));
 
-    let shares = fleet.digest(&agreed, UNIX_MS + 241_000, at(241_000)).unwrap().digest.shares;
+    let shares = fleet.digest(&agreed, UNIX_MS + 291_000, at(291_000)).unwrap().digest.shares;
     let seconds = |minute| {
-        shares.iter().find(|share| share.minute == first + minute).map(|one| (one.counts[0].up_seconds, one.counts[0].down_seconds))
+        let counts = &shares.iter().find(|share| share.minute == first + minute)?.counts;
+        counts.iter().find(|one| one.endpoint == acme).map(|one| (one.up_seconds, one.down_seconds))
     };
     assert_eq!([1, 2, 3].map(seconds), [Some((60, 0)), Some((15, 45)), Some((15, 45))]);
 }
@@ -525,7 +549,7 @@ fn an_edge_that_follows_another_regions_node_counts_in_its_own_region() {
         assert_eq!((last.verdict(), views.last().unwrap().active_edges), (Verdict::Ejected, 4));
         assert_eq!(views.iter().filter(|view| view.full).count(), 2, "anew once, after the answer that was lost");
     }
-    let minute = host.digest(&agreed, UNIX_MS + 61_000, at(61_000)).unwrap().digest.shares[0].counts[0];
+    let minute = host.digest(&agreed, UNIX_MS + 111_000, at(61_000)).unwrap().digest.shares[0].counts.remove(0);
     assert_eq!((minute.ok, minute.failed), (3 * 80, 3 * 48), "its own edge and two guests, each report once");
 
     // When their node is silent, they do not count after ten seconds, like any edge.

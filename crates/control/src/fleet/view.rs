@@ -58,6 +58,8 @@ impl Fleet {
             cells: changed.map(|state| *state.published()).collect(),
             probes,
             summaries,
+            records_uptime: true,
+            doubts: self.doubts.get(edge).into_iter().flatten().map(|doubt| (*doubt).into()).collect(),
             outages: outages.iter().map(|notice| OutageCell::of(notice, now)).collect(),
             failure_rates: self.failing.0.iter().map(|rate| FailureRateCell { scope: rate.scope, percent: rate.percent.into() }).collect(),
         };

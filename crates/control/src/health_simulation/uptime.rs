@@ -20,7 +20,7 @@ fn two_minutes_down_of_five_are_sixty_percent_at_every_node_and_in_every_region(
             assert_eq!(world.row(0, 0, 0).state, ObservedState::Down, "{edges} edges");
             assert_eq!(world.row(1, 0, 0).state, ObservedState::Up, "{edges} edges of the other region");
             // The window of the last five whole minutes, a moment after they were told.
-            world.run_until(365_000, |_| false);
+            world.run_until(415_000, |_| false);
             let reported = [world.row(0, 0, 0), world.row(0, 1, 0)].map(|row| row.uptime_5m.expect("it was asked all the time"));
             assert!(reported.iter().all(|uptime| (0.50..=0.62).contains(uptime)), "{edges} edges: {reported:?}");
             assert_eq!(reported[0], reported[1], "one number");

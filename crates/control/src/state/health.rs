@@ -1,27 +1,22 @@
-//! The replicated health of endpoints: the newest cell per endpoint and region, and 90 days of success counts and uptime.
+//! The replicated health of endpoints: the newest cell per endpoint and region, 90 days of success counts and uptime, and the providers' archive.
 //!
 //! Bounded: one cell per endpoint and region, four bytes per minute and hour of history, and caps on both numbers. Time is the leader's, as
 //! stamped on the entry; nothing here asks a clock.
 
-mod history;
-mod minifloat;
-
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use tidegate_admin::read::UptimeSlot;
 use tidegate_proto::v1::{AgreedCell, HealthBatch, HealthCell, HealthSection, QualityRecord, UptimeApplied};
 use tidegate_routing::{EndpointId, UptimeWindow};
-
-pub use history::UptimeCounts;
-
-use history::History;
+pub use tidegate_uptime::UptimeCounts;
+use tidegate_uptime::{Archive, History, UptimeSlot, newest_minute};
 
 /// Newest cell per region and endpoint, and the history.
 #[derive(Debug, Clone, Default)]
 pub struct Health {
     cells: OrdMap<Key, Agreed>,
     history: OrdMap<Key, Arc<History>>,
+    archive: Archive,
     /// Newest share applied per node, so that one sent twice counts once.
     applied: OrdMap<u64, u64>,
     /// The stored form of the leader's `tidegate_quality::Analysis`.
@@ -62,6 +57,16 @@ impl Health {
     pub fn uptime(&self, endpoint: EndpointId, region: &str, window: UptimeWindow, now_ms: u64) -> UptimeCounts {
         let history = self.history.get(&(endpoint.0, Arc::from(region)));
         history.map_or_else(UptimeCounts::default, |history| history.sum(window, now_ms / MINUTE_MS))
+    }
+
+    /// The same for every window, each ending with the last minute that is complete.
+    pub fn windows(&self, id: EndpointId, region: &str, now_ms: u64) -> [UptimeCounts; UptimeWindow::ALL.len()] {
+        UptimeWindow::ALL.map(|window| self.uptime(id, region, window, newest_minute(now_ms / 1_000) * MINUTE_MS))
+    }
+
+    /// What reports are made of.
+    pub fn archive(&self) -> &Archive {
+        &self.archive
     }
 
     /// Hours of a day or more, oldest first: number of the hour (Unix time / 3600) and its counts.
@@ -140,6 +145,7 @@ impl Health {
                 let key = (count.endpoint, Arc::clone(&name));
                 if self.history.len() < MOST_CELLS || self.history.contains_key(&key) {
                     Arc::make_mut(self.history.entry(key).or_default()).take(share.minute, &count);
+                    self.archive.take(&name, share.minute, &count);
                 }
             }
         }
@@ -159,6 +165,7 @@ impl Health {
     fn forget(&mut self) {
         let now = self.leader_time_ms;
         let minute = self.leader_time_ms / MINUTE_MS;
+        self.archive.compact(minute.saturating_sub(OLDEST_SHARE_MINUTES));
         let old = self.cells.iter().filter(|(_, agreed)| agreed.leader_time_ms + DAY_MS <= now);
         for key in old.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.cells.remove(&key);
@@ -182,6 +189,7 @@ impl Health {
         HealthSection {
             format: FORMAT,
             cells: cells.collect(),
+            archives: self.archive.to_proto(),
             history: self.history.iter().map(|((endpoint, region), history)| history.to_proto(*endpoint, region)).collect(),
             applied: self.applied.iter().map(|(node_id, seq)| UptimeApplied { node_id: *node_id, seq: *seq }).collect(),
             leader_time_ms: self.leader_time_ms,
@@ -203,6 +211,7 @@ impl Health {
             let key = (history.endpoint, history.region.as_str().into());
             health.history.insert(key, Arc::new(History::from_proto(&history)?));
         }
+        health.archive = Archive::from_proto(section.archives);
         health.applied = section.applied.into_iter().map(|applied| (applied.node_id, applied.seq)).collect();
         health.quality = section.quality.into_iter().map(|record| (record.key, bytes::Bytes::copy_from_slice(&record.value))).collect();
         Some(health)

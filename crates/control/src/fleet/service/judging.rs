@@ -77,8 +77,8 @@ impl Inner {
             let mut fleet = self.fleet.lock();
             let now = self.now();
             fleet.set_feature_level(agreed.feature_level());
-            let changed = fleet.tick(agreed.health(), now);
             fleet.observe(&configured, self.clock.unix_millis(), now);
+            let changed = fleet.tick(agreed.health(), now);
             (changed, fleet.has_moved(), fleet.edges())
         };
         if has_moved {

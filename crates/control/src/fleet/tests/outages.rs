@@ -40,7 +40,7 @@ fn failing(region: &str, level: FeatureLevel, like: FailedAttempt, shared: bool)
         fleet.take_report(&format!("edge-{edge}"), HealthReport { evidence, ..report(2, Vec::new()) }, UNIX_MS, at(100));
     }
     step(&mut fleet, &Health::default(), 250);
-    assert_eq!(fleet.observed(EndpointId::of("busy")), ObservedState::Down);
+    assert!(fleet.outage(EndpointId::of("busy")).is_some_and(|outage| outage.is_confirmed));
     fleet
 }
 
@@ -90,10 +90,17 @@ fn an_outage_enters_the_log_once_and_its_end_does_not_wait() {
 fn a_slow_minute_is_uptime_with_a_reason() {
     let mut fleet = fleet();
     let agreed = Health::default();
+    step(&mut fleet, &agreed, 1_000);
     for (seq, slow) in [(1, true), (2, false)] {
         all(&mut fleet, 2, seq, &ReportCell { endpoint: EndpointId::of("busy").0, slow, ..cell(9, 0) }, at(seq * 1_000));
         step(&mut fleet, &agreed, seq * 1_000);
     }
-    let count = fleet.digest(&agreed, UNIX_MS + 60_000, at(60_000)).unwrap().digest.shares[0].counts[0];
-    assert_eq!((count.up_seconds, count.down_seconds, count.down_reason()), (1, 0, StateReason::Slow));
+    step(&mut fleet, &agreed, 110_000);
+    let count = fleet.digest(&agreed, UNIX_MS + 110_000, at(110_000)).unwrap().digest.shares[0]
+        .counts
+        .iter()
+        .find(|one| one.provider.is_none())
+        .unwrap()
+        .clone();
+    assert_eq!((count.up_seconds, count.down_seconds, count.down_reason()), (59, 0, StateReason::Slow));
 }
