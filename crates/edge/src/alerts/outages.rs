@@ -1,6 +1,6 @@
 //! Tells the webhooks of `defaults.outage_alerts` when a model becomes unavailable or the process has a problem, and when that is over.
 //!
-//! Each edge judges by its own requests. Edges that find an outage at about the same time claim it, and the winner also sends the recovery.
+//! Each edge judges by its own requests. The first that finds an outage claims it for as long as it lasts, and also sends the recovery.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -18,8 +18,14 @@ use crate::providers::renewal::until_shutdown;
 
 /// Starts the task, which runs until `tasks` shut down.
 pub(super) fn start(sender: Arc<Sender>, tasks: &Tasks) {
-    let mut announcer =
-        Announcer { sender, tasks: tasks.clone(), queues: HashMap::new(), outages: Outages::default(), problems: BTreeMap::new() };
+    let mut announcer = Announcer {
+        sender,
+        tasks: tasks.clone(),
+        queues: HashMap::new(),
+        outages: Outages::default(),
+        problems: BTreeMap::new(),
+        claimed_period: 0,
+    };
     until_shutdown(tasks, "outage-alerts", async move {
         loop {
             tokio::time::sleep(EVERY).await;
@@ -39,6 +45,8 @@ struct Announcer {
     outages: Outages,
     /// Those that were announced.
     problems: BTreeMap<&'static str, String>,
+    /// In which the claims of ongoing outages were renewed.
+    claimed_period: u64,
 }
 
 /// The models that are unavailable, each with whether this edge has announced it.
@@ -59,16 +67,35 @@ impl Outages {
 }
 
 impl Announcer {
+    /// Whether this edge is the one of its region that announces `subject`. The winner also takes the next period, so that no edge that is late wins that.
+    async fn claim(&self, subject: &str) -> bool {
+        let shared = &self.sender.shared;
+        let now = shared.clock.unix_millis() / CLAIM_MS;
+        for period in [now, now + 1] {
+            let id = blake3::hash(format!("outage {subject} {} {period}", shared.region).as_bytes()).to_hex();
+            // If nobody can decide, two messages are better than none.
+            match self.sender.claim(&id[..32], (period + 2) * CLAIM_MS).await {
+                Ok(true) => {}
+                result => return result.unwrap_or(true),
+            }
+        }
+        true
+    }
+
     async fn announce_models(&mut self) {
         let shared = Arc::clone(&self.sender.shared);
         let region = &*shared.region;
         let recent = shared.recent_failures(&FailureQuery::default());
         let mut begun = Vec::new();
+        let period = shared.clock.unix_millis() / CLAIM_MS;
+        if std::mem::replace(&mut self.claimed_period, period) != period {
+            for ongoing in recent.models.iter().filter(|one| one.failed + one.waiting > 0 && self.outages.0.get(&one.model) == Some(&true))
+            {
+                self.claim(&ongoing.model).await;
+            }
+        }
         for model in self.outages.begun(&recent.models) {
-            let now_ms = shared.clock.unix_millis();
-            let name = format!("outage {model} {region} {}", now_ms / CLAIM_MS);
-            // If nobody can decide, two messages are better than none.
-            let is_ours = self.sender.claim(&blake3::hash(name.as_bytes()).to_hex()[..32], now_ms + CLAIM_MS).await.unwrap_or(true);
+            let is_ours = self.claim(&model).await;
             begun.extend(is_ours.then(|| model.clone()));
             self.outages.0.insert(model, is_ours);
         }
@@ -124,8 +151,8 @@ impl Announcer {
 }
 
 const EVERY: Duration = Duration::from_secs(5);
-/// Edges that find an outage within one such period send one event.
-const CLAIM_MS: u64 = 600_000;
+/// The length of a period that is claimed.
+const CLAIM_MS: u64 = 120_000;
 /// More than just a majority, so that a model of which half the requests fail does not flap.
 const RECOVERED_FACTOR: u64 = 3;
 const QUEUED: usize = 64;
