@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, core::Collector};
-use tidegate_admin::read::{Activity, FindingKind, PolicyEvent};
+use tidegate_admin::read::{Activity, FailureCause, FindingKind, PolicyEvent};
 use tidegate_guardrails::Finding;
 use tidegate_ledger::SERVER_ERROR_TYPES;
 use tidegate_metrics::opts;
@@ -26,6 +26,8 @@ use served::{Handle, LONG, Served};
 /// Everything the edge counts.
 pub(crate) struct Metrics {
     requests: IntCounterVec,
+    /// By cause. They exist from the start, or Prometheus would miss the first failures.
+    slo_failures: [IntCounter; FailureCause::LABELS.len()],
     pub(crate) latency: latency::Latency,
     endpoints: Endpoints,
     host_probes: IntCounterVec,
@@ -94,6 +96,8 @@ impl Metrics {
             control_connected: gauge(registry, "tidegate_edge_control_connected")?,
             control_streams: counters(registry, "tidegate_edge_control_streams_total", &["end"])?,
             control_snapshots: counter(registry, "tidegate_edge_control_snapshots_total")?,
+            slo_failures: counters(registry, "tidegate_edge_slo_failures_total", &["cause"])
+                .map(|all| FailureCause::LABELS.map(|cause| all.with_label_values(&[cause])))?,
             unroutable: counter(registry, "tidegate_edge_unroutable_requests_total")?,
             rejected_revisions: counters(registry, "tidegate_edge_refused_revisions_total", &["stage"])?,
         })
@@ -103,6 +107,11 @@ impl Metrics {
     pub(crate) fn request(&self, api: Api, model: &str, status: u16, error_type: &str) {
         let mut digits = itoa::Buffer::new();
         self.requests.with_label_values(&[dialect_of(api), model, digits.format(status), error_type]).inc();
+    }
+
+    /// Counts a request that has failed through no fault of its client.
+    pub(crate) fn slo_failure(&self, cause: FailureCause) {
+        self.slo_failures[cause as usize].inc();
     }
 
     /// Counts a stream to a control node that ended.
@@ -164,7 +173,7 @@ impl Metrics {
         self.host_probes.with_label_values(&[provider, if is_reachable { "answers" } else { "silent" }]).inc();
     }
 
-    /// Counts a request of the edge itself to an endpoint that was down.
+    /// Counts a probe.
     pub(crate) fn paid_probe(&self, provider: &str, found: &str) {
         self.paid_probes.with_label_values(&[provider, found]).inc();
     }

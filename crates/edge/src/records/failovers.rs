@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidegate_admin::read::Detour;
 use tidegate_compact::CompactCollect;
 use tidegate_ledger::Ending;
-use tidegate_routing::{AttemptEnd, Decision, EndpointIndex};
+use tidegate_routing::{AttemptEnd, Decision, EndpointIndex, Sign};
 
 use super::failures::{KEPT_MS, start_of};
 use super::finished::{Finished, serving_attempt};
@@ -25,7 +26,7 @@ impl Detours {
     #[inline]
     pub(crate) fn count(&self, finished: &Finished<'_>, now_ms: impl FnOnce() -> u64) {
         let Some(decision) = finished.decision else { return };
-        if finished.attempts.iter().any(|note| is_failure(note.end)) || decision.passed_over().next().is_some() {
+        if finished.attempts.iter().any(|note| note.end != AttemptEnd::Success) || decision.passed_over().next().is_some() {
             self.add(finished, decision, now_ms());
         }
     }
@@ -34,8 +35,11 @@ impl Detours {
     fn add(&self, finished: &Finished<'_>, decision: &Decision, now_ms: u64) {
         let state = &finished.context.state;
         let failed = || finished.attempts.iter().filter(|note| is_failure(note.end));
-        let avoided: Vec<(EndpointIndex, bool)> =
-            failed().map(|note| (note.plan.endpoint, note.end == AttemptEnd::RateLimited)).chain(decision.passed_over()).collect();
+        let has_completed = finished.end.ending == Ending::Completed;
+        let replaced =
+            finished.attempts.iter().filter(|note| has_completed && matches!(note.end, AttemptEnd::Cancelled | AttemptEnd::Rejected(_)));
+        let tried = failed().chain(replaced).map(|note| (note.plan.endpoint, note.end == AttemptEnd::RateLimited));
+        let avoided: Vec<(EndpointIndex, bool)> = tried.chain(decision.passed_over()).collect();
         avoided.iter().filter(|(_, is_throttled)| *is_throttled).for_each(|(at, _)| self.note_throttled(&state.target(*at).name, now_ms));
 
         let slug = |endpoint: EndpointIndex| state.target(endpoint).provider.info.slug.as_str();
@@ -51,6 +55,19 @@ impl Detours {
         for detour in providers.values_mut() {
             *(if detour.responses.is_empty() { &mut detour.diverted } else { &mut detour.saved }) = served_at.is_some().into();
             detour.lost = is_lost.into();
+        }
+        // These count only within an outage, where a client that leaves after a long wait has not just changed its mind.
+        let note = |endpoint, sign| state.health.note(endpoint, sign, finished.times.received, None);
+        let endpoints = providers.keys().filter_map(|provider| avoided.iter().find(|(endpoint, _)| slug(*endpoint) == *provider));
+        match (served_at, last) {
+            (Some(served_at), _) => {
+                endpoints.filter(|(endpoint, _)| *endpoint != served_at).for_each(|(endpoint, _)| note(*endpoint, Sign::Saved))
+            }
+            (None, _) if is_lost => endpoints.for_each(|(endpoint, _)| note(*endpoint, Sign::Lost)),
+            (None, Some(last)) if last.end == AttemptEnd::Cancelled && finished.elapsed >= LONG_WAIT => {
+                note(last.plan.endpoint, Sign::Lost)
+            }
+            (None, _) => {}
         }
         // The request would have gone to only one of them.
         let priced = avoided.iter().filter_map(|(endpoint, _)| Some((decision.price_at(*endpoint)?, *endpoint)));
@@ -98,6 +115,7 @@ fn is_failure(end: AttemptEnd) -> bool {
     !matches!(end, Success | Rejected(_) | TooLargeForAccount | OverLimit | Cancelled)
 }
 
+const LONG_WAIT: Duration = Duration::from_secs(10);
 const THROTTLED_FOR_MS: u64 = 30_000;
 /// One 429 is no state.
 const LEAST_THROTTLED: u32 = 3;

@@ -50,11 +50,18 @@ pub struct Addend<'a> {
     pub first_token_us: Option<u64>,
     /// See [`Addend::has_failed_over`].
     pub failed_over: bool,
+    /// See [`Addend::is_providers_rejection`].
+    pub is_rejected_by_provider: bool,
     /// The provider has not reported all of `usage`.
     pub is_estimated: bool,
 }
 
 impl Addend<'_> {
+    /// Whether the outcome of a request's last attempt fails it with a 4xx status through no fault of its client.
+    pub fn is_providers_rejection(outcome: &str) -> bool {
+        matches!(outcome, "rate_limited" | "model_not_found" | "forbidden")
+    }
+
     /// Whether attempts with these outcomes include a failure and another attempt. A hedge that lost its race, or that a limit of the client
     /// prevented, is no failure.
     pub fn has_failed_over<'a>(mut outcomes: impl ExactSizeIterator<Item = &'a str>) -> bool {
@@ -85,6 +92,7 @@ impl<'a> From<&'a Generation> for Addend<'a> {
             is_byok: record.is_byok,
             first_token_us: record.first_token_us.filter(|_| record.streamed),
             is_estimated: record.usage_estimated,
+            is_rejected_by_provider: record.attempts.last().is_some_and(|last| Addend::is_providers_rejection(&last.outcome)),
             failed_over: Addend::has_failed_over(record.attempts.iter().map(|attempt| &*attempt.outcome)),
         }
     }

@@ -69,6 +69,7 @@ impl UsageTotals {
             is_byok,
             first_token_us,
             failed_over,
+            is_rejected_by_provider,
             is_estimated,
             ..
         } = one.into();
@@ -79,7 +80,7 @@ impl UsageTotals {
             failed: one_if(ending == Ending::Failed),
             cancelled: one_if(ending == Ending::Cancelled),
             cut: one_if(ending == Ending::Cut),
-            client_errors: one_if(has_error && !SERVER_ERROR_TYPES.contains(&error_type)),
+            client_errors: one_if(has_error && !is_rejected_by_provider && !SERVER_ERROR_TYPES.contains(&error_type)),
             unavailable: 0,
             quantity: 0,
             own_key: one_if(is_byok),
