@@ -20,9 +20,9 @@ use crate::config::EdgeConfig;
 use crate::files::Files;
 use crate::health::affinity::AffinityTable;
 use crate::health::learned_quirks::LearnedQuirks;
-use crate::health::observers::Observers;
 use crate::health::quality::Quality;
 use crate::health::region_health::RegionHealth;
+use crate::health::uptime::{Uptime, UptimeView};
 use crate::metrics::Metrics;
 use crate::net::memory::{MemoryWatch, Room, Urgency};
 use crate::net::open_connections::Connections;
@@ -106,7 +106,7 @@ pub(crate) struct Shared {
     /// What the region says about health; empty without a control plane.
     pub(crate) region_health: RegionHealth,
     /// The state of every endpoint, and the time spent in each state.
-    pub(crate) observers: Observers,
+    pub(crate) uptime: Uptime,
     /// Carries the messages about shared limits to the control link and back.
     pub(crate) share_link: ShareLink,
     /// The configured region, as every record refers to it.
@@ -114,6 +114,11 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    pub(crate) fn uptime(&self) -> UptimeView<'_> {
+        let is_in_mesh = self.config.control.is_some();
+        UptimeView { own: &self.uptime, region: &self.region_health, region_name: &self.region, is_in_mesh, clock: &self.clock }
+    }
+
     /// New requests are routed by this configuration; running ones end with the one they began with.
     pub(crate) fn route_by(&self, state: Arc<RoutingState>) {
         let revision = i64::try_from(state.snapshot.revision()).unwrap_or(i64::MAX);

@@ -27,9 +27,9 @@ use crate::config::EdgeConfig;
 use crate::error::EdgeError;
 use crate::health::affinity::AffinityTable;
 use crate::health::learned_quirks::LearnedQuirks;
-use crate::health::observers::Observers;
 use crate::health::quality::Quality;
 use crate::health::region_health::RegionHealth;
+use crate::health::uptime::Uptime;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload, Replica, nothing};
 use crate::metrics::Metrics;
 use crate::net::memory::MemoryWatch;
@@ -208,7 +208,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
         problems: StatusProblems::default(),
         health_news: Notify::new(),
         region_health: RegionHealth::default(),
-        observers: Observers::default(),
+        uptime: Uptime::default(),
         contact: Freshness::following(key_grace),
         routed: Freshness::following(key_grace),
         revoked_keys: RevokedKeys::default(),

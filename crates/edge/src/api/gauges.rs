@@ -11,7 +11,8 @@ use std::sync::{Arc, Weak};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use tidegate_admin::read::{ProviderState, Unusable};
-use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, StateReason, Timestamp, UptimeWindow};
+use tidegate_routing::{BreakerState, EndpointIndex, StateReason, Timestamp};
+use tidegate_uptime::{PROVIDER_STATES, provider_id};
 
 use crate::health::region_health::{Figures, in_seconds};
 use crate::shared::Shared;
@@ -40,6 +41,7 @@ impl Collector for ScrapedGauges {
     fn collect(&self) -> Vec<MetricFamily> {
         let Some(shared) = self.shared.upgrade() else { return Vec::new() };
         let mut all = of_endpoints(&shared);
+        all.extend(of_providers(&shared));
         all.extend(of_the_edge(&shared, self.workers.upgrade().as_deref()));
         all.into_iter().filter_map(Series::shown).collect()
     }
@@ -112,10 +114,10 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
         [&BREAKER, &IN_FLIGHT, &LIMIT, &BLOCKED, &LEARNT].map(Series::of);
     let [mut up, mut uptime, mut success, mut state_seconds, mut first_token, mut disagreement] =
         [&UP, &UPTIME, &SUCCESS, &STATE_SECONDS, &FIRST_TOKEN, &DISAGREEMENT].map(Series::of);
-    let mut present = Series::of(&STATE);
+    let [mut present, mut coverage] = [&STATE, &COVERAGE].map(Series::of);
     let unusable = shared.unusable(&state);
     let learned_quirks = shared.learned_quirks.counts(shared.clock.unix_seconds());
-    shared.observers.look(&state, &shared.region_health, now);
+    shared.uptime().update(&state, &shared.metrics);
     let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
     for index in (0..count).map(EndpointIndex::new) {
         let view = state.health.endpoint_view(index, now);
@@ -134,7 +136,8 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
         if let Some((_, count)) = learned_quirks.iter().find(|(id, _)| *id == target.id) {
             learnt.add([endpoint, provider], *count as f64);
         }
-        let observed = shared.observers.of(state.endpoint(index).id(), now);
+        let id = state.endpoint(index).id();
+        let observed = shared.uptime().status(id);
         if let Some(gauge) = observed.state.gauge() {
             up.add([endpoint, provider, region], gauge);
         }
@@ -142,20 +145,18 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
         if shown.is_in_use() {
             present.add([endpoint, provider, StateReason::label(observed.reason), region, shown.label()], 1.0);
         }
-        for (state, spent) in ObservedState::ALL.into_iter().zip(observed.spent) {
-            state_seconds.add([endpoint, provider, region, state.label()], spent.as_secs_f64());
+        for (state, seconds) in shared.uptime().times(id).seconds() {
+            state_seconds.add([endpoint, provider, region, state.label()], seconds);
         }
         if let Some(distance) = view.disagreement {
             disagreement.add([endpoint], distance);
         }
-        let agreed = shared.region_health.summaries(state.endpoint(index).id()).into_iter().find(|one| one.region == region);
-        let figures = Figures::agreed(agreed.as_slice(), state.snapshot.settings().uptime_min_requests).or_own(&view, &observed);
-        for (series, percents) in [(&mut uptime, figures.uptime), (&mut success, figures.success)] {
-            for (window, percent) in UptimeWindow::ALL.into_iter().zip(percents) {
-                if let Some(percent) = percent {
-                    series.add([endpoint, provider, region, window.label()], percent / 100.0);
-                }
-            }
+        let agreed = shared.region_health.summaries(id).into_iter().find(|one| one.region == region);
+        let (up_share, known_share) = shared.uptime().windows(id);
+        let figures = Figures::agreed(agreed.as_slice(), state.snapshot.settings().uptime_min_requests).or_own(&view, up_share);
+        let succeeded = figures.success.map(|percent| Some(percent? / 100.0)).into();
+        for (series, shares) in [(&mut uptime, up_share), (&mut coverage, known_share), (&mut success, succeeded)] {
+            shares.known().for_each(|(window, share)| series.add([endpoint, provider, region, window.label()], share));
         }
         let latency = agreed.and_then(|agreed| agreed.first_token?.whole).map(|all| in_seconds(&all)).or(view.latency_30m);
         if let Some(latency) = latency {
@@ -164,7 +165,22 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
             }
         }
     }
-    vec![breaker, in_flight, limit, blocked, learnt, up, present, uptime, success, state_seconds, first_token, disagreement]
+    vec![breaker, in_flight, limit, blocked, learnt, up, present, uptime, coverage, success, state_seconds, first_token, disagreement]
+}
+
+fn of_providers(shared: &Shared) -> [Series; 3] {
+    let [mut uptime, mut coverage, mut time] = [&OVERALL_UPTIME, &OVERALL_COVERAGE, &OVERALL_SECONDS].map(Series::of);
+    for provider in shared.state.load().snapshot.providers() {
+        let (id, slug, region) = (provider_id(provider.slug()), provider.slug(), &*shared.region);
+        let (up_share, known_share) = shared.uptime().windows(id);
+        for (series, shares) in [(&mut uptime, up_share), (&mut coverage, known_share)] {
+            shares.known().for_each(|(window, share)| series.add([slug, region, window.label()], share));
+        }
+        for (state, seconds) in shared.uptime().times(id).seconds().filter(|(state, _)| PROVIDER_STATES.contains(state)) {
+            time.add([slug, region, state.label()], seconds);
+        }
+    }
+    [uptime, coverage, time]
 }
 
 const fn gauge(name: &'static str, labels: &'static [&'static str]) -> Family {
@@ -181,6 +197,11 @@ const LEARNT: Family = gauge("tidegate_edge_learnt_refusals", ENDPOINT);
 const UP: Family = gauge("tidegate_provider_up", &["endpoint", "provider", "region"]);
 const STATE: Family = gauge("tidegate_provider_state", &["endpoint", "provider", "reason", "region", "state"]);
 const UPTIME: Family = gauge("tidegate_provider_uptime_ratio", &["endpoint", "provider", "region", "window"]);
+const COVERAGE: Family = gauge("tidegate_provider_coverage_ratio", &["endpoint", "provider", "region", "window"]);
+const OVERALL_UPTIME: Family = gauge("tidegate_provider_overall_uptime_ratio", &["provider", "region", "window"]);
+const OVERALL_COVERAGE: Family = gauge("tidegate_provider_overall_coverage_ratio", &["provider", "region", "window"]);
+const OVERALL_SECONDS: Family =
+    Family { name: "tidegate_provider_overall_seconds_total", labels: &["provider", "region", "state"], kind: Kind::Counter };
 const SUCCESS: Family = gauge("tidegate_provider_success_ratio", &["endpoint", "provider", "region", "window"]);
 const STATE_SECONDS: Family =
     Family { name: "tidegate_provider_state_seconds_total", labels: &["endpoint", "provider", "region", "state"], kind: Kind::Counter };
@@ -197,7 +218,7 @@ const REQUESTS_ACTIVE: Family = gauge("tidegate_edge_requests_active", &[]);
 const CONNECTIONS: Family = gauge("tidegate_edge_connections", &[]);
 const IDLE_UPSTREAMS: Family = gauge("tidegate_edge_upstream_connections_idle", &[]);
 
-const FAMILIES: [&Family; 22] = [
+const FAMILIES: [&Family; 26] = [
     &BREAKER,
     &IN_FLIGHT,
     &LIMIT,
@@ -206,6 +227,10 @@ const FAMILIES: [&Family; 22] = [
     &UP,
     &STATE,
     &UPTIME,
+    &COVERAGE,
+    &OVERALL_UPTIME,
+    &OVERALL_COVERAGE,
+    &OVERALL_SECONDS,
     &SUCCESS,
     &STATE_SECONDS,
     &FIRST_TOKEN,

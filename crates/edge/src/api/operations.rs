@@ -20,13 +20,15 @@ use tidegate_admin::Permission::{self, Public};
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
     self, Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList,
-    Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery, UsageQuery, UsageReport,
+    Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery, UptimeQuery, UptimeReport,
+    UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
 use tidegate_ledger::Row;
-use tidegate_routing::EndpointIndex;
+use tidegate_routing::{EndpointId, EndpointIndex};
 use tidegate_runtime::BoxFuture;
 use tidegate_runtime::ops::Readiness;
+use tidegate_uptime::History;
 
 use crate::config::MeshConfig;
 use crate::mesh::control_link::RunQuery;
@@ -86,6 +88,11 @@ impl EdgeSource {
         budgets::of_keys(&self.shared, keys).await
     }
 
+    /// What this edge has recorded of an endpoint or a provider since its start.
+    pub fn history(&self, id: EndpointId) -> History {
+        self.shared.uptime.history(id)
+    }
+
     /// What guardrails, classes and MCP servers have done since the start.
     #[must_use]
     pub fn activity(&self) -> Activity {
@@ -104,6 +111,10 @@ impl EdgeSource {
 impl ReadSource for EdgeSource {
     fn health(&self) -> Result<Health> {
         Ok(health::health(&self.shared))
+    }
+
+    fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport> {
+        query.report(&self.shared.uptime.archive(), self.shared.clock.unix_millis())
     }
 
     fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList> {

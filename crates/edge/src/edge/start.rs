@@ -32,9 +32,9 @@ use crate::config::{EdgeConfig, MeshConfig};
 use crate::files::Files;
 use crate::health::affinity::AffinityTable;
 use crate::health::learned_quirks::LearnedQuirks;
-use crate::health::observers::Observers;
 use crate::health::quality::Quality;
 use crate::health::region_health::RegionHealth;
+use crate::health::uptime::Uptime;
 use crate::mesh::control_link::ControlServices;
 use crate::mesh::shares::ShareGauges;
 use crate::metrics::Metrics;
@@ -145,7 +145,7 @@ impl Edge {
             problems: StatusProblems::default(),
             health_news: Notify::new(),
             region_health: RegionHealth::default(),
-            observers: Observers::default(),
+            uptime: Uptime::default(),
             contact: freshness(),
             routed: freshness(),
             revoked_keys: RevokedKeys::default(),

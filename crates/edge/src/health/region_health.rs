@@ -4,15 +4,16 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidegate_admin::read::ByWindow;
 use tidegate_compact::CompactSort;
-use tidegate_proto::v1::{EndpointSummary, HealthView, UptimeCount, ViewCell};
-use tidegate_proto::{observed_state, region_verdict};
+use tidegate_proto::v1::{EndpointSummary, HealthView, ViewCell};
+use tidegate_proto::{observed_state, region_verdict, state_reason};
 use tidegate_routing::{
     EndpointId, EndpointView, FailureRate, ObservedState, Percentiles, ProviderIndex, RegionVerdict, Sight, Timestamp, UptimeWindow,
 };
+use tidegate_uptime::{Doubt, StateTimes, Status, UptimeCounts};
 
 use crate::active_config::state::RoutingState;
-use crate::health::observers::Observed;
 
 /// The region's view on this edge. Its lock is taken by the control link and when operators look at it, never by a request.
 #[derive(Default)]
@@ -28,6 +29,15 @@ struct Known {
     /// Endpoints whose token this edge holds.
     tokens: Vec<EndpointId>,
     failure_rates: Vec<FailureRate>,
+    /// `None` from a node up to 0.4.0.
+    doubts: Option<Vec<Doubt>>,
+    /// The node's times as last heard, and their growth that is not counted yet.
+    state_times: HashMap<EndpointId, StateTimes>,
+    growth: HashMap<EndpointId, StateTimes>,
+    /// Since when this node has been heard without a pause.
+    heard_since: Timestamp,
+    /// A node was heard before that.
+    has_resumed: bool,
     active: u32,
     suspects: u32,
     heard: Option<Timestamp>,
@@ -42,7 +52,7 @@ pub(crate) struct RegionSummary {
     pub(crate) verdict: RegionVerdict,
     pub(crate) state: ObservedState,
     /// What counts, by [`UptimeWindow`].
-    counts: [UptimeCount; UptimeWindow::ALL.len()],
+    pub(crate) counts: [UptimeCounts; UptimeWindow::ALL.len()],
     /// Milliseconds.
     pub(crate) first_token: Option<Spread>,
     /// Tokens per second.
@@ -57,10 +67,33 @@ pub(crate) struct Spread {
     pub(crate) whole: Option<Percentiles>,
 }
 
+impl Known {
+    fn is_heard(&self, now: Timestamp) -> bool {
+        self.heard.is_some_and(|heard| now.since(heard) <= SILENT)
+    }
+
+    fn take_uptime(&mut self, view: &HealthView, now: Timestamp) {
+        self.doubts = view.records_uptime.then(|| view.doubts.iter().map(|doubt| (*doubt).into()).collect());
+        if self.epoch != view.epoch || !self.is_heard(now) {
+            self.state_times.clear();
+            self.heard_since = now;
+            self.has_resumed = self.heard.is_some();
+        }
+        for summary in view.summaries.iter().filter(|summary| !summary.state_ms.is_empty()) {
+            let (id, times) = (EndpointId(summary.endpoint), StateTimes::of_known(&summary.state_ms));
+            // What the node had counted before this edge listened is no growth.
+            let is_new = times.seconds().map(|(_, seconds)| seconds).sum::<f64>() <= now.since(self.heard_since).as_secs_f64();
+            let before = self.state_times.insert(id, times).unwrap_or(if is_new { StateTimes::default() } else { times });
+            self.growth.entry(id).or_default().add_growth(before, times);
+        }
+    }
+}
+
 impl RegionHealth {
     /// Takes over a view, and passes it on to routing.
     pub(crate) fn apply_view(&self, view: HealthView, state: &RoutingState, rng: &mut fastrand::Rng, now: Timestamp) {
         let mut known = self.known.lock();
+        known.take_uptime(&view, now);
         let same_source = known.epoch == view.epoch;
         if view.full || !same_source {
             known.cells.clear();
@@ -133,11 +166,29 @@ impl RegionHealth {
         self.age(now).is_some_and(|age| age > SILENT)
     }
 
-    /// The state of an endpoint as the region judges it; `None` while the region is not heard, or does not know the endpoint.
-    pub(crate) fn state(&self, endpoint: EndpointId, now: Timestamp) -> Option<ObservedState> {
+    /// The same, or the node is so new to this edge that it may have restarted.
+    pub(crate) fn may_lack_observations(&self, now: Timestamp) -> bool {
         let known = self.known.lock();
-        known.heard.filter(|heard| now.since(*heard) <= SILENT)?;
-        known.cells.get(&endpoint).map(|cell| observed_state(cell.state, cell.verdict, cell.samples))
+        known.heard.is_some() && (!known.is_heard(now) || (known.has_resumed && now.since(known.heard_since) < CAUGHT_UP_AFTER))
+    }
+
+    /// The state of an endpoint as the region judges it; `None` while the region is not heard, or does not know the endpoint.
+    pub(crate) fn status(&self, endpoint: EndpointId, now: Timestamp) -> Option<Status> {
+        let known = self.known.lock();
+        let cell = known.cells.get(&endpoint).filter(|_| known.is_heard(now))?;
+        Some(Status { state: observed_state(cell.state, cell.verdict, cell.samples), reason: state_reason(cell.reason), down_since: None })
+    }
+
+    /// What the region wants this edge to probe; `None` while no node is heard that decides it.
+    pub(crate) fn doubts(&self, now: Timestamp) -> Option<Vec<Doubt>> {
+        let known = self.known.lock();
+        known.doubts.clone().filter(|_| known.is_heard(now))
+    }
+
+    /// By how much the region's times have grown since the last call; `None` while no node is heard that has them.
+    pub(crate) fn take_state_times(&self, now: Timestamp) -> Option<HashMap<EndpointId, StateTimes>> {
+        let mut known = self.known.lock();
+        (known.doubts.is_some() && known.is_heard(now)).then(|| std::mem::take(&mut known.growth))
     }
 
     /// The region's notable failure rates; none while it is not heard.
@@ -206,25 +257,23 @@ pub(crate) struct Figures {
 impl Figures {
     /// What these regions agreed on, together. Below `least` attempts there is no share of successes.
     pub(crate) fn agreed(regions: &[RegionSummary], least: u32) -> Figures {
-        let sum = |window: usize, of: fn(&UptimeCount) -> u64| regions.iter().map(|region| of(&region.counts[window])).sum::<u64>();
+        let sum = |window: usize, of: fn(&UptimeCounts) -> u64| regions.iter().map(|region| of(&region.counts[window])).sum::<u64>();
         let percent = |part: u64, rest: u64, least: u32| {
             let total = part + rest;
             (total >= u64::from(least.max(1))).then(|| part as f64 / total as f64 * 100.0)
         };
         Figures {
-            uptime: std::array::from_fn(|window| {
-                percent(sum(window, |counts| counts.up_seconds), sum(window, |counts| counts.down_seconds), 1)
-            }),
+            uptime: std::array::from_fn(|window| percent(sum(window, |counts| counts.up), sum(window, |counts| counts.down), 1)),
             success: std::array::from_fn(|window| percent(sum(window, |counts| counts.ok), sum(window, |counts| counts.failed), least)),
         }
     }
 
     /// Adds what this edge saw itself, wherever nothing is agreed on.
-    pub(crate) fn or_own(self, view: &EndpointView, observed: &Observed) -> Figures {
-        Figures {
-            uptime: std::array::from_fn(|window| self.uptime[window].or_else(|| observed.uptime[window].map(|ratio| ratio * 100.0))),
-            success: std::array::from_fn(|window| self.success[window].or(view.succeeded[window])),
+    pub(crate) fn or_own(mut self, view: &EndpointView, uptime: ByWindow) -> Figures {
+        for (window, share) in uptime.known() {
+            self.uptime[window as usize].get_or_insert(share * 100.0);
         }
+        Figures { uptime: self.uptime, success: std::array::from_fn(|window| self.success[window].or(view.succeeded[window])) }
     }
 }
 
@@ -245,7 +294,8 @@ impl RegionSummary {
             region: summary.region.clone(),
             verdict: region_verdict(summary.verdict),
             state: observed_state(summary.state, summary.verdict, 0),
-            counts: [summary.five_minutes, summary.half_hour, summary.day, summary.month].map(Option::unwrap_or_default),
+            counts: [&summary.five_minutes, &summary.half_hour, &summary.day, &summary.month]
+                .map(|count| count.as_ref().map(Into::into).unwrap_or_default()),
             first_token: spread(summary.first_token_ms),
             speed: spread(summary.tokens_per_second),
         }
@@ -260,5 +310,7 @@ const LONGEST_TOKEN: Duration = Duration::from_secs(10);
 const BELIEVED: Duration = Duration::from_secs(15);
 /// Views come every second. After this long without one, the edge observes for itself.
 const SILENT: Duration = Duration::from_secs(5);
+/// By then, a probe has told it of an outage that goes on.
+const CAUGHT_UP_AFTER: Duration = Duration::from_secs(60);
 /// Fewest edges that can have ejected an endpoint.
 const QUORUM: u32 = 2;

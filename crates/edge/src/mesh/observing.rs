@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_routing::Timestamp;
+use tidegate_routing::{FailureRates, SlowEndpoints, Timestamp};
 use tidegate_runtime::Shutdown;
 
 use crate::shared::Shared;
 
 /// Looks once a second, until `stop`.
 pub(crate) async fn run(shared: Arc<Shared>, stop: Shutdown) {
+    let mut slow = SlowEndpoints::default();
+    let mut failure_rates = FailureRates::default();
     loop {
         // Dropping the sleep is safe: the next look takes in what has happened since the last.
         tokio::select! {
@@ -19,10 +21,9 @@ pub(crate) async fn run(shared: Arc<Shared>, stop: Shutdown) {
         }
         let state = shared.state.load();
         let now = Timestamp(shared.clock.micros());
-        shared.observers.judge_slowness(&state, now);
-        shared.observers.judge_failures(&state, &shared.region_health, now);
-        shared.observers.look(&state, &shared.region_health, now);
-        shared.observers.keep_missed(&shared.region_health, shared.clock.unix_seconds(), now);
+        slow.judge(&state.snapshot, &state.health, now);
+        failure_rates.judge(&state.snapshot, &state.health, &shared.region_health.failure_rates(now), now);
+        shared.uptime().update(&state, &shared.metrics);
     }
 }
 

@@ -1,9 +1,7 @@
-//! Probes endpoints that are down and get no traffic, to detect the end of an outage.
+//! Sends the gateway's own requests to endpoints in trouble.
 //!
-//! Client requests have priority. After a few seconds without one, the edge asks the provider for its model list. That is free, but shows
-//! only that the host is reachable, so it closes no circuit breaker. If the operator has set a probe budget, the edge sends a small
-//! inference request instead, which counts like a client's. Only the edge with the region's probe token probes. An edge without contact to
-//! its region probes on its own.
+//! An endpoint that the record of uptime doubts gets a small inference request, which routing learns nothing from. Once it is up, further ones close its
+//! circuit breaker if no client does. Otherwise an open breaker without traffic only makes the edge ask for the provider's model list, which is free.
 
 mod host;
 mod paid;
@@ -12,15 +10,16 @@ mod turns;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_routing::{EndpointIndex, Timestamp};
+use tidegate_routing::{EndpointIndex, ObservedState, Timestamp};
 use tidegate_runtime::{Shutdown, Tasks};
+use tokio::task::JoinSet;
 
 use crate::active_config::state::RoutingState;
 use crate::net::upstream::ConnectionPool;
 use crate::shared::Shared;
 use crate::worker::Workers;
+use paid::Paid;
 pub(crate) use paid::payer;
-use paid::{Found, Paid};
 use turns::Turns;
 
 /// Looks once a second, until `stop`.
@@ -29,6 +28,8 @@ pub(crate) async fn run(shared: Arc<Shared>, workers: Arc<Workers>, stop: Shutdo
     let pool = ConnectionPool::new(Tasks::new());
     let mut turns = Turns::default();
     let mut paid = Paid::default();
+    // They may hang, which must not delay other probes.
+    let mut host_probes = JoinSet::new();
     loop {
         // Dropping the second branch is safe: what is due is looked up anew each time, and a response counts when it is there.
         tokio::select! {
@@ -43,8 +44,10 @@ pub(crate) async fn run(shared: Arc<Shared>, workers: Arc<Workers>, stop: Shutdo
                     return;
                 }
                 let hosts = look(&shared, &workers, &state, &mut turns, &mut paid, now);
-                if settings.probe_hosts {
-                    host::ask(&shared, &state, &pool, hosts).await;
+                while host_probes.try_join_next().is_some() {}
+                if settings.probe_hosts && !hosts.is_empty() {
+                    let (shared, pool) = (Arc::clone(&shared), Arc::clone(&pool));
+                    host_probes.spawn(async move { host::ask(&shared, &state, &pool, hosts).await });
                 }
             } => {}
         }
@@ -60,33 +63,23 @@ fn look(
     paid: &mut Paid,
     now: Timestamp,
 ) -> Vec<EndpointIndex> {
-    let mut hosts = Vec::new();
-    while let Some((endpoint, found)) = paid.ended() {
-        match found {
-            Found::Works => turns.at_once(endpoint, now),
-            Found::Fails => {}
-            Found::Nothing => hosts.extend(state.endpoint_in_mesh(endpoint)),
-        }
-    }
+    paid.responded().for_each(|endpoint| turns.at_once(endpoint, now));
+    paid.probe_doubts(shared, workers, state);
     turns.keep(|endpoint| state.endpoint_in_mesh(endpoint).is_some());
-    let due = due(shared, state, turns, now);
-    let payer = if due.is_empty() { None } else { paid.payer(shared, state) };
-    for index in due {
-        let is_asked = payer.as_ref().is_some_and(|payer| paid.ask(workers, state, index, payer));
-        if !is_asked {
-            hosts.push(index);
-        }
-    }
-    hosts
+    let is_up = |index| shared.uptime().status(state.endpoint(index).id()).state == ObservedState::Up;
+    let mut due = due(state, turns, now);
+    due.retain(|index| !(is_up(*index) && paid.send(workers, state, *index, None)));
+    due.retain(|index| shared.region_health.lets_probe(state.endpoint(*index).id(), now));
+    due
 }
 
 /// Endpoints that may be tried, and that no client's request has tried for a while.
-fn due(shared: &Shared, state: &RoutingState, turns: &mut Turns, now: Timestamp) -> Vec<EndpointIndex> {
+fn due(state: &RoutingState, turns: &mut Turns, now: Timestamp) -> Vec<EndpointIndex> {
     let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
     let is_due = |index: &EndpointIndex| {
         let endpoint = state.endpoint(*index);
         let id = endpoint.id();
-        let awaits = !endpoint.drained && state.health.awaits_probe(*index, now) && shared.region_health.lets_probe(id, now);
+        let awaits = !endpoint.drained && state.health.awaits_probe(*index, now);
         turns.is_due(id, awaits, now)
     };
     (0..count).map(EndpointIndex::new).filter(is_due).collect()

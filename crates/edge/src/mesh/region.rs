@@ -81,8 +81,12 @@ impl HealthLink {
             self.reports.quality = shared.quality.next_report();
         }
         if self.reports.missed.is_empty() {
-            self.reports.missed = shared.observers.take_missed(&shared.region_health, now);
+            self.reports.missed = shared.uptime().take_missed();
         }
+        if self.reports.observations.is_empty() {
+            self.reports.observations = shared.uptime.take_unreported();
+        }
+        self.reports.unix_seconds = shared.clock.unix_seconds();
         let report = self.reports.next(&state, self.confidence(suspect, now), suspect, now)?;
         self.check.count(&report, &state, now);
         Some(report)

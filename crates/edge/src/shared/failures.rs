@@ -7,7 +7,7 @@ use tidegate_admin::read::{
     FailingRequests, FailureCause, FailureKind, FailureList, FailureQuery, ModelOutcomes, ProcessProblem, ProviderState, Unusable,
 };
 use tidegate_ledger::Facets;
-use tidegate_routing::{BlockReason, EndpointIndex, Outage, OutageReason, Timestamp};
+use tidegate_routing::{BlockReason, EndpointIndex, ObservedState, StateReason, Timestamp};
 use tidegate_runtime::Shutdown;
 
 use super::Shared;
@@ -74,6 +74,9 @@ impl Shared {
             status: fault.status,
             error_type: fault.label().to_owned(),
         };
+        if fault.status >= 500 || !error.is_own_limit(cause) {
+            self.metrics.slo_failure(cause);
+        }
         if !kind.model.is_empty() && !error.is_own_limit(cause) {
             self.failures.add_to_model(kind.model.as_str().into(), Unserved::Failed, now_ms);
         }
@@ -107,7 +110,7 @@ impl Shared {
             process_problems: if is_whole { self.process_problems() } else { Vec::new() },
             edges_by_region: [(self.region.to_string(), 1)].into(),
             first_token_bounds_ms: first_token_bounds_ms(),
-            unusable: self.unusable(&state).into_iter().chain(self.silent(&state)).collect(),
+            unusable: self.unusable(&state),
             detours: if is_whole { self.detours.list(&self.region) } else { Vec::new() },
             edges_without_quota_store: (!self.quotas.gate().is_store_up()).into(),
             ..self.failures.list(query, &counts, self.clock.unix_millis())
@@ -129,7 +132,9 @@ impl Shared {
         let now = Timestamp(self.clock.micros());
         let mut all = self.failures.by_model(counts, self.clock.unix_millis());
         for (target, index) in state.targets().iter().zip((0..).map(EndpointIndex::new)) {
-            if state.health.silent_since(index, now).is_some_and(|since| now.since(since) >= HUNG_AFTER) {
+            let status = self.uptime().status(state.endpoint(index).id());
+            let seems_hung = || state.health.silent_since(index, now).is_some_and(|since| now.since(since) >= HUNG_AFTER);
+            if status.reason == Some(StateReason::NotResponding) || (status.state == ObservedState::Unknown && seems_hung()) {
                 let outcomes = all.entry(target.model.to_string()).or_default();
                 outcomes.waiting += u64::from(state.health.endpoint_view(index, now).in_flight);
                 outcomes.silent_providers.insert(target.provider.name.to_string());
@@ -171,24 +176,6 @@ impl Shared {
         blocked.chain(targets.map(|target| entry(&target.provider.info.slug, Some(&target.name), BlockReason::RateLimited))).collect()
     }
 
-    /// The endpoints that are suspected of not responding. Their clients wait, and no request may fail for a minute.
-    fn silent(&self, state: &RoutingState) -> impl Iterator<Item = Unusable> {
-        let now = Timestamp(self.clock.micros());
-        let is_silent = move |outage: Outage| {
-            outage.reason == OutageReason::NotResponding && outage.tenant.is_none() && now.since(outage.since) >= LEAST_SILENCE
-        };
-        let silent =
-            state.targets().iter().zip(0..).filter(move |(_, at)| state.health.outage(EndpointIndex::new(*at), now).is_some_and(is_silent));
-        silent.map(|(target, _)| Unusable {
-            provider: target.provider.info.slug.to_string(),
-            region: self.region.to_string(),
-            endpoint: Some(target.name.to_string()),
-            state: ProviderState::Degraded,
-            reason: "not_responding".to_owned(),
-            edges: 1,
-        })
-    }
-
     /// Marks the start of each minute, and adds rejections to the usage totals, until the stop.
     pub(crate) async fn count_minutes(self: Arc<Self>, stop: Shutdown) {
         let mut marked = None;
@@ -208,10 +195,7 @@ impl Shared {
     }
 }
 
-/// A shorter suspicion is often a few long responses.
-const LEAST_SILENCE: Duration = Duration::from_secs(5);
-/// From then on, the requests that wait for a silent endpoint count as failed. A hang looks like a long response, so this is as late as an alert within
-/// 3 minutes allows.
+/// From then on, the requests that wait for a silent endpoint count as failed although it could not be probed.
 const HUNG_AFTER: Duration = Duration::from_secs(90);
 /// Divides a minute.
 const ROUND_MS: u64 = 2_000;

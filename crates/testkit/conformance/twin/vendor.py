@@ -12,7 +12,7 @@ from dataclasses import dataclass
 import dialects
 from clock import CONNECTIONS, now
 
-from company import ODD_ONE, TOKENS_PER_SECOND, Call
+from company import ODD_ONE, TOKENS_PER_SECOND, Call, Client
 
 # When a fault begins, and when a total one ends.
 BEGINS = 90
@@ -22,6 +22,7 @@ PING_EVERY = 15
 CHUNK_EVERY = 2
 FOREVER = 1e6
 FIRST_CREDENTIAL = "sk-made-up-first"
+PROBE = Call("probe", 0, "", Client(20), "", "probed", 10, 2)
 
 
 @dataclass(frozen=True)
@@ -73,6 +74,8 @@ class Vendor:
                 length = re.search(rb"(?i)content-length: (\d+)", head)
                 if name := re.search(rb"call:([\w-]+)", await reader.readexactly(int(length[1]) if length else 0)):
                     work = asyncio.create_task(self.respond(self.calls[name[1].decode()], head.decode(), writer))
+                elif head.startswith(b"POST"):
+                    work = asyncio.create_task(self.respond(PROBE, head.decode(), writer))
                 else:
                     write_json(writer, 200, {"data": []})
         if work:
@@ -99,7 +102,8 @@ class Vendor:
         rng = random.Random(f"{self.seed} {call.name} {self.counts[call.name]}")
         fault = self.fault_of(call, head, rng)
         attempt = Attempt(call, now() - self.epoch)
-        self.attempts.append(attempt)
+        if call is not PROBE:
+            self.attempts.append(attempt)
         if isinstance(fault, int):
             await asyncio.sleep(self.fault.delay)
             return write_json(writer, fault, dialects.error(fault), self.fault.retry_after)

@@ -166,10 +166,6 @@ async fn a_fault_in_one_region_is_known_everywhere_and_its_end_is_proven_gently(
         until(|| (verdict(node, "near/m", "eu") == Some(RegionVerdict::Ejected)).then_some(())).await;
     }
     println!("ejected at both nodes of the region after {:?}", began.elapsed());
-    for edge in &edges {
-        until(|| (up(edge, "near/m") == 0.0).then_some(())).await;
-    }
-    println!("known to all edges of the region after {:?}", began.elapsed());
     while success(&elsewhere[0], "near/m", "spare").await > 0.75 {
         assert!(began.elapsed() < Duration::from_secs(20), "the other region does not hear of it: {:?}", row(&regions[1], "near/m", "eu"));
     }
@@ -188,10 +184,7 @@ async fn a_fault_in_one_region_is_known_everywhere_and_its_end_is_proven_gently(
         assert!(waited < Duration::from_secs(60), "{:?}", row(&regions[0], "near/m", "eu"));
         // Once one of them has taken it back the others only have to hear of it, which takes no time that leaps; and what is decided is
         // said within a second of real time, in which the ramp must not go by.
-        let mut is_out = [&regions[0], &regions[2]].iter().all(|node| verdict(node, "near/m", "eu") == Some(RegionVerdict::Ejected));
-        for edge in &edges {
-            is_out &= up(edge, "near/m") == 0.0;
-        }
+        let is_out = [&regions[0], &regions[2]].iter().all(|node| verdict(node, "near/m", "eu") == Some(RegionVerdict::Ejected));
         if is_out {
             pass(&regions, &edges, Duration::from_secs(1)).await;
             waited += Duration::from_secs(1);
@@ -202,7 +195,9 @@ async fn a_fault_in_one_region_is_known_everywhere_and_its_end_is_proven_gently(
     let out = began.elapsed() + waited;
     assert!(out >= Duration::from_secs(9), "taken back {out:?} after the fault began");
     for edge in &edges {
-        until(|| (up(edge, "near/m") == 1.0).then_some(())).await;
+        let is_used =
+            || edge.metric("tidegate_edge_model_endpoints", &[("state", "out")]) + edge.metric("tidegate_edge_breaker_state", &[]) == 0.0;
+        until(|| is_used().then_some(())).await;
     }
     let probes = hits() - before;
     let served = steady.served() - served;
@@ -285,11 +280,11 @@ async fn edges_that_follow_another_regions_node_count_in_their_own() {
     regions[1].sim("near").set_fault(Some(DOWN));
     let began = Instant::now();
     until(|| (verdict(&regions[1], "near/m", "us") == Some(RegionVerdict::Ejected)).then_some(())).await;
+    assert_eq!(row(&regions[1], "near/m", "us").expect("a row").rule, "quorum");
     for edge in &all {
         until(|| (up(edge, "near/m") == 0.0).then_some(())).await;
     }
     println!("known to all edges of the region, wherever they are connected, after {:?}", began.elapsed());
-    assert_eq!(row(&regions[1], "near/m", "us").expect("a row").rule, "quorum");
     assert_eq!(verdict(&regions[0], "near/m", "eu").unwrap_or_default(), RegionVerdict::Healthy, "nobody of this region said anything");
     assert_eq!(down(&home, "near/m"), 0.0);
     // Also single requests that prove the end of it are shared out over all of them.

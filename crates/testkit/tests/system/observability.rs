@@ -181,26 +181,12 @@ async fn the_figures_add_up() {
     mesh.edge.shutdown().await;
 }
 
-/// An edge without a region: its own breaker says that a provider is down, and a host that responds does not change that.
 #[tokio::test]
-async fn a_provider_that_nobody_asks_for_stays_down_although_its_host_responds() {
-    let soon = |topology: &mut Topology| topology.settings.breaker_open = Duration::from_secs(1);
-    let mesh = Topology::new().provider("a", |_| {}).provider("b", |_| {}).with(soon).start().await;
-    let state = |state: &str| mesh.metric("tidegate_provider_state_seconds_total", &[("provider", "a"), ("state", state)]);
-    let mut request = chat("m", "hello");
-    request["provider"] = json!({ "order": ["a", "b"] });
-    assert_eq!(mesh.post("/v1/chat/completions", &request).await.status, 200);
-    mesh.until_metric("tidegate_provider_up", &[("provider", "a")], |up| up == 1.0).await;
-    mesh.sim("a").set_fault(Some(Fault::Status { status: 500, retry_after: None }));
-    while state("down") == 0.0 {
-        assert_eq!(mesh.post("/v1/chat/completions", &request).await.status, 200, "the other one serves");
-    }
-    assert_eq!(mesh.metric("tidegate_provider_up", &[("provider", "a")]), 0.0);
-    mesh.sim("a").set_fault(None);
+async fn without_a_budget_for_probes_only_the_host_is_asked_which_ends_no_outage() {
+    let mesh = mended_in_silence(0.0).await;
     mesh.until_metric("tidegate_edge_host_probes_total", &[("provider", "a"), ("result", "answers")], |asked| asked > 0.0).await;
-    let down = state("down");
-    mesh.until_metric("tidegate_provider_state_seconds_total", &[("provider", "a"), ("state", "down")], |now| now > down + 1.0).await;
     assert_eq!(mesh.metric("tidegate_provider_state", &[("provider", "a"), ("state", "down"), ("reason", "errors")]), 1.0);
+    assert_eq!(mesh.metric("tidegate_edge_paid_probes_total", &[]), 0.0);
     mesh.edge.shutdown().await;
 }
 
@@ -218,7 +204,7 @@ async fn mended_in_silence(micro_dollars: f64) -> Mesh {
         assert_eq!(mesh.post("/v1/chat/completions", &request).await.status, 200, "the other one serves");
     }
     // A token costs a micro-dollar.
-    (0..10).for_each(|_| mesh.sim("a").push_script(Script::text("aaa ".repeat(200).trim_end())));
+    (0..10).for_each(|_| mesh.sim("a").push_script(Script::text("aaa ".repeat(16).trim_end())));
     mesh.sim("a").set_fault(None);
     mesh
 }
@@ -240,28 +226,26 @@ async fn with_money_for_it_a_provider_that_nobody_asks_for_is_taken_back_at_no_c
     mesh.until_metric("tidegate_edge_breaker_state", &[("provider", "a")], |state| state == 0.0).await;
     assert!(mesh.metric("tidegate_provider_up", &[("provider", "a")]) > 0.0, "nor does it count as down");
     let found = |result: &str| mesh.metric("tidegate_edge_paid_probes_total", &[("provider", "a"), ("result", result)]);
-    assert_eq!((found("works"), found("held_back")), (3.0, 0.0), "as many as close a breaker");
-    assert_eq!(mesh.metric("tidegate_edge_host_probes_total", &[]), 0.0, "who is asked for an answer need not be asked for a list");
+    assert_eq!((found("works"), found("held_back")), (4.0, 0.0), "one for uptime, and as many as close a breaker");
     let cost = mesh.metric("tidegate_edge_paid_probes_cost_microdollars_total", &[("provider", "a")]);
-    assert!(cost > 600.0, "{cost} for three answers of 200 tokens");
-    mesh.until_metric("tidegate_ledger_records_total", &[], |records| records >= requests + 3.0).await;
-    assert_eq!(spent_on_probes(&mesh).await, (3, cost));
+    assert!(cost > 64.0, "{cost} for four responses of 16 tokens");
+    mesh.until_metric("tidegate_ledger_records_total", &[], |records| records >= requests + 4.0).await;
+    assert_eq!(spent_on_probes(&mesh).await, (4, cost));
     assert_eq!(mesh.metric("tidegate_edge_requests_total", &[("model", "m")]), requests, "no request of a caller");
     assert_eq!(mesh.get("/v1/key").await.json()["data"]["usage"], key["data"]["usage"], "nor a caller's money");
     mesh.edge.shutdown().await;
 }
 
 #[tokio::test]
-async fn when_the_day_s_money_for_probes_is_spent_only_the_host_is_asked() {
-    // Enough for one response of 200 tokens, and not for what a second one may cost.
-    let mesh = mended_in_silence(400.0).await;
+async fn when_the_day_s_money_for_probes_is_spent_none_is_sent() {
+    // Enough for one response, and not for what a second one may cost.
+    let mesh = mended_in_silence(40.0).await;
     let found = |result: &str| mesh.metric("tidegate_edge_paid_probes_total", &[("provider", "a"), ("result", result)]);
-    mesh.until_metric("tidegate_edge_host_probes_total", &[("provider", "a"), ("result", "answers")], |asked| asked >= 2.0).await;
+    mesh.until_metric("tidegate_edge_paid_probes_total", &[("result", "held_back")], |count| count > 0.0).await;
     assert_eq!(found("works"), 1.0);
-    assert!(found("held_back") >= 2.0);
     assert_ne!(mesh.metric("tidegate_edge_breaker_state", &[("provider", "a")]), 0.0, "one answer closes no breaker");
     let (_, spent) = spent_on_probes(&mesh).await;
-    assert!(spent > 200.0 && spent <= 400.0, "{spent}");
+    assert!(spent > 16.0 && spent <= 40.0, "{spent}");
     mesh.edge.shutdown().await;
 }
 

@@ -145,12 +145,12 @@ fn describe<'a>(reading: &Reading<'a>, index: EndpointIndex, authenticated: bool
     let now = reading.now();
     let endpoint = state.endpoint(index);
     let agreed = shared.region_health.summaries(endpoint.id());
-    let observed = shared.observers.of(endpoint.id(), now);
+    let observed = shared.uptime().status(endpoint.id());
     let target = state.target(index);
     let view = state.health.endpoint_view(index, now);
     let shown = |percentiles: Option<Percentiles>, factor| percentiles.filter(|_| authenticated).map(|p| of_percentiles(p, factor));
     let least = state.snapshot.settings().uptime_min_requests;
-    let figures = Figures::agreed(&agreed, least).or_own(&view, &observed);
+    let figures = Figures::agreed(&agreed, least).or_own(&view, shared.uptime().windows(endpoint.id()).0);
     Endpoint {
         name: format!("{} | {}", target.provider.name, target.model),
         model_id: &target.model,

@@ -1,10 +1,11 @@
 //! The health of endpoints as this edge sees it, in the shape in which a control node reports a region.
 
-use tidegate_admin::read::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, QualityTable, RejectionRow};
+use tidegate_admin::read::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, ProviderHealth, QualityTable, RejectionRow};
 use tidegate_compact::CompactSort;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::Override;
 use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, RegionVerdict, Timestamp};
+use tidegate_uptime::provider_id;
 
 use crate::active_config::state::RoutingState;
 use crate::shared::Shared;
@@ -28,7 +29,12 @@ pub(super) fn health(shared: &Shared) -> Health {
         left_out: rejection.left_out,
         edges: 1,
     });
+    let providers = rows.chunk_by(|a, b| a.provider == b.provider).filter_map(|same| same[0].provider.clone()).map(|provider| {
+        let (uptime, coverage) = shared.uptime().windows(provider_id(&provider));
+        ProviderHealth { provider, region: shared.region.to_string(), uptime, coverage, hours: Vec::new() }
+    });
     let table = HealthTable {
+        providers: providers.collect(),
         region: shared.region.to_string(),
         active_edges: 1,
         suspect_edges: 0,
@@ -57,8 +63,9 @@ pub(in crate::api) fn quality_table(shared: &Shared, state: &RoutingState) -> Qu
 fn row(shared: &Shared, state: &RoutingState, index: EndpointIndex, now: Timestamp) -> HealthRow {
     let target = state.target(index);
     let view = state.health.endpoint_view(index, now);
-    let observed = shared.observers.of(state.endpoint(index).id(), now);
-    let [uptime_5m, uptime_30m, uptime_1d, uptime_30d] = observed.uptime;
+    let id = state.endpoint(index).id();
+    let observed = shared.uptime().status(id);
+    let (uptime, coverage) = shared.uptime().windows(id);
     let [success_5m, success_30m, success_1d, success_30d] = view.succeeded.map(|percent| percent.map(|percent| percent / 100.0));
     HealthRow {
         endpoint: target.name.to_string(),
@@ -66,11 +73,7 @@ fn row(shared: &Shared, state: &RoutingState, index: EndpointIndex, now: Timesta
         region: shared.region.to_string(),
         state: observed.state,
         reason: observed.reason,
-        outage_ms: state
-            .health
-            .outage(index, now)
-            .filter(|outage| outage.is_confirmed)
-            .map(|outage| now.since(outage.since).as_millis() as u64),
+        outage_ms: observed.down_since.map(|since| shared.clock.unix_millis().saturating_sub(since * 1_000)),
         host_answers: None,
         verdict: match view.breaker {
             BreakerState::Open { .. } => RegionVerdict::Ejected,
@@ -89,10 +92,11 @@ fn row(shared: &Shared, state: &RoutingState, index: EndpointIndex, now: Timesta
         first_token_p95_ms: None,
         tokens_per_second_p50: view.throughput_30m.map(|speed| speed.p50),
         age_ms: 0,
-        uptime_5m,
-        uptime_30m,
-        uptime_1d,
-        uptime_30d,
+        uptime_5m: uptime.last_5m,
+        uptime_30m: uptime.last_30m,
+        uptime_1d: uptime.last_1d,
+        uptime_30d: uptime.last_30d,
+        coverage,
         success_5m,
         success_30m,
         success_1d,

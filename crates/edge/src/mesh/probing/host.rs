@@ -32,7 +32,6 @@ pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Connec
         shared.metrics.host_probe(&origin.provider, answers);
         for index in endpoints {
             state.health.host_probed(index, answers);
-            shared.observers.host_probed(state.endpoint(index).id(), answers);
         }
     }
 }

@@ -1,18 +1,16 @@
 //! The paid probe: a small inference request that is charged like a client's, but to no API key.
 //!
 //! What the owner of the mesh allows for a day (`routing.probe_spend_per_day`) is a limit like any other, reserved before a request is sent.
-//! Edges that share a Redis count it together. Where each edge counts by itself, each has its part, and none sends probes while there are more
-//! edges than parts.
+//! Edges that share a Redis count it together. Where each edge counts by itself, each has its part.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tidegate_http::Fields;
-use tidegate_ledger::Ending;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
-use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, FailureCause, Intent, Plan, Settings, Timestamp};
+use tidegate_routing::{CredentialIndex, EndpointId, EndpointIndex, Intent, Plan, Probe, ProbeRoute, Settings, Timestamp};
+use tidegate_uptime::{PROBE_TIMEOUT, ProbeSchedule};
 use tidegate_wire::{Api, ClientApi, Media, ReadLimits, Task};
 use tokio::task::JoinSet;
 
@@ -25,111 +23,94 @@ use crate::forecast::Forecast;
 use crate::hints::Hints;
 use crate::pipeline;
 use crate::pipeline::admit::Permit;
-use crate::pipeline::attempt::UpstreamResponse;
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::generation::{Admission, Generation};
 use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::trace::RequestTrace;
-use crate::records::finished::End;
 use crate::records::times::Times;
 use crate::shared::Shared;
 use crate::spend::quota::{Demand, request_id};
 use crate::worker::{Worker, Workers};
 
-/// What a probe found out.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Found {
-    Works,
-    Fails,
-    /// It was not sent, or the response says nothing about the endpoint.
-    Nothing,
-}
-
-impl Found {
-    fn of(end: AttemptEnd) -> Self {
-        match (end, FailureCause::of(end)) {
-            (AttemptEnd::Success, _) => Self::Works,
-            (_, Some(_)) => Self::Fails,
-            (_, None) => Self::Nothing,
-        }
-    }
-
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::Works => "works",
-            Self::Fails => "fails",
-            Self::Nothing => "unanswered",
-        }
-    }
-}
-
 /// Probes that are under way.
 #[derive(Default)]
 pub(super) struct Paid {
-    running: JoinSet<(EndpointId, Found)>,
-    /// The log says already why nothing is spent.
-    has_warned: bool,
+    /// Each ends with its endpoint, if that has responded.
+    running: JoinSet<Option<EndpointId>>,
+    schedule: ProbeSchedule,
 }
 
 impl Paid {
-    /// The next one that has ended.
-    pub(super) fn ended(&mut self) -> Option<(EndpointId, Found)> {
-        // A probe that ended with its worker has found out nothing, and nobody needs its result any more.
-        self.running.try_join_next().and_then(Result::ok)
+    /// The endpoints that have responded since the last call.
+    pub(super) fn responded(&mut self) -> impl Iterator<Item = EndpointId> {
+        std::iter::from_fn(|| self.running.try_join_next()).flatten().flatten()
     }
 
-    /// Who pays, if anything may be spent.
-    pub(super) fn payer(&mut self, shared: &Shared, state: &RoutingState) -> Option<Arc<Principal>> {
-        let quota = &shared.config.quota;
-        let payer = payer(state.snapshot.settings(), quota)?;
-        let edges = shared.quotas.gate().live_edges();
-        if quota.is_shared() || edges <= quota.edges.max(1) {
-            return Some(Arc::new(payer));
+    pub(super) fn probe_doubts(&mut self, shared: &Shared, workers: &Workers, state: &Arc<RoutingState>) {
+        let mut doubts = shared.uptime().doubts();
+        self.schedule.keep_due(&mut doubts, MOST_AT_ONCE.saturating_sub(self.running.len()), shared.clock.unix_seconds());
+        for (endpoint, route) in doubts.iter().filter_map(|doubt| Some((state.endpoint_in_mesh(doubt.endpoint)?, doubt.route))) {
+            self.send(workers, state, endpoint, Some(route));
         }
-        if !std::mem::replace(&mut self.has_warned, true) {
-            tracing::warn!(
-                edges,
-                "`routing.probe_spend_per_day` is not used: the edges of this region count by themselves, and together could spend more; give them a \
-                 `quota.redis`, or say in `quota.edges` how many there are at most"
-            );
-        }
-        None
     }
 
-    /// Sends a request to an endpoint; false when that is not possible now.
-    pub(super) fn ask(&mut self, workers: &Workers, state: &Arc<RoutingState>, endpoint: EndpointIndex, payer: &Arc<Principal>) -> bool {
+    /// With a `route`, it is sent whatever routing thinks of the endpoint. False if it cannot be sent.
+    pub(super) fn send(
+        &mut self,
+        workers: &Workers,
+        state: &Arc<RoutingState>,
+        endpoint: EndpointIndex,
+        route: Option<ProbeRoute>,
+    ) -> bool {
         let Some((worker, runtime)) = workers.any().filter(|_| self.running.len() < MOST_AT_ONCE) else { return false };
-        // An image is too expensive for a probe, audio needs a voice or a recording, and a tool has effects.
-        let has_no_probe = matches!(
-            state.model(state.endpoint(endpoint).model()).task,
-            Task::Draw | Task::Speak | Task::Transcribe | Task::Tools | Task::Realtime
-        );
-        if has_no_probe || state.may_use_principals_account(endpoint) {
-            return false;
-        }
-        let worker = Arc::clone(worker);
-        let state = Arc::clone(state);
-        let payer = Arc::clone(payer);
+        let credential = route.and_then(|route| credential_of(route, endpoint, state));
+        let is_operators = credential.is_some() || (route.is_none() && !state.may_use_principals_account(endpoint));
+        let model = state.model(state.endpoint(endpoint).model());
+        let question = question(model.task, &model.slug, route.unwrap_or_default().api).filter(|_| is_operators);
+        let quota = QuotaConfig {
+            edges: worker.shared.config.quota.edges.max(worker.shared.quotas.gate().live_edges()),
+            ..worker.shared.config.quota.clone()
+        };
+        let Some((question, payer)) = question.zip(payer(state.snapshot.settings(), &quota)) else { return false };
+        let (worker, state) = (Arc::clone(worker), Arc::clone(state));
         let asking = async move {
-            let target = Arc::clone(state.target(endpoint));
-            let id = state.endpoint(endpoint).id();
-            let found = match request(&worker, state, endpoint, payer).await {
-                Ok(end) => end.map_or(Found::Nothing, Found::of),
-                Err(error) => {
+            let (target, id) = (Arc::clone(state.target(endpoint)), state.endpoint(endpoint).id());
+            let has_responded =
+                request(&worker, state, Probe { endpoint, credential }, question, Arc::new(payer)).await.unwrap_or_else(|error| {
                     // The day's money is spent, or the edge has no room for more than its clients.
-                    tracing::debug!(?error, endpoint = %target.name, "an endpoint that is down is not asked whether it works");
+                    tracing::debug!(?error, endpoint = %target.name, "a probe was not sent");
                     worker.shared.metrics.paid_probe(&target.provider.info.slug, HELD_BACK);
-                    return (id, Found::Nothing);
-                }
-            };
-            tracing::debug!(endpoint = %target.name, found = found.as_str(), "probed an endpoint that is down and has no traffic");
-            worker.shared.metrics.paid_probe(&target.provider.info.slug, found.as_str());
-            (id, found)
+                    false
+                });
+            has_responded.then_some(id)
         };
         self.running.spawn_on(asking, runtime);
         true
     }
+}
+
+/// The credential that has failed, or else any. Never one that the vendor bills to a client.
+fn credential_of(route: ProbeRoute, endpoint: EndpointIndex, state: &RoutingState) -> Option<CredentialIndex> {
+    let all = state.snapshot.provider(state.endpoint(endpoint).provider()).credentials();
+    let usable = all.filter(|(index, credential)| credential.weight() > 0 && !state.is_own_key(*index));
+    usable.min_by_key(|(_, credential)| credential.id() != route.credential).map(|(index, _)| index)
+}
+
+/// An image is too expensive for a probe, audio needs a voice or a recording, and a tool has effects.
+fn question(task: Task, model: &str, api: u8) -> Option<(Api, Value)> {
+    let messages = json!([{ "role": "user", "content": "Say OK." }]);
+    let api = [Api::Responses, Api::Messages].into_iter().find(|one| pipeline::number_of(*one) == api).unwrap_or(Api::Chat);
+    Some(match task {
+        Task::Converse if api == Api::Responses => {
+            (api, json!({ "model": model, "input": messages, "max_output_tokens": MAX_OUTPUT_TOKENS, "stream": true, "store": false }))
+        }
+        Task::Converse => (api, json!({ "model": model, "messages": messages, "max_tokens": MAX_OUTPUT_TOKENS, "stream": true })),
+        Task::Embed => (Api::Embeddings, json!({ "model": model, "input": "OK" })),
+        Task::Rerank => (Api::Rerank, json!({ "model": model, "query": "OK", "documents": ["OK"] })),
+        Task::Moderate => (Api::Media(Media::Moderation), json!({ "model": model, "input": "OK" })),
+        Task::Draw | Task::Speak | Task::Transcribe | Task::Tools | Task::Realtime => return None,
+    })
 }
 
 /// Who pays for the probes of an edge; `None` while nothing may be spent.
@@ -141,35 +122,24 @@ pub(crate) fn payer(settings: &Settings, quota: &QuotaConfig) -> Option<Principa
         .then(|| Principal::of_gateway(tidegate_ledger::PROBES_KEY, Limit::new(Scope::Key, Dimension::Spend(Window::Day), micro_dollars)))
 }
 
-/// Asks an endpoint for one word. Returns how the attempt ended, if there was one.
+/// Returns whether the endpoint has responded.
 async fn request(
     worker: &Arc<Worker>,
     state: Arc<RoutingState>,
-    endpoint: EndpointIndex,
+    probe: Probe,
+    (api, body): (Api, Value),
     payer: Arc<Principal>,
-) -> Result<Option<AttemptEnd>, EdgeError> {
+) -> Result<bool, EdgeError> {
     let shared = &worker.shared;
     let received = Timestamp(shared.clock.micros());
     let admitted = InFlight::take(&shared.in_flight, shared.config.limits.requests_in_flight, &shared.memory)?;
-    let model = state.endpoint(endpoint).model();
-    let slug = &*state.model(model).slug;
-    let task = state.model(model).task;
-    let (api, body) = match task {
-        Task::Converse => {
-            let question = json!([{ "role": "user", "content": "Answer with the word OK." }]);
-            (Api::Chat, json!({ "model": slug, "messages": question, "max_tokens": MAX_OUTPUT_TOKENS }))
-        }
-        Task::Embed => (Api::Embeddings, json!({ "model": slug, "input": "OK" })),
-        Task::Rerank => (Api::Rerank, json!({ "model": slug, "query": "OK", "documents": ["OK"] })),
-        Task::Moderate => (Api::Media(Media::Moderation), json!({ "model": slug, "input": "OK" })),
-        Task::Draw | Task::Speak | Task::Transcribe | Task::Tools | Task::Realtime => return Ok(None),
-    };
+    let model = state.endpoint(probe.endpoint).model();
     let arrived = pipeline::arrive(shared, api);
     let body = bytes::Bytes::from(body.to_string());
     let bytes = body.len();
     let call = api.read(body, &ReadLimits::default())?;
     let needs = pipeline::needs_of(&call);
-    let deadline = received + LONGEST;
+    let deadline = received + PROBE_TIMEOUT;
     let account = payer.charged(&state.owners).map_err(EdgeError::Auth)?;
     let forecast = Forecast::uncached(needs.prompt_tokens);
     let demand = Demand {
@@ -182,10 +152,16 @@ async fn request(
         models: &[model],
         prompt_tokens: needs.prompt_tokens,
         id: request_id(&arrived.id),
-        timeout: LONGEST,
+        timeout: PROBE_TIMEOUT,
     };
     let held = shared.quotas.reserve(&demand).await?;
-    let intent = Intent { needs, probed: Some(endpoint), max_attempts: 1, ..Intent::new(model, deadline, fastrand::u64(..)) };
+    let intent = Intent {
+        needs,
+        probe: Some(probe),
+        is_unobserved: probe.credential.is_some(),
+        max_attempts: 1,
+        ..Intent::new(model, deadline, fastrand::u64(..))
+    };
     let plan = Plan::new(&state.snapshot, intent).map(Box::new).map_err(|why| EdgeError::NoRoute {
         why: Box::new(why),
         models: Vec::new(),
@@ -198,7 +174,7 @@ async fn request(
         paid: None,
         unpriced_name: None,
         route_price: None,
-        streamed: false,
+        streamed: call.stream(),
         session_id: None,
         conversation: 0,
         user: None,
@@ -229,35 +205,18 @@ async fn request(
     let permit = Permit::WITHOUT_CLIENT_DATA;
     let policy = EffectivePolicy::default();
     let ask = Arc::new(AttemptInput { permit, call, policy, user: None, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
-    let generation = match Box::pin(pipeline::attempts(generation, ask)).await {
-        Ok(committed) => {
-            let mut generation = committed.generation;
-            // No stream was asked for; if one came, dropping it would settle it.
-            if let UpstreamResponse::Complete(complete) = committed.response {
-                let (completion, details, _room) = *complete;
-                generation.end_attempt(AttemptEnd::Success, details);
-                let bill = generation.bill(Ending::Completed, completion.facts());
-                generation.settle(End { ending: Ending::Completed, status: 200, error_type: "" }, completion.facts(), &bill);
-            }
-            generation
-        }
-        Err((mut generation, error)) => {
-            // Nobody reads the response; what counts is that the request is settled.
-            let _ = pipeline::reject(&mut generation, &error);
-            generation
-        }
-    };
-    Ok(generation.attempts().last().map(|note| note.end))
+    let outcome = Box::pin(pipeline::attempts(generation, ask)).await;
+    let has_responded = outcome.is_ok();
+    pipeline::discard(outcome).await;
+    Ok(has_responded)
 }
 
 /// Label in metrics for a probe that was not sent.
 const HELD_BACK: &str = "held_back";
-/// Most probes at once; others wait for their turn. When a provider with a thousand endpoints is down, a few of them show it.
-const MOST_AT_ONCE: usize = 8;
-/// Tokens. One is enough; but models that think first take a few hundred, and some reject a request that leaves them no room for it.
-const MAX_OUTPUT_TOKENS: u32 = 256;
-/// Longest wait for the response; an endpoint that takes longer for one word does not work.
-const LONGEST: Duration = Duration::from_secs(20);
+/// Enough for 30 endpoints that hang.
+const MOST_AT_ONCE: usize = 64;
+/// The least that the Responses API takes.
+const MAX_OUTPUT_TOKENS: u32 = 16;
 
 #[cfg(test)]
 mod tests {
@@ -279,12 +238,5 @@ mod tests {
         let redis = RedisOptions::new(RedisTopology::Single("redis:6379".to_owned()));
         let together = QuotaConfig { store: StoreConfig::Redis(Box::new(redis)), edges: 3, ..QuotaConfig::default() };
         assert_eq!(amount(0.5, &together), Some(500_000), "counted together");
-    }
-
-    #[test]
-    fn what_says_nothing_about_an_endpoint_is_no_failure() {
-        let ends =
-            [AttemptEnd::Success, AttemptEnd::Server(500), AttemptEnd::Rejected(400), AttemptEnd::RateLimited, AttemptEnd::OverLimit];
-        assert_eq!(ends.map(Found::of), [Found::Works, Found::Fails, Found::Nothing, Found::Nothing, Found::Nothing]);
     }
 }

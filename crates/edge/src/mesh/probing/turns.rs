@@ -1,4 +1,4 @@
-//! Decides when to probe: only while no client request arrives.
+//! Decides when to try an endpoint that routing has taken out: only while no client request arrives.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -42,7 +42,7 @@ const PROBE_DELAY: Duration = Duration::from_secs(5);
 mod tests {
     use tidegate_routing::{
         AttemptEnd, AttemptOutcome, BreakerState, CredentialSpec, EndpointIndex, EndpointSpec, Health, Intent, ModelIndex, ModelSpec, Next,
-        Plan, ProviderSpec, Snapshot, SnapshotSpec,
+        Plan, Probe, ProviderSpec, Snapshot, SnapshotSpec,
     };
 
     use super::*;
@@ -54,7 +54,11 @@ mod tests {
 
     /// One request to the endpoint, as a client's or as the edge's own. False where no request may try it.
     fn ask(snapshot: &Snapshot, health: &Health, probed: Option<EndpointIndex>, works: bool, now: Timestamp) -> bool {
-        let intent = Intent { probed, max_attempts: 1, ..Intent::new(ModelIndex::new(0), now + PROBE_DELAY, now.0) };
+        let intent = Intent {
+            probe: probed.map(|endpoint| Probe { endpoint, credential: None }),
+            max_attempts: 1,
+            ..Intent::new(ModelIndex::new(0), now + PROBE_DELAY, now.0)
+        };
         let mut plan = Plan::new(snapshot, intent).expect("an endpoint");
         let Next::Attempt(attempt) = plan.next(snapshot, health, now) else { return false };
         let end = if works { AttemptEnd::Success } else { AttemptEnd::Server(500) };

@@ -3,8 +3,8 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use tidegate_proto::v1::{CredentialOut, FieldRejection, HealthReport, MissedMinute, ReportCell, ScopeEvidence};
-use tidegate_routing::{EndpointId, EndpointIndex, News, Timestamp};
+use tidegate_proto::v1::{CredentialOut, EndpointObservations, FieldRejection, HealthReport, MissedMinute, ReportCell, ScopeEvidence};
+use tidegate_routing::{EndpointId, EndpointIndex, News, Observations, Timestamp};
 
 use crate::active_config::state::RoutingState;
 
@@ -31,6 +31,9 @@ pub(super) struct Reports {
     pub(super) quality: bytes::Bytes,
     /// Likewise the minutes that the region may have missed.
     pub(super) missed: Vec<MissedMinute>,
+    /// Likewise what attempts have shown, and the present by the clock of their times.
+    pub(super) observations: Vec<(EndpointId, Observations)>,
+    pub(super) unix_seconds: u64,
 }
 
 impl Reports {
@@ -47,6 +50,8 @@ impl Reports {
             sends_evidence: false,
             quality: bytes::Bytes::new(),
             missed: Vec::new(),
+            observations: Vec::new(),
+            unix_seconds: 0,
         }
     }
 
@@ -58,10 +63,12 @@ impl Reports {
         let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
         let cells: Vec<ReportCell> = (0..count).map(EndpointIndex::new).filter_map(|index| self.cell_of(state, index, now)).collect();
         let evidence = if self.sends_evidence { state.health.take_evidence(&state.snapshot, now) } else { Vec::new() };
-        if cells.is_empty() && evidence.is_empty() && self.quality.is_empty() && self.sent.is_some_and(|sent| now.since(sent) < HEARTBEAT) {
+        let is_empty = cells.is_empty() && evidence.is_empty() && self.quality.is_empty() && self.observations.is_empty();
+        if is_empty && self.sent.is_some_and(|sent| now.since(sent) < HEARTBEAT) {
             return None;
         }
         self.seq += 1;
+        let window_start = self.unix_seconds.saturating_sub(now.since(self.from).as_secs());
         let report = HealthReport {
             // Whoever receives it knows who sent it.
             edge: String::new(),
@@ -83,6 +90,8 @@ impl Reports {
             rejections: self.rejections.clone(),
             quality: std::mem::take(&mut self.quality),
             missed: std::mem::take(&mut self.missed),
+            window_start,
+            observations: self.observations.drain(..).map(|(id, all)| EndpointObservations::of(id, &all, window_start)).collect(),
             evidence: evidence.iter().map(|report| ScopeEvidence::of(report, now)).collect(),
         };
         self.unacknowledged.push_back((self.from, report.clone()));

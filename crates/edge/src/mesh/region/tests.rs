@@ -168,8 +168,8 @@ fn silence_of_the_control_plane_ends_its_verdicts() {
     let region = RegionHealth::default();
     let mut rng = fastrand::Rng::with_seed(1);
     region.apply_view(view(1, vec![cell("endpoint-0", Verdict::Ejected, 0)]), &state, &mut rng, at(0));
-    assert_eq!(region.state(id("endpoint-0"), at(4_000)), Some(ObservedState::Down));
-    assert_eq!(region.state(id("endpoint-0"), at(5_001)), None);
+    assert_eq!(region.status(id("endpoint-0"), at(4_000)).map(|status| status.state), Some(ObservedState::Down));
+    assert_eq!(region.status(id("endpoint-0"), at(5_001)).map(|status| status.state), None);
     assert_eq!(state.health.endpoint_view(EndpointIndex::new(0), at(15_001)).remote, None);
 }
 

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tidegate_admin::read::FailureCause;
 use tidegate_ledger::{Ending, Usage};
 use tidegate_proto::FeatureLevel;
-use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, Timestamp};
+use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, StateReason, Timestamp};
 use tidegate_wire::{Facts, FinishReason};
 
 use super::abandoned_billing::NO_RESULT;
@@ -202,6 +203,9 @@ impl Generation {
             if end.ending == Ending::Cancelled && self.was_given_up() {
                 self.count_unserved(Unserved::GivenUp);
             }
+            if end.ending == Ending::Cancelled && elapsed >= PATIENT && self.has_met_a_hang() {
+                metrics.slo_failure(FailureCause::Timeout);
+            }
         }
         metrics.latency.observe(self.context.arrived.api, self.context.streamed, elapsed, self.times.overhead());
         let served = self.attempts.last().filter(|note| note.end == AttemptEnd::Success);
@@ -223,6 +227,13 @@ impl Generation {
         let is_silent = |note: &AttemptNote| self.context.state.health.silent_since(note.plan.endpoint, self.now()).is_some();
         let without_token = self.attempts.last().filter(|last| last.end == AttemptEnd::Cancelled && last.latency == last.duration);
         without_token.is_some_and(|last| last.duration >= VERY_PATIENT || (last.duration >= PATIENT && is_silent(last)))
+    }
+
+    /// Whether probes have shown that its last endpoint does not respond.
+    #[cold]
+    fn has_met_a_hang(&self) -> bool {
+        let status = |last: &AttemptNote| self.worker.shared.uptime().status(self.context.state.endpoint(last.plan.endpoint).id());
+        self.attempts.last().is_some_and(|last| status(last).reason == Some(StateReason::NotResponding))
     }
 
     /// Counts what the endpoint delivered.

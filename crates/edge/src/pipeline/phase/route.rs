@@ -101,7 +101,7 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         lowers_output: false,
         is_unobserved: false,
         affinity: None,
-        probed: None,
+        probe: None,
         mode: request.principal.mode().unwrap_or(defaults.mode),
         deadline: request.received + request.timeout,
         is_shortened: request.timeout < defaults.deadline(),
@@ -248,21 +248,25 @@ pub(crate) fn needs_of(call: &Call) -> Needs {
     }
 }
 
-fn scope_of(call: &Call) -> LimitScope {
-    let api = match call.api() {
+/// See [`LimitScope::api`].
+pub(crate) fn number_of(api: Api) -> u8 {
+    match api {
         Api::Chat => 0,
         Api::Responses => 1,
         Api::Messages => 2,
         Api::Gemini => 3,
         _ => 4,
-    };
+    }
+}
+
+fn scope_of(call: &Call) -> LimitScope {
     let tier = match call.paid_options().and_then(|paid| paid.speed.as_deref().or(paid.service_tier.as_deref())) {
         None => 0,
         Some("flex") => LimitScope::FLEX,
         Some("priority") => 2,
         Some(_) => 3,
     };
-    LimitScope { api, tier }
+    LimitScope { api: number_of(call.api()), tier }
 }
 
 fn effort_of(call: &Call) -> ReasoningEffort {

@@ -48,6 +48,17 @@ pub(crate) async fn stream(attempts: Attempts, context: Arc<RequestContext>, wor
     }
 }
 
+/// Reads a response that nobody waits for to its end, and settles it.
+pub(crate) async fn discard(outcome: Result<Committed, (Box<Generation>, EdgeError)>) {
+    let mut reply = match outcome {
+        Ok(Committed { generation, response: UpstreamResponse::Stream(stream) }) => {
+            Reply::stream(Relay::of(generation, *stream, Duration::from_secs(60)), Framing::Events)
+        }
+        other => whole(other),
+    };
+    while reply.body.next_chunk().await.is_some() {}
+}
+
 async fn speech(attempts: Attempts, keep_alive: Duration) -> Reply {
     match attempts.await {
         Ok(Committed { generation, response: UpstreamResponse::Stream(stream) }) => match stream.reader.audio_type().map(str::to_owned) {

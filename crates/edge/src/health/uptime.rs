@@ -1,0 +1,190 @@
+//! This edge's record of uptime. It counts where there are no control nodes, and while the region's are not heard.
+
+use std::collections::{HashMap, VecDeque};
+
+use parking_lot::Mutex;
+use tidegate_admin::read::ByWindow;
+use tidegate_proto::v1::MissedMinute;
+use tidegate_routing::{EndpointId, EndpointIndex, Observations, ObservedState, Sign, Timestamp, UptimeWindow};
+use tidegate_runtime::Clock;
+use tidegate_uptime::{Archive, Configured, Doubt, History, Recorder, SETTLED_AFTER, StateTimes, Status, UptimeCounts, newest_minute};
+
+use crate::active_config::state::RoutingState;
+use crate::health::missed_minutes::MissedMinutes;
+use crate::health::region_health::RegionHealth;
+use crate::metrics::Metrics;
+
+/// Its lock is taken once a second, when operators look, and by a request only if its client has given up.
+#[derive(Default)]
+pub(crate) struct Uptime(Mutex<Records>);
+
+#[derive(Default)]
+struct Records {
+    recorder: Recorder,
+    histories: HashMap<EndpointId, History>,
+    archive: Archive,
+    counters: HashMap<EndpointId, Counter>,
+    /// For the region, each with the Unix second in which it was taken.
+    unreported: VecDeque<(u64, EndpointId, Observations)>,
+    missed: MissedMinutes,
+}
+
+/// It grows with the region's record while that is heard, and otherwise with this edge's.
+#[derive(Default)]
+struct Counter {
+    shown: StateTimes,
+    own: StateTimes,
+}
+
+/// This edge's record, and the region's, which goes first.
+#[derive(Clone, Copy)]
+pub(crate) struct UptimeView<'a> {
+    pub(crate) own: &'a Uptime,
+    pub(crate) region: &'a RegionHealth,
+    pub(crate) region_name: &'a str,
+    pub(crate) is_in_mesh: bool,
+    pub(crate) clock: &'a Clock,
+}
+
+impl UptimeView<'_> {
+    fn now(self) -> Timestamp {
+        Timestamp(self.clock.micros())
+    }
+
+    /// Takes in what attempts have shown since the last call.
+    pub(crate) fn update(self, state: &RoutingState, metrics: &Metrics) {
+        let records = &mut *self.own.0.lock();
+        let ahead = (self.clock.unix_micros().saturating_sub(self.clock.micros()) / 1_000_000).cast_signed();
+        let second = self.clock.unix_seconds();
+        let endpoints = || (0..).map(EndpointIndex::new).zip(state.targets());
+        for (index, target) in endpoints() {
+            let Some(mut observations) = state.health.take_observations(index) else { continue };
+            let id = state.endpoint(index).id();
+            observations.shift(ahead);
+            count_probes(&observations, &target.provider.info.slug, metrics);
+            records.recorder.add(id, &observations);
+            if self.is_in_mesh {
+                records.unreported.push_back((second, id, observations));
+            } else if let Some(increment) = state.health.take_increment(index) {
+                records.recorder.add_first_tokens(id, &increment.first_token);
+            }
+        }
+        records.unreported.retain(|(taken, ..)| taken.abs_diff(second) < SETTLED_AFTER);
+        let mut configured = endpoints().map(|(index, target)| Configured {
+            id: state.endpoint(index).id(),
+            name: &target.name,
+            provider: &target.provider.info.slug,
+            is_drained: state.endpoint(index).drained,
+            is_slow: state.health.is_slow(index),
+        });
+        if self.region.may_lack_observations(self.now()) {
+            records.missed.note_unheard(second / 60);
+        }
+        for (minute, counts) in records.recorder.update(&mut configured, second) {
+            for count in &counts {
+                records.histories.entry(EndpointId(count.endpoint)).or_default().take(minute, count);
+                records.archive.take(self.region_name, minute, count);
+            }
+            records.histories.retain(|_, history| !history.forget(minute));
+            records.archive.compact(minute);
+            records.missed.keep(minute, counts);
+        }
+        records.count(self.region.take_state_times(self.now()));
+    }
+
+    /// The present state of an endpoint.
+    pub(crate) fn status(self, endpoint: EndpointId) -> Status {
+        let own = self.own.0.lock().recorder.status(endpoint);
+        let of_region = self.region.status(endpoint, self.now()).filter(|_| own.state != ObservedState::Drained);
+        of_region.map_or(own, |status| Status { down_since: own.down_since.filter(|_| status.state == own.state), ..status })
+    }
+
+    /// The time of an endpoint or a provider in each state.
+    pub(crate) fn times(self, id: EndpointId) -> StateTimes {
+        let records = self.own.0.lock();
+        records.counters.get(&id).map_or_else(|| records.recorder.times(id), |counter| counter.shown)
+    }
+
+    /// The uptime and the coverage of an endpoint or a provider in this region.
+    pub(crate) fn windows(self, id: EndpointId) -> (ByWindow, ByWindow) {
+        let second = self.clock.unix_seconds();
+        let agreed = self.region.summaries(id).into_iter().find(|one| one.region == self.region_name);
+        let agreed = agreed.map(|one| one.counts).unwrap_or_default();
+        let is_current = !self.region.has_fallen_silent(self.now());
+        let records = self.own.0.lock();
+        let (up, down) = records.recorder.unrecorded(id);
+        let counts = UptimeWindow::ALL.map(|window| {
+            let is_long = matches!(window, UptimeWindow::Day | UptimeWindow::Month);
+            Some(agreed[window as usize]).filter(|agreed| agreed.uptime().is_some() && (is_current || is_long)).unwrap_or_else(|| {
+                let own = records.histories.get(&id).map(|history| history.sum(window, second / 60)).unwrap_or_default();
+                UptimeCounts { up: own.up + up, down: own.down + down, ..own }
+            })
+        });
+        ByWindow::uptime_and_coverage(&counts, newest_minute(second))
+    }
+
+    /// What this edge is to probe.
+    pub(crate) fn doubts(self) -> Vec<Doubt> {
+        let of_region = self.region.doubts(self.now()).filter(|_| !self.region.may_lack_observations(self.now()));
+        of_region.unwrap_or_else(|| self.own.0.lock().recorder.doubts())
+    }
+
+    /// The minutes in which the region was not heard, once it is heard again.
+    pub(crate) fn take_missed(self) -> Vec<MissedMinute> {
+        if self.region.has_fallen_silent(self.now()) { Vec::new() } else { self.own.0.lock().missed.take() }
+    }
+}
+
+impl Uptime {
+    /// As much as one report takes, oldest first.
+    pub(crate) fn take_unreported(&self) -> Vec<(EndpointId, Observations)> {
+        let unreported = &mut self.0.lock().unreported;
+        unreported.drain(..unreported.len().min(MOST_REPORTED)).map(|(_, id, observations)| (id, observations)).collect()
+    }
+
+    pub(crate) fn history(&self, id: EndpointId) -> History {
+        self.0.lock().histories.get(&id).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn archive(&self) -> Archive {
+        self.0.lock().archive.clone()
+    }
+}
+
+impl Records {
+    /// `of_region` is what the region's record has grown by, while that is heard.
+    fn count(&mut self, of_region: Option<HashMap<EndpointId, StateTimes>>) {
+        let seconds = self.recorder.settled_seconds();
+        let new = || Counter { shown: StateTimes::unknown(seconds), own: StateTimes::default() };
+        for id in self.recorder.ids() {
+            let counter = self.counters.entry(id).or_insert_with(new);
+            let before = std::mem::replace(&mut counter.own, StateTimes::of_known(self.recorder.times(id).known()));
+            if of_region.is_none() {
+                counter.shown.add_growth(before, counter.own);
+            }
+        }
+        // The region's times come with its summaries.
+        let lag = if of_region.is_some() { SUMMARY_LAG } else { 0 };
+        for (id, growth) in of_region.into_iter().flatten() {
+            self.counters.entry(id).or_insert_with(new).shown.add_growth(StateTimes::default(), growth);
+        }
+        self.counters.values_mut().for_each(|counter| counter.shown.fill(seconds.saturating_sub(lag)));
+    }
+}
+
+fn count_probes(observations: &Observations, provider: &str, metrics: &Metrics) {
+    for one in &observations.all {
+        let result = match one.sign {
+            Sign::ProbeServed => "works",
+            Sign::ProbeFailed | Sign::ProbeSilent => "fails",
+            Sign::ProbeRejected => "unanswered",
+            _ => continue,
+        };
+        (0..one.count).for_each(|_| metrics.paid_probe(provider, result));
+    }
+}
+
+/// Some 200 KB.
+const MOST_REPORTED: usize = 5_000;
+/// Seconds.
+const SUMMARY_LAG: u64 = 15;
