@@ -15,6 +15,7 @@ mod health;
 mod models;
 mod quality;
 mod requests;
+mod uptime;
 mod usage;
 
 use std::collections::BTreeSet;
@@ -34,12 +35,14 @@ pub use detours::{Detour, ProviderState, Unusable};
 pub use edges::{DiscoveredEndpoint, EdgeSettings, StorageBackend};
 pub use failing::{FailingRequests, ModelOutcomes, UNNAMED_REGION, in_region};
 pub use failures::{Failure, FailureCause, FailureKind, FailureList, FailureQuery, Minute, ProcessProblem};
-pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RejectionRow, UptimeSlot};
+pub use health::{ByWindow, CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, ProviderHealth, RejectionRow};
 pub use models::{Model, ModelEndpoint, ModelList};
 pub use quality::{ExperimentList, FindingRow, QualityTable, ValidRow};
 pub use requests::{
     Explanation, FailedQuery, RequestError, RequestId, RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSummary,
 };
+pub use tidegate_uptime::UptimeSlot;
+pub use uptime::{UptimeQuery, UptimeReport};
 pub use usage::{RegionProgress, Spender, UsageNames, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 
 use crate::access::Permission::Read;
@@ -52,6 +55,8 @@ use crate::{PREFIX, Result};
 pub trait ReadSource: Clone + Send + Sync + 'static {
     /// The health of endpoints.
     fn health(&self) -> Result<Health>;
+    /// The uptime of providers over a month or any days.
+    fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport>;
     /// The configured models and their endpoints.
     fn models(&self) -> Result<ModelList>;
     /// The reports of splits and shadow traffic. With `only`, they have just the requests of these workspaces.
@@ -115,6 +120,7 @@ pub enum EdgeQuery {
 pub fn routes<S: ReadSource>() -> Routes<S> {
     Routes::new()
         .get("/health", health::<S>, Read.to("getHealth", "The health of endpoints, by region"))
+        .get("/uptime", uptime::<S>, Read.to("getUptime", "The uptime and incidents of providers over a month, by region"))
         .get("/models", models::<S>, Read.to("listModels", "The configured models, with their endpoints and prices"))
         .get("/experiments", experiments::<S>, Read.to("getExperimentReports", "What splits and shadow traffic have shown so far"))
         .get("/usage", usage::<S>, Read.to("getUsage", "Usage totals: of the mesh on a control node, of its region on an edge"))
@@ -130,6 +136,10 @@ pub fn routes<S: ReadSource>() -> Routes<S> {
 
 async fn health<S: ReadSource>(State(source): State<S>) -> Result<Json<Health>> {
     source.health().map(Json)
+}
+
+async fn uptime<S: ReadSource>(State(source): State<S>, Query(query): Query<UptimeQuery>) -> Result<Json<UptimeReport>> {
+    source.uptime_report(&query).map(Json)
 }
 
 async fn models<S: ReadSource>(State(source): State<S>) -> Result<Json<ModelList>> {

@@ -15,7 +15,9 @@ use tidegate_admin::read::{
 };
 use tidegate_compact::CompactCollect;
 use tidegate_ledger::{Facet, Filter, Row, UsageTotals, is_own_key};
+use tidegate_routing::EndpointId;
 use tidegate_runtime::cache::{Cache, Eviction};
+use tidegate_uptime::{newest_minute, provider_id};
 
 use crate::catalog::{Catalog, PriceHistory};
 use crate::demo::Demo;
@@ -79,13 +81,19 @@ pub(crate) struct Group {
 pub(crate) struct Uptime {
     pub(crate) span: Span,
     pub(crate) start_ms: u64,
-    /// By endpoint, then region.
-    series: HashMap<String, BTreeMap<String, Series>>,
+    /// Of the span, up to the last complete minute.
+    pub(crate) seconds: u64,
+    /// By endpoint or provider, then region.
+    series: HashMap<EndpointId, BTreeMap<String, Series>>,
 }
 
 impl Uptime {
     pub(crate) fn get(&self, endpoint: &str, region: &str) -> Option<&Series> {
-        self.series.get(endpoint)?.get(region)
+        self.series.get(&EndpointId::of(endpoint))?.get(region)
+    }
+
+    pub(crate) fn of_provider(&self, slug: &str, region: &str) -> Option<&Series> {
+        self.series.get(&provider_id(slug))?.get(region)
     }
 }
 
@@ -154,19 +162,23 @@ impl Data {
     pub(crate) fn uptime(&self, span: Span, catalog: &Catalog, regions: &[String], now_ms: u64) -> Result<Arc<Uptime>> {
         let health = self.health()?;
         let load = || {
-            let mut wanted: BTreeSet<(&str, &str)> = health.table.rows.iter().map(|row| (&*row.endpoint, &*row.region)).compact_collect();
-            if self.is_demo() {
-                wanted.extend(catalog.offers().flat_map(|offer| regions.iter().map(move |region| (&*offer.endpoint.name, &**region))));
+            let endpoints = health.table.rows.iter().map(|row| (EndpointId::of(&row.endpoint), row.provider.as_deref(), &*row.region));
+            let providers = health.table.providers.iter().map(|one| (provider_id(&one.provider), Some(&*one.provider), &*one.region));
+            let mut wanted: BTreeSet<_> = endpoints.chain(providers).compact_collect();
+            for offer in catalog.offers().filter(|_| self.is_demo()) {
+                wanted.extend(regions.iter().map(|region| (EndpointId::of(&offer.endpoint.name), Some(offer.provider), &**region)));
             }
-            let mut uptime = Uptime { span, start_ms: span.start_ms(now_ms), series: HashMap::default() };
+            let start_ms = span.start_ms(now_ms);
+            let seconds = (newest_minute(now_ms / 1_000) * 60).saturating_sub(start_ms / 1_000);
+            let mut uptime = Uptime { span, start_ms, seconds, series: HashMap::default() };
             let first = uptime.start_ms / span.resolution.millis();
             let mut slots = vec![UptimeSlot::default(); span.bars * span.slots_per_bar];
-            for (endpoint, region) in wanted {
-                self.source.uptime(endpoint, region, span.resolution, first, &mut slots);
-                if let Some((demo, offer)) = self.demo.as_ref().zip(catalog.offer(endpoint)) {
-                    demo.add_uptime(offer.provider, region, span.resolution, first, &mut slots);
+            for (id, provider, region) in wanted {
+                self.source.uptime(id, region, span.resolution, first, &mut slots);
+                if let Some((demo, provider)) = self.demo.as_ref().zip(provider) {
+                    demo.add_uptime(provider, region, span.resolution, first, &mut slots);
                 }
-                uptime.series.entry(endpoint.to_owned()).or_default().insert(region.to_owned(), Series::of(span, uptime.start_ms, &slots));
+                uptime.series.entry(id).or_default().insert(region.to_owned(), Series::of(span, uptime.start_ms, &slots));
             }
             Arc::new(uptime)
         };
@@ -228,7 +240,7 @@ impl Data {
     /// The rows of a query that are of the gateway's own keys.
     async fn own_usage(&self, mut query: UsageQuery) -> Result<Vec<Row>> {
         query.filter.organisation = Some(String::new());
-        let keys = self.source.usage(&UsageQuery { by: vec![Facet::Key], period: UsagePeriod::All, ..query.clone() }).await?;
+        let keys = self.source.usage(&UsageQuery { by: vec![Facet::Key], ..query.clone() }).await?;
         let mut rows = Vec::new();
         for key in keys.iter().map(|row| &*row.facets.key).filter(|key| is_own_key(key)).collect::<HashSet<_>>() {
             query.filter.key = Some(key.to_owned());

@@ -10,12 +10,13 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 use tidegate_admin::read::{
     Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList, Health,
-    Owner, RegionProgress, RequestList, RequestQuery, Spender, UptimeSlot, UsageQuery,
+    Owner, RegionProgress, RequestList, RequestQuery, Spender, UptimeQuery, UptimeReport, UptimeSlot, UsageQuery,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_compact::CompactCollect;
 use tidegate_identity::PersonId;
 use tidegate_ledger::Row;
+use tidegate_routing::EndpointId;
 use tidegate_routing::{ModelIndex, Preferences, Snapshot};
 use tidegate_runtime::BoxFuture;
 
@@ -41,7 +42,9 @@ pub trait Source: Send + Sync + 'static {
     /// The reports of splits and shadow traffic. With `only`, they have just the requests of these workspaces.
     fn experiments(&self, only: Option<&BTreeSet<String>>) -> Result<ExperimentList>;
     /// Fills `slots` with the minutes or hours of an endpoint in a region, from the one numbered `first` on.
-    fn uptime(&self, endpoint: &str, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]);
+    fn uptime(&self, id: EndpointId, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]);
+    /// The uptime of providers over a month or any days.
+    fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport>;
 
     /// The rows that pass the query's filter. They need not be grouped.
     fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>>;

@@ -45,8 +45,12 @@ pub(crate) struct Bar {
 }
 
 impl Bar {
+    pub(crate) fn known(self) -> u64 {
+        self.up + self.down
+    }
+
     pub(crate) fn uptime(self) -> Option<f64> {
-        crate::market::ratio(self.up as f64, (self.up + self.down) as f64)
+        crate::market::ratio(self.up as f64, self.known() as f64)
     }
 }
 
@@ -57,11 +61,13 @@ impl AddAssign for Bar {
     }
 }
 
-/// Adds up the bars of several endpoints.
-pub(crate) fn pooled<'a>(span: Span, all: impl IntoIterator<Item = &'a Series>) -> Vec<Bar> {
+/// For each bar, that of the first series which knows most of it. Releases up to 0.4.0 recorded only endpoints, and so these stand in for their provider.
+pub(crate) fn best_known<'a>(span: Span, all: impl IntoIterator<Item = &'a Series>) -> Vec<Bar> {
     let mut bars = vec![Bar::default(); span.bars];
     for series in all {
-        bars.iter_mut().zip(&series.bars).for_each(|(sum, bar)| *sum += *bar);
+        // Old hours are rounded by up to 3%.
+        let better = bars.iter_mut().zip(&series.bars).filter(|(best, bar)| bar.known() > best.known() + best.known() / 16);
+        better.for_each(|(best, bar)| *best = *bar);
     }
     bars
 }
@@ -186,7 +192,7 @@ mod tests {
         let flaky = series([0, 0, 30, 0, 0, 0]);
         let unknown = Series::of(SPAN, 0, &[UptimeSlot::default(); 6]);
         assert_eq!(overall(&unknown.bars), None);
-        let bars: Vec<_> = pooled(SPAN, [&flaky, &unknown]).into_iter().map(Bar::uptime).collect();
+        let bars: Vec<_> = best_known(SPAN, [&unknown, &flaky, &series([9; 6])]).into_iter().map(Bar::uptime).collect();
         assert_eq!(bars, [Some(1.0), Some(0.75), Some(1.0)]);
     }
 

@@ -28,7 +28,7 @@ pub enum ProviderState {
     Drained,
 }
 
-/// Endpoints that are throttled, blocked or silent in a region.
+/// Endpoints that are throttled or blocked in a region.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Unusable {
     /// The slug of the provider.
@@ -37,7 +37,7 @@ pub struct Unusable {
     pub region: String,
     /// Null for all endpoints of the provider.
     pub endpoint: Option<String>,
-    /// `throttled` or `blocked`; `degraded` while its attempts are overdue, and no outage is confirmed yet.
+    /// `throttled` or `blocked`. Edges up to 0.4.0 also say `degraded`.
     pub state: ProviderState,
     /// Such as `rate_limited` or `credit_exhausted`.
     pub reason: String,

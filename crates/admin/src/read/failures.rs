@@ -52,6 +52,24 @@ pub enum FailureCause {
     Other,
 }
 
+impl FailureCause {
+    /// Each one as JSON has it, in the order of the variants.
+    pub const LABELS: [&str; Self::Other as usize + 1] = [
+        "provider_error",
+        "timeout",
+        "cut_off",
+        "throttled",
+        "credential",
+        "no_endpoint",
+        "quota_store",
+        "control_plane",
+        "saturated",
+        "guardrail",
+        "storage",
+        "other",
+    ];
+}
+
 /// Recent failures, from the memory of the edges.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailureList {
@@ -67,7 +85,7 @@ pub struct FailureList {
     pub minutes: Vec<Minute>,
     /// The upper bounds of the buckets of each minute's `first_token`. The last bucket has none.
     pub first_token_bounds_ms: Vec<u64>,
-    /// The endpoints that are throttled, blocked or silent now.
+    /// The endpoints that are throttled or blocked now.
     pub unusable: Vec<Unusable>,
     /// Up to an hour, oldest first. Empty if the query has a filter.
     pub detours: Vec<Detour>,

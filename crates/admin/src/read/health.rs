@@ -1,8 +1,9 @@
 //! `GET /admin/v1/health`.
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tidegate_routing::{ObservedState, RegionVerdict, StateReason, UptimeWindow};
+use tidegate_uptime::UptimeCounts;
 
 use crate::overrides::OverrideView;
 
@@ -44,6 +45,8 @@ pub struct HealthTable {
     pub leader_time_ms: u64,
     /// By endpoint, then region.
     pub rows: Vec<HealthRow>,
+    /// The uptime of each provider, in which unused models have no weight. By provider, then region.
+    pub providers: Vec<ProviderHealth>,
     /// Credentials that providers reject in this region.
     pub credentials_out: Vec<CredentialRow>,
     /// Request fields that endpoints reject in this region, although they are configured as supported.
@@ -97,7 +100,7 @@ pub struct HealthRow {
     /// errors, not_responding or slow; null if nothing is wrong. Other regions give theirs from feature level 4.
     #[schemars(with = "Option<String>")]
     pub reason: Option<StateReason>,
-    /// Milliseconds since the first evidence of a confirmed outage; null without one, and for other regions.
+    /// Milliseconds since the first attempt met the outage; null without one, and for other regions.
     pub outage_ms: Option<u64>,
     /// Whether the provider's host responded when an edge listed its models, because no client used the endpoint. That says nothing of
     /// the endpoint itself; absent once a request has ended.
@@ -133,6 +136,8 @@ pub struct HealthRow {
     pub uptime_1d: Option<f64>,
     /// Over 30 days.
     pub uptime_30d: Option<f64>,
+    /// The share of each window for which its uptime is known.
+    pub coverage: ByWindow,
     /// Share of successes over five minutes; absent without enough attempts.
     pub success_5m: Option<f64>,
     /// Over half an hour.
@@ -158,15 +163,51 @@ impl HealthRow {
     }
 }
 
-/// One minute or hour of an endpoint's history in one region.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct UptimeSlot {
-    /// Seconds in which it was up or degraded.
-    pub up: u32,
-    /// Seconds in which it was down.
-    pub down: u32,
-    /// Attempts that failed by its fault.
-    pub failed: u32,
-    /// Why it was down, if that was recorded. Without downtime, whether it was slow.
-    pub reason: Option<StateReason>,
+/// One provider seen from one region.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ProviderHealth {
+    /// Its slug.
+    pub provider: String,
+    /// The region that sees it so.
+    pub region: String,
+    /// Time up divided by time known.
+    pub uptime: ByWindow,
+    /// Time known divided by all time.
+    pub coverage: ByWindow,
+    /// Uptime of the last 24 hours, oldest first; null for an hour without data. Empty on an edge.
+    pub hours: Vec<Option<f64>>,
+}
+
+/// A share from 0 to 1 for each window; null where nothing is known.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ByWindow {
+    /// Five minutes.
+    pub last_5m: Option<f64>,
+    /// Half an hour.
+    pub last_30m: Option<f64>,
+    /// A day.
+    pub last_1d: Option<f64>,
+    /// 30 days.
+    pub last_30d: Option<f64>,
+}
+
+impl ByWindow {
+    /// The uptime and the coverage of the windows that end in this minute.
+    #[must_use]
+    pub fn uptime_and_coverage(counts: &[UptimeCounts; UptimeWindow::ALL.len()], minute: u64) -> (Self, Self) {
+        let coverage = UptimeWindow::ALL.map(|window| Some(counts[window as usize].coverage(window, minute)).filter(|share| *share > 0.0));
+        (counts.map(|counts| counts.uptime()).into(), coverage.into())
+    }
+
+    /// The windows that have a value.
+    pub fn known(self) -> impl Iterator<Item = (UptimeWindow, f64)> {
+        let shares = [self.last_5m, self.last_30m, self.last_1d, self.last_30d];
+        UptimeWindow::ALL.into_iter().zip(shares).filter_map(|(window, share)| Some((window, share?)))
+    }
+}
+
+impl From<[Option<f64>; UptimeWindow::ALL.len()]> for ByWindow {
+    fn from([last_5m, last_30m, last_1d, last_30d]: [Option<f64>; UptimeWindow::ALL.len()]) -> Self {
+        Self { last_5m, last_30m, last_1d, last_30d }
+    }
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod incidents;
 pub(crate) mod provider;
+mod report;
 
 use axum::response::Response;
 use maud::{Markup, html};
@@ -43,6 +44,9 @@ struct Row {
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    if report::FIELDS.iter().any(|name| cx.query.has(name)) {
+        return report::page(cx);
+    }
     let span = cx.query.choice("range", &SPANS)?.unwrap_or(SPANS[1]);
     let traffic = cx.optional("Usage", Traffic::load(cx).await);
     let catalog = cx.catalog()?;
@@ -78,7 +82,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     };
     cx.respond(&data, Some(as_csv), || Page {
         title: "Provider health".into(),
-        controls: ui::tabs("Time range", &cx.here(), "range", &SPANS, span.name),
+        controls: html! {
+            (ui::tabs("Time range", &cx.here(), "range", &SPANS, span.name))
+            a.button href=(cx.link("/health").with("month", format::utc(cx.now_ms, "%Y-%m"))) { "Monthly report" }
+        },
         body: html! {
             div.stack #live data-live {
                 (failures::banners(cx, &failures::problems(&recent, &catalog, cx.now_ms), &recent))
@@ -121,7 +128,7 @@ fn table(cx: &Context<'_>, data: &Providers, regions: &[String], history: &Uptim
 fn as_csv(data: &Providers) -> String {
     let rows = data.providers.iter().flat_map(|row| row.health.regions.iter().map(|cell| (&row.health.slug, cell))).map(|(slug, cell)| {
         let [uptime, first_token, speed] = [cell.uptime, cell.first_token_p50_ms, cell.tokens_per_second_p50].map(csv::optional);
-        [slug.clone(), cell.region.clone(), cell.state.label().to_owned(), uptime, first_token, speed]
+        [slug.clone(), cell.region.clone(), cell.state.label().to_owned(), uptime, first_token, speed, cell.coverage.to_string()]
     });
-    csv::table(["provider", "region", "state", "uptime", "first_token_p50_ms", "tokens_per_second_p50"], rows)
+    csv::table(["provider", "region", "state", "uptime", "first_token_p50_ms", "tokens_per_second_p50", "coverage"], rows)
 }

@@ -101,7 +101,7 @@ pub(super) fn covers(forced: &OverrideView, offer: Offer<'_>) -> bool {
     forced.target == if forced.kind == "provider" { offer.provider } else { &offer.endpoint.name }
 }
 
-/// One or several endpoints, seen from one region.
+/// One endpoint, or all of a provider, seen from one region.
 #[derive(Serialize)]
 pub(super) struct Cell {
     pub(super) region: String,
@@ -118,6 +118,8 @@ pub(super) struct Cell {
     #[serde(skip)]
     is_observed: bool,
     pub(super) uptime: Option<f64>,
+    /// The share of the time for which that is known.
+    pub(super) coverage: f64,
     /// Over the last 30 minutes: the median of the endpoints' medians.
     pub(super) first_token_p50_ms: Option<f64>,
     pub(super) tokens_per_second_p50: Option<f64>,
@@ -135,7 +137,9 @@ impl Cell {
         let states: Vec<ProviderState> = offers.iter().map(|offer| present.shown(*offer, region)).collect();
         let state = states.iter().copied().min().unwrap_or_default();
         let rows = || offers.iter().filter_map(|offer| present.row(&offer.endpoint.name, region));
-        let bars = uptime::pooled(history.span, offers.iter().filter_map(|offer| history.get(&offer.endpoint.name, region)));
+        let of_provider = offers.get(1).and_then(|offer| history.of_provider(offer.provider, region));
+        let of_endpoints = offers.iter().filter_map(|offer| history.get(&offer.endpoint.name, region));
+        let bars = uptime::best_known(history.span, of_provider.into_iter().chain(of_endpoints));
         Cell {
             region: region.to_owned(),
             state,
@@ -146,6 +150,7 @@ impl Cell {
             demoted: offers.iter().filter(|offer| present.is_demoted(**offer)).count(),
             endpoints: offers.len(),
             uptime: uptime::overall(&bars),
+            coverage: (bars.iter().map(|bar| bar.known()).sum::<u64>() as f64 / history.seconds.max(1) as f64).min(1.0),
             first_token_p50_ms: median(rows().filter_map(|row| row.first_token_p50_ms)),
             tokens_per_second_p50: median(rows().filter_map(|row| row.tokens_per_second_p50)),
             bars,
@@ -175,6 +180,10 @@ impl Cell {
         charts::strip(&self.bars, history.start_ms, history.span.bar_ms(), now)
     }
 
+    pub(super) fn figures(&self) -> String {
+        format::or_dash(self.uptime, |uptime| format!("{} ({} known)", format::uptime(uptime), format::percent(self.coverage)))
+    }
+
     /// A cell of a table.
     pub(super) fn render(&self, history: &Uptime) -> Markup {
         html! {
@@ -183,7 +192,7 @@ impl Cell {
                 p {
                     (self.label())
                     span.num {
-                        (format::or_dash(self.uptime, format::uptime))
+                        (self.figures())
                         @if let Some(millis) = self.first_token_p50_ms { " · TTFT " (format::latency(millis)) }
                     }
                 }

@@ -56,6 +56,7 @@ struct Row<'a> {
     region: &'a str,
     state: ProviderState,
     uptime_90d: Option<f64>,
+    coverage_90d: f64,
 }
 
 pub(crate) async fn page(visit: &Visit) -> Result<Response> {
@@ -102,7 +103,13 @@ async fn load(visit: &Visit) -> Result<Response> {
         Format::Csv => return Err(AdminError::bad_request("This page has no CSV form. Use `format=json`.")),
         Format::Json => {
             let cells = providers.iter().flat_map(|row| row.regions.iter().map(|cell| (&*row.name, cell)));
-            let rows = cells.map(|(provider, cell)| Row { provider, region: &cell.region, state: cell.state, uptime_90d: cell.uptime });
+            let rows = cells.map(|(provider, cell)| Row {
+                provider,
+                region: &cell.region,
+                state: cell.state,
+                uptime_90d: cell.uptime,
+                coverage_90d: cell.coverage,
+            });
             let incidents = incidents.iter().map(|row| Incident {
                 provider: catalog.provider_name(&row.provider),
                 region: &row.region,
@@ -124,7 +131,7 @@ async fn load(visit: &Visit) -> Result<Response> {
                     th { (row.name) }
                     @for cell in &row.regions {
                         @let (class, label) = cell.words();
-                        td.cell { (cell.strip(&history)) p { (ui::state(class, label)) (format::or_dash(cell.uptime, format::uptime)) } }
+                        td.cell { (cell.strip(&history)) p { (ui::state(class, label)) (cell.figures()) } }
                     }
                 }
             }

@@ -26,7 +26,7 @@ pub(super) struct Traffic {
 #[derive(Serialize)]
 pub(super) struct Summary {
     requests: u64,
-    /// The share of requests that got neither a 5xx status nor a broken stream, as in the SLO.
+    /// The share of requests that did not fail, or only by their own fault, as in the SLO.
     availability: Option<f64>,
     saved_by_failover: u64,
     /// Interpolated within a bucket of the histogram.

@@ -12,7 +12,7 @@ use tidegate_admin::Permission::{Needs, Read};
 use tidegate_admin::read::{
     Activity, BatchList, BatchSummary, Budget, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList,
     FailureQuery, FileList, FileSummary, Health, HealthTable, Owner, RegionProgress, RequestError, RequestList, RequestQuery,
-    RequestSummary, UptimeSlot, UsagePeriod, UsageQuery, WorkspaceStorage,
+    RequestSummary, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod, UsageQuery, WorkspaceStorage,
 };
 use tidegate_admin::{AdminError, Client, InProcess, Json, PREFIX, Result, Role, Routes, State};
 use tidegate_identity::PersonId;
@@ -203,6 +203,7 @@ impl Source for Fixture {
     fn health(&self) -> Result<Health> {
         let (rows, credentials_out, rejections) = Default::default();
         let table = HealthTable {
+            providers: Vec::new(),
             region: "eu".into(),
             active_edges: 1,
             suspect_edges: 0,
@@ -220,8 +221,12 @@ impl Source for Fixture {
         Ok(ExperimentList { scope: "mesh", experiments: Vec::new() })
     }
 
-    fn uptime(&self, _: &str, _: &str, _: Resolution, _: u64, slots: &mut [UptimeSlot]) {
+    fn uptime(&self, _: tidegate_routing::EndpointId, _: &str, _: Resolution, _: u64, slots: &mut [UptimeSlot]) {
         slots.fill(UptimeSlot::default());
+    }
+
+    fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport> {
+        query.report(&tidegate_uptime::Archive::default(), tidegate_runtime::Clock::start().unix_millis())
     }
 
     fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>> {

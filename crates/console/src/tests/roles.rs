@@ -23,6 +23,7 @@ const ALL: &str = "voksfwlmh";
 const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     ("/", "/", None, ALL),
     ("/health", "/health", None, ALL),
+    ("/health", "/health?target=99.5", None, ALL),
     ("/health/{provider}", "/health/a", None, ALL),
     ("/overrides", "/overrides", Some("provider=a&action=drain"), "o"),
     ("/overrides/lift", "/overrides/lift", Some("provider=a&name=provider%2Fa"), "o"),

@@ -13,6 +13,7 @@ export const PHONE = { viewport: { width: 390, height: 844 } };
 export const PAGES = {
   overview: "/",
   health: "/health",
+  "uptime-report": "/health?target=99.9",
   provider: "/health/kelpforge",
   models: "/models",
   model: "/models/tidal/harbor",

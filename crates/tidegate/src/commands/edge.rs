@@ -97,7 +97,7 @@ async fn serve(mut config: Config, environment: Environment, watch: Watch, log: 
         tracing::info!(control_nodes = link.endpoints.len(), edge = %link.edge, "following the control plane");
     }
     let console = config.process.console.map(|config| {
-        let source = StandaloneSource::start(&edge, &running.edge, &config, &exports);
+        let source = StandaloneSource::new(&edge, &running.edge, &config);
         console::start(config, running.edge.admin_tokens.clone(), source)
     });
     let console = console.transpose()?;

@@ -1,5 +1,8 @@
 //! `tidegate health`: shows the health of every provider, as seen from every region.
 
+mod providers;
+mod report;
+
 use std::collections::HashMap;
 use std::process::ExitCode;
 
@@ -7,6 +10,7 @@ use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidegate_admin::read::{FailureList, UNNAMED_REGION};
+use tidegate_compact::CompactSort;
 use tidegate_quality::Action;
 use tidegate_runtime::Clock;
 
@@ -16,15 +20,14 @@ use crate::output::Output;
 /// `tidegate health`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Prints one line per endpoint and region: state, verdict and the rule behind it, uptime over 5 minutes, 30 minutes, 1 day and 30 days, a
-chart of the last 24 hours, successful and total requests of one day, time to first token, the number of reporting edges, and the
-share of valid responses with its sample size. Uptime excludes periods without data. Failing requests and quality findings come first. See docs/operate/health.md for
-states, verdicts and rules, and docs/guides/quality.md for findings.
+Prints one line per provider and region: its state and the reason, its uptime, and the share of the time for which that is known. Failing requests
+and quality findings come first. With a month or days, it prints the uptime report instead. See docs/operate/uptime.md.
 
 Examples:
   tidegate health
-  tidegate health --provider groq --region eu
+  tidegate health --provider groq --region eu --detail
   tidegate health --unhealthy
+  tidegate health --month 2026-11 --target 99.5 --csv
   tidegate health --json | jq '.rows[] | select(.state == \"down\")'")]
 pub(crate) struct HealthArgs {
     /// Only this provider.
@@ -33,21 +36,32 @@ pub(crate) struct HealthArgs {
     /// Only as seen from this region.
     #[arg(long)]
     region: Option<String>,
-    /// Only endpoints that are degraded, down or drained, that have a quality finding, or whose model is unavailable.
-    #[arg(long, alias = "unwell")]
+    /// Only endpoints that are degraded, down, blocked, throttled or drained, that have a quality finding, or whose model is unavailable.
+    #[arg(long, alias = "unwell", conflicts_with = "ReportArgs")]
     unhealthy: bool,
+    /// One line per endpoint, with routing's verdict and more figures.
+    #[arg(long, conflicts_with = "ReportArgs")]
+    detail: bool,
+    #[command(flatten)]
+    report: Option<report::ReportArgs>,
     #[command(flatten)]
     plane: ControlPlane,
 }
 
 pub(super) fn run(args: &HealthArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let client = AdminClient::new(&args.plane)?;
+    if let Some(report) = &args.report {
+        return report.run(&client, [("provider", &args.provider), ("region", &args.region)], args.plane.json, output);
+    }
     let mut table = client.get("/health")?;
-    let (failing, unavailable) = failing(&client, args);
+    let recent = client.get("/failures").ok().and_then(|list| FailureList::deserialize(list).ok()).unwrap_or_default();
+    check_names(&client, args, &table, &recent)?;
+    let (failing, unavailable) = failing(&client, &recent, args);
     table["failing"] = json!(failing);
     let poor: Vec<Value> = open_findings(&table).map(|finding| finding["endpoint"].clone()).collect();
     let demoted: Vec<Value> = open_findings(&table).filter(|one| one["action"] == "demote").map(|one| one["endpoint"].clone()).collect();
-    let is_well = |row: &Value| is_well(row) && !poor.contains(&row["endpoint"]) && row["model_unavailable"] == false;
+    let is_usable = |row: &Value| providers::Row::deserialize(row).is_ok_and(|row| row.unusable(&recent.unusable).is_none());
+    let is_well = |row: &Value| is_well(row) && is_usable(row) && !poor.contains(&row["endpoint"]) && row["model_unavailable"] == false;
     if let Some(rows) = table["rows"].as_array_mut() {
         for row in rows.iter_mut() {
             row["demoted"] = demoted.contains(&row["endpoint"]).into();
@@ -58,22 +72,48 @@ pub(super) fn run(args: &HealthArgs, output: &mut Output) -> anyhow::Result<Exit
             |row: &Value, field: &str, wanted: &Option<String>| wanted.as_ref().is_none_or(|wanted| row[field].as_str() == Some(wanted));
         rows.retain(|row| is(row, "provider", &args.provider) && is(row, "region", &args.region) && !(args.unhealthy && is_well(row)));
     }
-    for list in ["/credentials_out", "/refusals", "/quality/findings", "/quality/endpoints"] {
+    for list in ["/providers", "/credentials_out", "/refusals", "/quality/findings", "/quality/endpoints"] {
         if let (Some(rows), Some(provider)) = (table.pointer_mut(list).and_then(Value::as_array_mut), &args.provider) {
             rows.retain(|row| row["provider"] == provider.as_str());
         }
     }
+    if let (Some(rows), Some(region)) = (table.get_mut("providers").and_then(Value::as_array_mut), &args.region) {
+        rows.retain(|row| row["region"] == region.as_str());
+    }
     if args.plane.json {
         output.line(&table);
-    } else {
+    } else if args.detail {
         output.line(render(&table));
+    } else {
+        output.line(with_notes(&table, &providers::table(&table, &recent.unusable)?));
     }
     Ok(ExitCode::SUCCESS)
 }
 
+/// A typing error must not read as good health.
+fn check_names(client: &AdminClient, args: &HealthArgs, table: &Value, recent: &FailureList) -> anyhow::Result<()> {
+    let each = |list: &Value, field: &str| -> Vec<String> {
+        list.as_array().into_iter().flatten().filter_map(|one| Some(one[field].as_str()?.to_owned())).collect()
+    };
+    for (field, wanted) in [("provider", &args.provider), ("region", &args.region)] {
+        let mut known = each(&table["rows"], field);
+        let Some(wanted) = wanted.as_ref().filter(|wanted| !known.contains(wanted)) else { continue };
+        if field == "region" {
+            known.extend(recent.edges_by_region.keys().cloned().chain(table["region"].as_str().map(str::to_owned)));
+        } else {
+            known.extend(
+                client.get("/models")?["models"].as_array().into_iter().flatten().flat_map(|model| each(&model["endpoints"], field)),
+            );
+        }
+        known.compact_sort();
+        known.dedup();
+        anyhow::ensure!(known.contains(wanted), "there is no {field} `{wanted}`: choose one of {}", known.join(", "));
+    }
+    Ok(())
+}
+
 /// The requests that fail now, each with its `message`, and the endpoint and region of each unavailable model. A node before 0.3.0 knows neither.
-fn failing(client: &AdminClient, args: &HealthArgs) -> (Vec<Value>, Vec<(String, String)>) {
-    let list = client.get("/failures").ok().and_then(|list| FailureList::deserialize(list).ok()).unwrap_or_default();
+fn failing(client: &AdminClient, list: &FailureList, args: &HealthArgs) -> (Vec<Value>, Vec<(String, String)>) {
     let has_failures = !list.failures.is_empty() || list.models.iter().any(|model| model.is_unavailable());
     let models = if has_failures { client.get("/models").unwrap_or_default() } else { Value::Null };
     let of_endpoints = |slug: &str, field: &str| -> Vec<String> {
@@ -138,7 +178,7 @@ fn state(row: &Value) -> String {
     if notes.is_empty() { state.to_owned() } else { format!("{state} ({})", notes.join(", ")) }
 }
 
-/// The table as text.
+/// The detailed view.
 fn render(table: &Value) -> String {
     let valid = valid_shares(table);
     let rows = table["rows"].as_array().into_iter().flatten().map(|row| {
@@ -157,7 +197,7 @@ fn render(table: &Value) -> String {
             percent("uptime_30m"),
             percent("uptime_1d"),
             percent("uptime_30d"),
-            bars(&hours),
+            providers::bars(&hours),
             percent("success_1d"),
             millis("first_token_p50_ms"),
             millis("first_token_p95_ms"),
@@ -165,6 +205,11 @@ fn render(table: &Value) -> String {
             valid.get(&*text("endpoint")).map_or("-", String::as_str).to_owned(),
         ]
     });
+    with_notes(table, &crate::output::table(&HEADINGS, rows))
+}
+
+/// Puts what needs attention above the `rows`.
+fn with_notes(table: &Value, rows: &str) -> String {
     let region = table["region"].as_str().unwrap_or("-");
     let is_one_server = region == UNNAMED_REGION && table["active_edges"].as_u64() <= Some(1) && table["suspect_edges"] == 0;
     let mut head = if is_one_server {
@@ -203,20 +248,7 @@ fn render(table: &Value) -> String {
     if table["rows"].as_array().is_none_or(Vec::is_empty) {
         return format!("{head}\nno endpoint has been used lately, or none matches");
     }
-    format!("{head}\n{}", crate::output::table(&HEADINGS, rows).trim_end())
-}
-
-/// One bar per hour, oldest first: full from 99.9 %, lower steps below, a dot where nothing is known.
-fn bars(hours: &[Option<f64>]) -> String {
-    let bar = |uptime: &Option<f64>| match uptime {
-        None => '·',
-        Some(uptime) if *uptime >= 0.999 => '█',
-        Some(uptime) if *uptime >= 0.99 => '▇',
-        Some(uptime) if *uptime >= 0.95 => '▅',
-        Some(uptime) if *uptime >= 0.80 => '▃',
-        Some(_) => '▁',
-    };
-    hours.iter().map(bar).collect()
+    format!("{head}\n{}", rows.trim_end())
 }
 
 const HEADINGS: [&str; 16] = [

@@ -10,7 +10,8 @@ use prost::Message;
 use secrecy::SecretString;
 use tidegate_admin::read::{
     Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList, Health,
-    Owner, ReadSource, RegionProgress, RequestList, RequestQuery, Spender, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
+    Owner, ReadSource, RegionProgress, RequestList, RequestQuery, Spender, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod, UsageQuery,
+    UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source};
@@ -139,12 +140,16 @@ impl Source for ControlSource {
         self.admin.experiments(only)
     }
 
-    fn uptime(&self, endpoint: &str, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {
+    fn uptime(&self, id: EndpointId, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {
         let state = self.published.load();
         match resolution {
-            Resolution::Minute => state.health().copy_minutes(EndpointId::of(endpoint), region, first, slots),
-            Resolution::Hour => state.health().copy_hours(EndpointId::of(endpoint), region, first, slots),
+            Resolution::Minute => state.health().copy_minutes(id, region, first, slots),
+            Resolution::Hour => state.health().copy_hours(id, region, first, slots),
         }
+    }
+
+    fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport> {
+        self.admin.uptime_report(query)
     }
 
     fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>> {

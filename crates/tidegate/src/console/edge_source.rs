@@ -9,17 +9,18 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::read::{
     Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList, Health,
-    Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
+    Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, InProcess, Result};
-use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source, UptimeRecorder};
+use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source};
 use tidegate_edge::auth::OwnerPolicy;
 use tidegate_edge::config::{EdgeConfig, KeyConfig, MeshConfig};
 use tidegate_edge::{Edge, EdgeSource};
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Period, Row};
+use tidegate_routing::EndpointId;
 use tidegate_runtime::api_key::Digester;
-use tidegate_runtime::{BoxFuture, Clock, Tasks};
+use tidegate_runtime::{BoxFuture, Clock};
 
 use super::{Owners, author_countries, catalog_of, limits_json};
 
@@ -30,7 +31,6 @@ pub(crate) struct StandaloneSource {
     /// That of the ledger.
     directory: Option<PathBuf>,
     compiled: Mutex<Option<Arc<Compiled>>>,
-    uptime: UptimeRecorder,
     /// The time of the newest record of each actor and action. Older ones were lost with the process before this one.
     records: Mutex<HashMap<(String, String), u64>>,
     started_ms: u64,
@@ -48,31 +48,18 @@ struct Compiled {
 }
 
 impl StandaloneSource {
-    /// Also starts recording uptime, until `tasks` are asked to stop.
-    pub(crate) fn start(edge: &Edge, settings: &EdgeConfig, config: &ConsoleConfig, tasks: &Tasks) -> Arc<Self> {
+    pub(crate) fn new(edge: &Edge, settings: &EdgeConfig, config: &ConsoleConfig) -> Arc<Self> {
         let clock = Clock::start();
-        let source = Arc::new(Self {
+        Arc::new(Self {
             edge: edge.source(),
             region: settings.region.to_string(),
             directory: settings.ledger.directory.clone(),
             countries: author_countries(config),
             compiled: Mutex::default(),
-            uptime: UptimeRecorder::default(),
             records: Mutex::default(),
             started_ms: clock.unix_millis(),
             clock,
-        });
-        let recording = Arc::clone(&source);
-        let stop = tasks.shutdown().clone();
-        tasks.spawn("console-uptime", async move {
-            // A timeout only means that the stop was not requested yet.
-            while tokio::time::timeout(UptimeRecorder::EVERY, stop.requested()).await.is_err() {
-                if let Ok(health) = recording.edge.health() {
-                    recording.uptime.sample(&health.table.rows, recording.clock.unix_millis());
-                }
-            }
-        });
-        source
+        })
     }
 
     fn compiled(&self) -> Arc<Compiled> {
@@ -134,8 +121,15 @@ impl Source for StandaloneSource {
         self.edge.experiments(only)
     }
 
-    fn uptime(&self, endpoint: &str, _: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {
-        self.uptime.copy(endpoint, resolution, first, slots);
+    fn uptime(&self, id: EndpointId, _: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {
+        match resolution {
+            Resolution::Minute => self.edge.history(id).copy_minutes(first, slots),
+            Resolution::Hour => self.edge.history(id).copy_hours(first, slots),
+        }
+    }
+
+    fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport> {
+        self.edge.uptime_report(query)
     }
 
     fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>> {

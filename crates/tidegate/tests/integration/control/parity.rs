@@ -145,7 +145,7 @@ async fn control_nodes_list_discovered_models_and_name_them_in_health() {
     let endpoint = listed().await["endpoints"][0].clone();
     assert_eq!((&endpoint["context_length"], &endpoint["prompt_usd_per_million"]), (&json!(8192), &json!("0.02")));
     until("health names it", async || admin.get("/admin/v1/health").await.text().contains("gpu/small@gpu")).await;
-    assert!(mesh.node.good(&["health", "--provider", "gpu"]).contains("gpu/small@gpu"));
+    assert!(mesh.node.good(&["health", "--detail", "--provider", "gpu"]).contains("gpu/small@gpu"));
 
     mesh.node.good(&["drain", "provider", "gpu", "--reason", "test"]);
     until("the drain applies to it", async || client.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await.status != 200).await;

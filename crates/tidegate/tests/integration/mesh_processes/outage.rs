@@ -12,12 +12,12 @@ const EDGES: [&str; 2] = ["edge-eu-1", "edge-eu-2"];
 /// Figures of five minutes hold whole minutes of Unix time.
 const MINUTE: f64 = 60.0;
 const WINDOW: f64 = 5.0 * MINUTE;
-/// From the first failure until the region calls it down.
-const NOTICED: f64 = 6.0;
-/// From the return of an endpoint until a request has found out: six seconds and half a minute are the 62 % and the 50 % of two minutes in five.
-const FOUND: f64 = 30.0;
+/// Downtime counts from the first failure, by the second.
+const NOTICED: f64 = 3.0;
+/// From the return of an endpoint until a probe has found out.
+const FOUND: f64 = 15.0;
 /// How long after a minute its figures may come.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(80);
 
 /// When the outage begins and how long it lasts.
 struct Plan {
@@ -32,7 +32,7 @@ struct Plan {
 fn an_outage_is_as_long_in_all_figures_as_it_was() {
     let up_before = Duration::from_secs(15);
     let down = Duration::from_secs(40);
-    let up_after = Duration::from_secs(35);
+    let up_after = Duration::from_secs(15);
     hold(&Plan { five_whole_minutes: false, up_before, down, up_after });
 }
 
@@ -52,6 +52,7 @@ fn two_minutes_down_of_five_are_sixty_percent() {
 
 fn hold(plan: &Plan) {
     let mesh = mesh(&EDGES);
+    let first_day = tidegate_console::format::date(now() as u64 * 1_000);
     let sim = mesh.sim("eu", "near");
     let (bounds, served) = SteadyLoad::during(&mesh, &EDGES, PAUSE, || {
         until("both edges to know a working provider", || {
@@ -85,6 +86,13 @@ fn hold(plan: &Plan) {
             assert!(asked.elapsed() < TIMEOUT, "not one number in {bounds:?}: {uptimes:?}");
             std::thread::sleep(Duration::from_millis(200));
         }
+        let report = mesh.run("eu", &mesh.admin(1), &["health", "--provider", "near", "--from", &first_day, "--json"]).stdout;
+        let report: serde_json::Value = serde_json::from_slice(&report).unwrap();
+        let incident = &report["rows"][0]["incidents"][0];
+        let counter = |member| mesh.metric(member, "tidegate_provider_state_seconds_total", r#"provider="near",region="eu",state="down""#);
+        let downtimes = [incident["down_seconds"].as_f64(), counter(EDGES[0]), counter("control-3")];
+        assert!(downtimes.iter().all(|counted| (down - NOTICED..=down + FOUND).contains(&counted.unwrap())), "{downtimes:?}");
+        assert!(incident["saved"].as_u64() > Some(0) && incident["lost"] == 0, "{report}");
         bounds
     });
     println!("{served} requests meanwhile, none failed; allowed were {bounds:.3?}");
@@ -96,6 +104,9 @@ fn uptimes(mesh: &Mesh) -> Vec<(String, Option<f64>)> {
     let members = EDGES.into_iter().chain(["control-1", "control-2", "control-3"]);
     let mut uptimes: Vec<_> =
         members.map(|member| (member.to_owned(), mesh.metric(member, "tidegate_provider_uptime_ratio", labels))).collect();
+    for member in ["edge-eu-2", "control-2"] {
+        uptimes.push((format!("the provider at {member}"), mesh.metric(member, "tidegate_provider_overall_uptime_ratio", labels)));
+    }
     for node in 1..=3 {
         let table = mesh.run("eu", &mesh.admin(node), &["health", "--provider", "near", "--region", "eu", "--json"]).stdout;
         let table: serde_json::Value = serde_json::from_slice(&table).unwrap_or_default();

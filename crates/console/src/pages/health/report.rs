@@ -1,0 +1,113 @@
+//! The uptime report of a calendar month or of any days. It is made to be printed for a vendor.
+
+use axum::response::Response;
+use maud::{Markup, html};
+use tidegate_admin::Result;
+use tidegate_admin::read::{UptimeQuery, UptimeReport};
+use tidegate_ledger::UnixMillis;
+
+use crate::catalog::Catalog;
+use crate::context::{Context, Page};
+use crate::csv;
+use crate::pages::statement::Month;
+use crate::ui::{self, format};
+
+/// Any of these parameters asks for the report.
+pub(super) const FIELDS: [&str; 4] = ["month", "from", "to", "target"];
+
+pub(super) fn page(cx: &Context<'_>) -> Result<Response> {
+    let [month, from, to, provider, region] = ["month", "from", "to", "provider", "region"].map(|name| cx.query.text(name));
+    let query = UptimeQuery { month, from, to, provider, region, target: cx.query.number("target")? };
+    let report = cx.data.source.uptime_report(&query)?;
+    let catalog = cx.catalog()?;
+    cx.respond(&report, Some(as_csv), || Page {
+        title: "Uptime report".into(),
+        note: format!("{} to {} UTC{}", report.from, report.to, if report.complete { "" } else { ", so far" }),
+        controls: html! {
+            a.button href=(cx.here().without("from").without("to").with("month", Month::containing(UnixMillis::parse_date(&report.from).map_or(cx.now_ms, |first| first.0)).before())) { "Month before" }
+            a.button href=(cx.here().with("format", "csv")) { "Download CSV" }
+        },
+        body: html! {
+            (filters(cx, &catalog, &query, &report))
+            (ui::card("Providers", &format!("The target is {}% uptime.", report.target), providers(cx, &catalog, &report)))
+            (ui::card("Incidents", "", incidents(cx, &catalog, &report)))
+            (ui::card("Method", METHOD, html! {}))
+        },
+        command: format!("tidegate health --from {} --to {}", report.from, report.to),
+    })
+}
+
+fn filters(cx: &Context<'_>, catalog: &Catalog, query: &UptimeQuery, report: &UptimeReport) -> Markup {
+    let mut providers: Vec<_> = report.rows.iter().map(|row| (&*row.provider, catalog.provider_name(&row.provider))).collect();
+    providers.dedup();
+    let fields = html! {
+        (ui::field("From", html! { input type="date" name="from" value=(report.from); }))
+        (ui::field("To", html! { input type="date" name="to" value=(report.to); }))
+        (ui::field("Target, %", html! { input name="target" inputmode="decimal" size="6" value=(report.target); }))
+        (ui::select("provider", "All providers", providers, query.provider.as_deref()))
+    };
+    ui::filters(&cx.here(), &[&FIELDS[..], &["provider"]].concat(), fields)
+}
+
+fn providers(cx: &Context<'_>, catalog: &Catalog, report: &UptimeReport) -> Markup {
+    let rows = html! {
+        (cx.head(&["Provider", "Region", "#Uptime", "Target", "#Coverage", "#Minutes down", "#Attempts", "#Failed", "#Account faults", "#TTFT p50", "#TTFT p95"]))
+        tbody {
+            @for row in &report.rows {
+                tr {
+                    th { (catalog.provider_name(&row.provider)) }
+                    (cx.mesh_cell(&row.region))
+                    td.num { (format::or_dash(row.uptime, format::uptime)) }
+                    td {
+                        @match row.meets_target {
+                            Some(true) => (ui::state("ok", "Met")),
+                            Some(false) => (ui::state("bad", "Missed")),
+                            None => (ui::state("none", "Unknown")),
+                        }
+                    }
+                    td.num { (format::percent(row.coverage)) }
+                    td.num { (format!("{:.1}", row.down_seconds as f64 / 60.0)) }
+                    td.num { (format::grouped(row.attempts)) }
+                    td.num { (format::or_dash(row.failed_share, format::percent)) }
+                    td.num { (format::grouped(row.account_faults)) }
+                    @for millis in [row.first_token_p50_ms, row.first_token_p95_ms] { td.num { (format::or_dash(millis, format::latency)) } }
+                }
+            }
+        }
+    };
+    if report.rows.is_empty() {
+        ui::empty("Nothing is recorded for these days", "A request shows here within two minutes.")
+    } else {
+        ui::table("Uptime by provider", rows)
+    }
+}
+
+fn incidents(cx: &Context<'_>, catalog: &Catalog, report: &UptimeReport) -> Markup {
+    let all = report.incidents();
+    let rows = html! {
+        (cx.head(&["Started", "Ended", "Provider", "Region", "Down for", "Reason", "Endpoints", "#Saved", "#Lost"]))
+        tbody {
+            @for (row, incident) in &all {
+                tr {
+                    @for at in [incident.start_ms, incident.end_ms] { td { (format::utc(at, "%b %-d, %H:%M:%S")) } }
+                    td { (catalog.provider_name(&row.provider)) }
+                    (cx.mesh_cell(&row.region))
+                    td { (format::duration(incident.down_seconds)) }
+                    td { (incident.reason.replace('_', " ")) }
+                    td { @for name in &incident.endpoints { div { (name) } } }
+                    @for count in [incident.saved, incident.lost] { td.num { (format::grouped(count)) } }
+                }
+            }
+        }
+    };
+    if all.is_empty() { ui::empty("No incidents", "No endpoint was found to be down.") } else { ui::table("Incidents by time", rows) }
+}
+
+fn as_csv(report: &UptimeReport) -> String {
+    csv::table(UptimeReport::COLUMNS, report.csv_rows().into_iter())
+}
+
+const METHOD: &str = "Uptime is time up divided by time up or down. An endpoint is down from the first of at least three failures in a row, probes included, until a \
+    request succeeds. While other models are served, its outage counts with its share of the requests. A response is evidence for 60 seconds, and \
+    coverage is the share of the time with evidence. Clients' mistakes, and faults of the account such as rate limits, are no failures. Saved requests \
+    were served by failover; lost ones failed.";

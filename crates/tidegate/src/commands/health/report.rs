@@ -1,0 +1,104 @@
+//! The uptime report of a calendar month or of any days.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use serde::Deserialize;
+use tidegate_admin::read::UptimeReport;
+use tidegate_console::csv;
+use tidegate_console::format::{latency, or_dash, percent, uptime};
+
+use crate::admin_client::{AdminClient, encode};
+use crate::output::{Output, moment, table};
+
+#[derive(Debug, Args)]
+pub(super) struct ReportArgs {
+    /// Prints the uptime report of this month in UTC, such as 2026-11.
+    #[arg(long, conflicts_with_all = ["from", "to"])]
+    month: Option<String>,
+    /// The first day of the report, such as 2026-11-15.
+    #[arg(long, value_name = "DAY")]
+    from: Option<String>,
+    /// The last day of the report [default: today].
+    #[arg(long, value_name = "DAY")]
+    to: Option<String>,
+    /// The uptime that the report compares with [default: 99.9].
+    #[arg(long, value_name = "PERCENT")]
+    target: Option<f64>,
+    /// Prints the report as CSV.
+    #[arg(long, conflicts_with = "json")]
+    csv: bool,
+}
+
+impl ReportArgs {
+    pub(super) fn run(
+        &self,
+        client: &AdminClient,
+        filters: [(&str, &Option<String>); 2],
+        is_json: bool,
+        output: &mut Output,
+    ) -> anyhow::Result<ExitCode> {
+        let target = self.target.map(|target| target.to_string());
+        let parameters = [("month", &self.month), ("from", &self.from), ("to", &self.to), ("target", &target)].into_iter().chain(filters);
+        let query: Vec<String> = parameters.filter_map(|(name, value)| Some(format!("{name}={}", encode(value.as_ref()?)))).collect();
+        let response = client.get(&format!("/uptime?{}", query.join("&")))?;
+        let report = UptimeReport::deserialize(&response)?;
+        if is_json {
+            output.line(response);
+        } else if self.csv {
+            output.text(csv::line(UptimeReport::COLUMNS));
+            report.csv_rows().into_iter().for_each(|row| output.text(csv::line(row)));
+        } else {
+            output.text(render(&report));
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn render(report: &UptimeReport) -> String {
+    let title = format!(
+        "uptime from {} to {} UTC{}; the target is {}%",
+        report.from,
+        report.to,
+        if report.complete { "" } else { ", so far" },
+        report.target
+    );
+    if report.rows.is_empty() {
+        return format!("{title}\nnothing is recorded for these days; a request shows within two minutes\n");
+    }
+    let minutes = |seconds: u64| format!("{:.1}", seconds as f64 / 60.0);
+    let providers = report.rows.iter().map(|row| {
+        vec![
+            row.provider.clone(),
+            row.region.clone(),
+            or_dash(row.uptime, uptime),
+            or_dash(row.meets_target, |meets| if meets { "met" } else { "missed" }.to_owned()),
+            percent(row.coverage),
+            minutes(row.down_seconds),
+            row.attempts.to_string(),
+            or_dash(row.failed_share, percent),
+            row.account_faults.to_string(),
+            or_dash(row.first_token_p50_ms, latency),
+            or_dash(row.first_token_p95_ms, latency),
+        ]
+    });
+    let head =
+        ["provider", "region", "uptime", "target", "coverage", "minutes down", "attempts", "failed", "account faults", "ttft p50", "p95"];
+    let incidents = report.incidents().into_iter().map(|(row, one)| {
+        vec![
+            moment(one.start_ms / 1_000),
+            row.provider.clone(),
+            row.region.clone(),
+            minutes(one.down_seconds),
+            one.reason.replace('_', " "),
+            one.saved.to_string(),
+            one.lost.to_string(),
+            one.endpoints.join(", "),
+        ]
+    });
+    let incidents = match incidents.len() {
+        0 => "no incidents\n".to_owned(),
+        _ => table(&["incident", "provider", "region", "minutes down", "reason", "saved", "lost", "endpoints"], incidents),
+    };
+    format!("{title}\n{}\n{incidents}", table(&head, providers))
+}
