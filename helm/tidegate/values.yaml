@@ -492,7 +492,7 @@ monitoring:
     # -- Error budget, as 1 failed request in this many: 1000 means 99.9% availability.
     # @type integer
     oneFailureIn: 1000
-    # -- Address of your copy of docs/operate/alerts.md, for the links in alerts.
+    # -- Address of your copy of docs/operate/alerts.md, which gives alerts a `runbook_url`.
     runbooks: ""
   dashboards:
     # -- Create a ConfigMap for each dashboard of Grafana.

@@ -17,6 +17,16 @@ pub(super) const REQUESTS: Section = Section {
              [errors.md](errors.md) explains `error_type`.",
         ),
         counter(
+            "tidegate_edge_slo_requests_total",
+            &[],
+            "All finished requests, in one series that exists from the start. Probes and shadow copies are none.",
+        ),
+        counter(
+            "tidegate_edge_slo_failures_total",
+            &["cause"],
+            "Those that failed through no fault of their clients, also with a provider's 404 or 429. Availability is made of these two.",
+        ),
+        counter(
             "tidegate_edge_unroutable_requests_total",
             &[],
             "Requests for a model that has no endpoint, or that a configuration on trial has lost. They count as failures too.",
@@ -115,12 +125,16 @@ pub(super) const ROUTING: Section = Section {
             &["model", "outcome"],
             "Requests of this minute and the one before that were `served` or `failed`, and those `waiting` for a provider that hangs, or given up there.",
         ),
+        gauge(
+            "tidegate_edge_model_trouble",
+            &["model", "provider", "reason"],
+            "1 while providers of a model fail, limit or reject its requests. `provider` has their slugs, separated by commas.",
+        ),
         gauge("tidegate_edge_breaker_state", ENDPOINT, "This edge's circuit breaker: 0 closed, 1 half-open, 2 open."),
         counter(
             "tidegate_edge_paid_probes_total",
             &["provider", "result"],
-            "Requests of an edge itself to an endpoint that is down and that nobody asks for: it `works` or `fails`, the answer says nothing \
-             (`unanswered`), or no request was sent, as the day's money is spent (`held_back`). Only with `routing.probe_spend_per_day`.",
+            "[Probes](../operate/uptime.md#probes): the endpoint `works` or `fails`, it has rejected the probe (`unanswered`), or the day's money is spent (`held_back`).",
         ),
         counter(
             "tidegate_edge_paid_probes_cost_microdollars_total",

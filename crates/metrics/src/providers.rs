@@ -11,7 +11,7 @@ pub(super) const SHARED: Section = Section {
     role: Role::Both,
     text: "The region's view of every endpoint. Control nodes show those of all regions, edges those of their own, so the same value comes \
            from several processes: take one for each endpoint and region, as `tidegate:provider_up` does, and never a sum. [Provider health](../operate/health.md#states) says what the states are.",
-    metrics: &[UP, STATE, STATE_SECONDS, UPTIME, SUCCESS, FINDINGS],
+    metrics: &[UP, STATE, STATE_SECONDS, UPTIME, COVERAGE, OVERALL_SECONDS, OVERALL_UPTIME, OVERALL_COVERAGE, SUCCESS, FINDINGS],
 };
 
 /// What operators force.
@@ -40,11 +40,20 @@ const STATE_SECONDS: Metric = counter(
     &["provider", "endpoint", "state"],
     "Time in each state: `up`, `degraded`, `down`, `drained`, `unknown`. For uptime over any time that Prometheus keeps.",
 );
-const UPTIME: Metric = gauge(
-    "tidegate_provider_uptime_ratio",
-    WINDOWED,
-    "Time up divided by time known, over `5m`, `30m`, `1d` or `30d`. For reports and contracts.",
+const UPTIME: Metric = gauge("tidegate_provider_uptime_ratio", WINDOWED, "Time up divided by time known, over `5m`, `30m`, `1d` or `30d`.");
+const COVERAGE: Metric = gauge("tidegate_provider_coverage_ratio", WINDOWED, "Time known divided by the length of the window.");
+const OVERALL_SECONDS: Metric = counter(
+    "tidegate_provider_overall_seconds_total",
+    &["provider", "state"],
+    "Time that a provider was `up`, `down` or `unknown`, 50 s late. Unused models have no weight.",
 );
+const OVERALL_UPTIME: Metric = gauge(
+    "tidegate_provider_overall_uptime_ratio",
+    &["provider", "window"],
+    "A provider's uptime, as in its [report](../operate/uptime.md).",
+);
+const OVERALL_COVERAGE: Metric =
+    gauge("tidegate_provider_overall_coverage_ratio", &["provider", "window"], "The share of the window for which that is known.");
 const SUCCESS: Metric = gauge(
     "tidegate_provider_success_ratio",
     WINDOWED,

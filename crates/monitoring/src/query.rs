@@ -7,7 +7,7 @@ use crate::metrics::{self, Kind};
 /// Labels that a scrape gives to every series, and `region`, which every process does.
 const GIVEN: [&str; 3] = ["region", "instance", "job"];
 /// Labels of the series `ALERTS`, which Prometheus makes of rules.
-const OF_ALERTS: [&str; 2] = ["alertname", "severity"];
+const OF_ALERTS: [&str; 3] = ["alertname", "severity", "after_outage"];
 /// Words after which a list of labels stands.
 const GROUPING: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
 

@@ -109,7 +109,8 @@ pub fn file() -> String {
 
 const HEAD: &str = "\
 # Recording rules and alerts of Tidegate: `rule_files` of a Prometheus, or the chart's `monitoring.rules`. What to do about each alert stands in
-# docs/operate/alerts.md. Made from crates/monitoring; a change here is lost.
+# docs/operate/alerts.md. For links to your copy of it, rename `runbook` to `runbook_url` and put its address before the paths.
+# Made from crates/monitoring; a change here is lost.
 groups:
 ";
 
@@ -120,7 +121,7 @@ fn write_rule(rule: &Rule, file: &mut String) {
         Rule::Alert(alert) => write!(
             file,
             "      - alert: {name}\n        expr: |-\n{}        for: {}\n        labels: {{ severity: {} }}\n        annotations:\n          \
-             summary: {}\n          runbook_url: docs/operate/alerts.md#{}\n",
+             summary: {}\n          runbook: docs/operate/alerts.md#{}\n",
             block(&alert.expression),
             alert.hold,
             alert.severity.as_str(),

@@ -1,5 +1,6 @@
 # Recording rules and alerts of Tidegate: `rule_files` of a Prometheus, or the chart's `monitoring.rules`. What to do about each alert stands in
-# docs/operate/alerts.md. Made from crates/monitoring; a change here is lost.
+# docs/operate/alerts.md. For links to your copy of it, rename `runbook` to `runbook_url` and put its address before the paths.
+# Made from crates/monitoring; a change here is lost.
 groups:
   - name: tidegate-availability
     interval: 30s
@@ -9,14 +10,10 @@ groups:
           vector(1 - 1 / 1000)
       - record: tidegate:requests:rate5m
         expr: |-
-          sum by (region) (rate(tidegate_edge_requests_total[5m]))
+          sum by (region) (rate(tidegate_edge_slo_requests_total[5m]))
       - record: tidegate:failed_requests:rate5m
         expr: |-
-          sum by (region) (
-            rate(tidegate_edge_requests_total{status=~"5.."}[5m])
-              or rate(tidegate_edge_requests_total{status="200", error_type=~"provider_overloaded|provider_unavailable|server|timeout|unmapped"}[5m])
-              or rate(tidegate_edge_unroutable_requests_total[5m])
-          )
+          sum by (region) (rate(tidegate_edge_slo_failures_total[5m]))
       - record: tidegate:failed_requests:ratio_rate5m
         expr: |-
           tidegate:failed_requests:rate5m / (tidegate:requests:rate5m > 0)
@@ -55,7 +52,7 @@ groups:
     rules:
       - alert: TidegateRequestsFail
         expr: |-
-          (
+          ((
             tidegate:failed_requests:ratio_rate1h > 14.4 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:ratio_rate5m > 14.4 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:count1h >= 10
@@ -63,36 +60,64 @@ groups:
             tidegate:failed_requests:ratio_rate6h > 6 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:ratio_rate30m > 6 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:count6h >= 10
-          )
+          ))
+            * on (region) group_left (after_outage) (label_replace(max by (region) (max_over_time(ALERTS{alertname="TidegateModelUnavailable", alertstate="firing"}[40m])), "after_outage", "true", "", "") > bool 0)
+            or on (region) ((
+            tidegate:failed_requests:ratio_rate1h > 14.4 * (1 - scalar(tidegate:availability:objective))
+              and tidegate:failed_requests:ratio_rate5m > 14.4 * (1 - scalar(tidegate:availability:objective))
+              and tidegate:failed_requests:count1h >= 10
+          ) or (
+            tidegate:failed_requests:ratio_rate6h > 6 * (1 - scalar(tidegate:availability:objective))
+              and tidegate:failed_requests:ratio_rate30m > 6 * (1 - scalar(tidegate:availability:objective))
+              and tidegate:failed_requests:count6h >= 10
+          ))
         for: 0s
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of all requests fail in {{ $labels.region }}."
-          runbook_url: docs/operate/alerts.md#tidegaterequestsfail
+          runbook: docs/operate/alerts.md#tidegaterequestsfail
       - alert: TidegateRequestsFail
         expr: |-
-          (
+          ((
             tidegate:failed_requests:ratio_rate3d > 1 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:ratio_rate6h > 1 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:count3d >= 10
-          )
+          ))
+            * on (region) group_left (after_outage) (label_replace(max by (region) (max_over_time(ALERTS{alertname="TidegateModelUnavailable", alertstate="firing"}[7h])), "after_outage", "true", "", "") > bool 0)
+            or on (region) ((
+            tidegate:failed_requests:ratio_rate3d > 1 * (1 - scalar(tidegate:availability:objective))
+              and tidegate:failed_requests:ratio_rate6h > 1 * (1 - scalar(tidegate:availability:objective))
+              and tidegate:failed_requests:count3d >= 10
+          ))
         for: 0s
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of all requests fail in {{ $labels.region }}."
-          runbook_url: docs/operate/alerts.md#tidegaterequestsfail
+          runbook: docs/operate/alerts.md#tidegaterequestsfail
       - alert: TidegateModelUnavailable
         expr: |-
-          (
+          ((
             sum by (region, model) (tidegate_edge_model_recent_requests{outcome=~"failed|waiting"})
               > sum by (region, model) (tidegate_edge_model_recent_requests{outcome="served"})
               and sum by (region, model) (max_over_time(tidegate_edge_model_recent_requests{outcome=~"failed|waiting"}[45s])) >= 5
-          ) or max by (region, model) (tidegate_edge_model_endpoints{state="healthy"}) == 0
+          ) or (
+            max by (region, model) (tidegate_edge_model_endpoints{state="healthy"}) == 0
+              and max by (region, model) (max_over_time(tidegate_edge_model_recent_requests[1h])) > 0
+          ))
+            * on (region, model) group_left (provider, reason) (topk by (region, model) (1, sum by (region, model, provider, reason) (count_over_time(tidegate_edge_model_trouble[5m]))) > bool 0)
+            or on (region, model) ((
+            sum by (region, model) (tidegate_edge_model_recent_requests{outcome=~"failed|waiting"})
+              > sum by (region, model) (tidegate_edge_model_recent_requests{outcome="served"})
+              and sum by (region, model) (max_over_time(tidegate_edge_model_recent_requests{outcome=~"failed|waiting"}[45s])) >= 5
+          ) or (
+            max by (region, model) (tidegate_edge_model_endpoints{state="healthy"}) == 0
+              and max by (region, model) (max_over_time(tidegate_edge_model_recent_requests[1h])) > 0
+          ))
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "Most requests for {{ $labels.model }} fail in {{ $labels.region }}, or it has no endpoint that works."
-          runbook_url: docs/operate/alerts.md#tidegatemodelunavailable
+          summary: "Most requests for {{ $labels.model }} fail in {{ $labels.region }}, or it has no endpoint that works{{ with $labels.provider }} ({{ . }}: {{ $labels.reason }}){{ end }}."
+          runbook: docs/operate/alerts.md#tidegatemodelunavailable
       - alert: TidegateFirstTokenSlow
         expr: |-
           tidegate:first_token_seconds:median5m > 3 * tidegate:first_token_seconds:usual
@@ -103,7 +128,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Responses of {{ $labels.model }} in {{ $labels.region }} have a time to first token of {{ $value | humanizeDuration }}, 3 times the usual."
-          runbook_url: docs/operate/alerts.md#tidegatefirsttokenslow
+          runbook: docs/operate/alerts.md#tidegatefirsttokenslow
       - alert: TidegateRegionSilent
         expr: |-
           count by (region) (last_over_time(tidegate_edge_connections[6h]))
@@ -112,7 +137,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "No edge of {{ $labels.region }} reports metrics any more: {{ $value }} did within the last 6 hours."
-          runbook_url: docs/operate/alerts.md#tidegateregionsilent
+          runbook: docs/operate/alerts.md#tidegateregionsilent
   - name: tidegate-providers
     interval: 15s
     rules:
@@ -132,7 +157,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.provider }} is degraded or down in {{ $labels.region }}{{ with $labels.reason }} ({{ . }}){{ end }}: {{ $value }} of its endpoints get less traffic, or none."
-          runbook_url: docs/operate/alerts.md#tidegateproviderunwell
+          runbook: docs/operate/alerts.md#tidegateproviderunwell
       - alert: TidegateProviderSlow
         expr: |-
           count by (provider, region) (tidegate:provider_reason{reason="slow"})
@@ -140,7 +165,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.provider }} is slow in {{ $labels.region }}: {{ $value }} of its endpoints take several times as long as usual."
-          runbook_url: docs/operate/alerts.md#tidegateproviderslow
+          runbook: docs/operate/alerts.md#tidegateproviderslow
       - alert: TidegateDrainForgotten
         expr: |-
           max by (region, provider, endpoint) (time() - tidegate_drain_started_timestamp_seconds) > 86400
@@ -149,7 +174,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.provider }}{{ with $labels.endpoint }} ({{ . }}){{ end }} has been drained{{ with $labels.region }} in {{ . }}{{ end }} for {{ $value | humanizeDuration }}, with no expiry."
-          runbook_url: docs/operate/alerts.md#tidegatedrainforgotten
+          runbook: docs/operate/alerts.md#tidegatedrainforgotten
       - alert: TidegateCredentialRefused
         expr: |-
           max by (region, provider, credential, reason) (tidegate_edge_credential_out) == 1
@@ -157,7 +182,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.provider }} rejects the credential {{ $labels.credential }}: {{ $labels.reason }}."
-          runbook_url: docs/operate/alerts.md#tidegatecredentialrefused
+          runbook: docs/operate/alerts.md#tidegatecredentialrefused
       - alert: TidegateProviderQuality
         expr: |-
           max by (provider, endpoint, check, scope) (tidegate_provider_quality_findings{action!="compare"}) > 0
@@ -165,7 +190,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.endpoint }} responds, but fails the quality check {{ $labels.check }}."
-          runbook_url: docs/operate/alerts.md#tidegateproviderquality
+          runbook: docs/operate/alerts.md#tidegateproviderquality
       - alert: TidegatePoolExhausted
         expr: |-
           sum by (pool, priority) (rate(tidegate_pool_requests_total{result="rejected", priority!="batch"}[5m]))
@@ -174,7 +199,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The pool {{ $labels.pool }} rejects more than 1% of its {{ $labels.priority }} requests."
-          runbook_url: docs/operate/alerts.md#tidegatepoolexhausted
+          runbook: docs/operate/alerts.md#tidegatepoolexhausted
       - alert: TidegateSplitStopped
         expr: |-
           max by (experiment) (tidegate_split_stopped) == 1
@@ -182,7 +207,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "The split {{ $labels.experiment }} has stopped, because its candidate has exceeded a limit."
-          runbook_url: docs/operate/alerts.md#tidegatesplitstopped
+          runbook: docs/operate/alerts.md#tidegatesplitstopped
       - alert: TidegatePricesOld
         expr: |-
           max by (region) (tidegate_edge_prices_age_seconds) > 90 * 86400
@@ -190,7 +215,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "Prices in {{ $labels.region }} have not been updated for more than 90 days."
-          runbook_url: docs/operate/alerts.md#tidegatepricesold
+          runbook: docs/operate/alerts.md#tidegatepricesold
       - alert: TidegateModelRetiring
         expr: |-
           min by (region, model) (tidegate_edge_model_remaining_seconds) < 30 * 86400
@@ -199,7 +224,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.model }} is in use in {{ $labels.region }} and retires within 30 days."
-          runbook_url: docs/operate/alerts.md#tidegatemodelretiring
+          runbook: docs/operate/alerts.md#tidegatemodelretiring
       - alert: TidegateUnpricedUsage
         expr: |-
           sum by (region, provider, model) (increase(tidegate_edge_unpriced_responses_total[1h]) > 0 or (last_over_time(tidegate_edge_unpriced_responses_total[5m]) unless last_over_time(tidegate_edge_unpriced_responses_total[5m] offset 1h))) > 0
@@ -207,7 +232,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.provider }} bills something for {{ $labels.model }} that has no configured price."
-          runbook_url: docs/operate/alerts.md#tidegateunpricedusage
+          runbook: docs/operate/alerts.md#tidegateunpricedusage
       - alert: TidegateCostMismatch
         expr: |-
           sum by (region, provider, model) (increase(tidegate_edge_cost_mismatches_total[1h]) > 0 or (last_over_time(tidegate_edge_cost_mismatches_total[5m]) unless last_over_time(tidegate_edge_cost_mismatches_total[5m] offset 1h))) > 0
@@ -215,7 +240,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "The cost that {{ $labels.provider }} reports for {{ $labels.model }} is far from the configured prices."
-          runbook_url: docs/operate/alerts.md#tidegatecostmismatch
+          runbook: docs/operate/alerts.md#tidegatecostmismatch
   - name: tidegate-alerts-control
     interval: 15s
     rules:
@@ -226,7 +251,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The control nodes of {{ $labels.region }} have had no leader for {{ $value | humanizeDuration }}: the configuration cannot be changed."
-          runbook_url: docs/operate/alerts.md#tidegatenoleader
+          runbook: docs/operate/alerts.md#tidegatenoleader
       - alert: TidegateEdgeAlone
         expr: |-
           tidegate_edge_control_connected == 0
@@ -235,7 +260,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The edge {{ $labels.instance }} in {{ $labels.region }} is not connected to a control node."
-          runbook_url: docs/operate/alerts.md#tidegateedgealone
+          runbook: docs/operate/alerts.md#tidegateedgealone
       - alert: TidegateStateOld
         expr: |-
           max by (region, kind) (tidegate_state_age_seconds{kind=~"keys|snapshot"}) > 600
@@ -243,7 +268,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "An edge in {{ $labels.region }} uses stale state ({{ $labels.kind }}) that is {{ $value | humanizeDuration }} old."
-          runbook_url: docs/operate/alerts.md#tidegatestateold
+          runbook: docs/operate/alerts.md#tidegatestateold
       - alert: TidegateChangeRefused
         expr: |-
           sum by (region) (increase(tidegate_edge_refused_revisions_total[10m])) > 0
@@ -252,7 +277,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Edges in {{ $labels.region }} rejected the latest configuration and still use the previous one."
-          runbook_url: docs/operate/alerts.md#tidegatechangerefused
+          runbook: docs/operate/alerts.md#tidegatechangerefused
       - alert: TidegateEdgeSuspect
         expr: |-
           max by (region) (tidegate_fleet_edges{state="suspect"}) > 0
@@ -260,7 +285,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} edges in {{ $labels.region }} see failures that no other edge sees."
-          runbook_url: docs/operate/alerts.md#tidegateedgesuspect
+          runbook: docs/operate/alerts.md#tidegateedgesuspect
       - alert: TidegateCertificateEnds
         expr: |-
           min by (region, instance, certificate) (tidegate_cert_expiry_seconds) < 7 * 86400
@@ -268,7 +293,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The certificate {{ $labels.certificate }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          runbook_url: docs/operate/alerts.md#tidegatecertificateends
+          runbook: docs/operate/alerts.md#tidegatecertificateends
   - name: tidegate-alerts-stores
     interval: 15s
     rules:
@@ -279,7 +304,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} edges in {{ $labels.region }} cannot reach the Redis quota store."
-          runbook_url: docs/operate/alerts.md#tidegatelimitstoredown
+          runbook: docs/operate/alerts.md#tidegatelimitstoredown
       - alert: TidegateRecordsWait
         expr: |-
           max by (region, destination) (tidegate_ledger_failing) == 1
@@ -287,7 +312,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Usage records are not reaching their destination ({{ $labels.destination }}) in {{ $labels.region }}."
-          runbook_url: docs/operate/alerts.md#tidegaterecordswait
+          runbook: docs/operate/alerts.md#tidegaterecordswait
       - alert: TidegateRecordsLost
         expr: |-
           sum by (region) (increase(tidegate_ledger_dropped_total[1h])) > 0
@@ -296,7 +321,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Usage records are being lost in {{ $labels.region }}: bills will be too low."
-          runbook_url: docs/operate/alerts.md#tidegaterecordslost
+          runbook: docs/operate/alerts.md#tidegaterecordslost
       - alert: TidegateBackupOld
         expr: |-
           tidegate_backup_age_seconds > 1.5 * tidegate_backup_interval_seconds
@@ -304,7 +329,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The newest backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old."
-          runbook_url: docs/operate/alerts.md#tidegatebackupold
+          runbook: docs/operate/alerts.md#tidegatebackupold
       - alert: TidegateDiskFull
         expr: |-
           min by (region, instance, folder) (tidegate_disk_free_bytes / tidegate_disk_size_bytes) < 0.1
@@ -312,4 +337,4 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} is free on the disk of {{ $labels.instance }} ({{ $labels.folder }})."
-          runbook_url: docs/operate/alerts.md#tidegatediskfull
+          runbook: docs/operate/alerts.md#tidegatediskfull

@@ -4,11 +4,8 @@ use super::{Dashboard, Panel, Row, Unit, Variable, View};
 
 /// What most processes say of an endpoint of a region.
 pub(super) const UP: &str = r#"quantile by (provider, endpoint, region) (0.5, tidegate_provider_up{region=~"$region"})"#;
-/// Requests that failed by no fault of their clients: with a 5xx, or in the middle of a stream.
-const FAILED: &str = r#"rate(tidegate_edge_requests_total{region=~"$region", status=~"5.."}[$__rate_interval])
-    or rate(tidegate_edge_requests_total{region=~"$region", status="200", error_type=~"provider_overloaded|provider_unavailable|server|timeout|unmapped"}[$__rate_interval])"#;
-/// Those whose model the configuration has lost. There is a value while an edge is there, so a sum with them is 0 when nothing fails.
-const UNROUTABLE: &str = r#"rate(tidegate_edge_unroutable_requests_total{region=~"$region"}[$__rate_interval])"#;
+/// Requests that failed by no fault of their clients.
+const FAILED: &str = r#"rate(tidegate_edge_slo_failures_total{region=~"$region"}[$__rate_interval])"#;
 
 pub(super) fn board() -> Dashboard {
     Dashboard {
@@ -30,7 +27,7 @@ fn now() -> Row {
                 .ask(
                     "{{region}}",
                     format!(
-                        "1 - sum by (region) (\n  {FAILED}\n    or {UNROUTABLE}\n)\n  / (sum by (region) (rate(tidegate_edge_requests_total{{region=~\"$region\"}}[$__rate_interval])) > 0)"
+                        "1 - sum by (region) ({FAILED})\n  / (sum by (region) (rate(tidegate_edge_slo_requests_total{{region=~\"$region\"}}[$__rate_interval])) > 0)"
                     ),
                 ),
             Panel::new(View::Figures, Unit::Share, "Healthy endpoints")
@@ -38,20 +35,21 @@ fn now() -> Row {
                 .should_be_high(0.95, 0.7)
                 .ask("{{region}}", format!("avg by (region) ({UP})")),
             Panel::new(View::Figures, Unit::Count, "Unavailable models")
-                .about("Models without a healthy endpoint. Clients of these get errors, whatever Tidegate does.")
+                .about("Models in use without a healthy endpoint. Clients of these get errors, whatever Tidegate does.")
                 .should_be_low(1.0, 1.0)
                 .ask(
                     "{{region}}",
-                    r#"sum by (region) (max by (region, model) (tidegate_edge_model_endpoints{region=~"$region", state="healthy"}) == bool 0)"#,
+                    r#"sum by (region) (max by (region, model) (tidegate_edge_model_endpoints{region=~"$region", state="healthy"}) == bool 0
+  and on (region, model) max_over_time(tidegate_edge_model_recent_requests[1h]) > 0)"#,
                 ),
             Panel::new(View::Figures, Unit::Seconds, "Time since last quorum contact")
                 .about("Above a few seconds, the configuration cannot be changed. Clients are not affected at first.")
                 .should_be_low(10.0, 30.0)
                 .ask("{{region}}", r#"min by (region) (tidegate_raft_leader_age_seconds{region=~"$region"})"#),
             Panel::new(View::Lines, Unit::Requests, "Failed requests by cause")
-                .about("`provider_…` and `timeout`: theirs. `server`: ours. See docs/reference/errors.md.")
-                .ask("all", format!("sum(\n  {FAILED}\n    or {UNROUTABLE}\n)"))
-                .ask("{{error_type}}", format!("sum by (error_type) (\n  {FAILED}\n)")),
+                .about("`provider_error`, `timeout` and `cut_off` are the provider's, `throttled` and `credential` your account's, and the rest the gateway's.")
+                .ask("all", format!("sum({FAILED})"))
+                .ask("{{cause}}", format!("sum by (cause) ({FAILED}) > 0")),
             Panel::new(View::Lines, Unit::Requests, "Provider errors")
                 .about("Failed attempts. Most fail over to another endpoint, unnoticed by clients.")
                 .ask(

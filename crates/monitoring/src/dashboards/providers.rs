@@ -14,11 +14,11 @@ pub(super) fn board() -> Dashboard {
 }
 
 fn states() -> Row {
-    let uptime = |window: &str| {
-        format!(
-            "avg by (provider, region) (tidegate_provider_uptime_ratio{{region=~\"$region\", provider=~\"$provider\", window=\"{window}\"}})"
-        )
+    let overall = |what: &str, window: &str| {
+        let labels = format!(r#"region=~"$region", provider=~"$provider", window="{window}""#);
+        format!("quantile by (provider, region) (0.5, tidegate_provider_overall_{what}_ratio{{{labels}}})")
     };
+    let uptime = |window| overall("uptime", window);
     let up = UP.replace(r#"region=~"$region""#, r#"region=~"$region", provider=~"$provider""#);
     Row {
         title: "Provider health",
@@ -47,12 +47,13 @@ fn states() -> Row {
   or on (provider) 0 * sum by (provider) (rate(tidegate_edge_attempts_total{region=~"$region", provider=~"$provider"}[$__rate_interval]))"#,
                 ),
             Panel::new(View::Table, Unit::Share, "Uptime")
-                .about("Uptime over the time with data, averaged over a provider's endpoints.")
+                .about("Time up divided by time known. Unused models have no weight.")
                 .should_be_high(0.999, 0.95)
                 .ask("5 minutes", uptime("5m"))
                 .ask("30 minutes", uptime("30m"))
                 .ask("a day", uptime("1d"))
                 .ask("30 days", uptime("30d")),
+ Panel::new(View::Table, Unit::Share, "Coverage").about("The share of the time for which uptime is known. Time without traffic is unknown.").ask("30 minutes", overall("coverage", "30m")).ask("a day", overall("coverage", "1d")).ask("30 days", overall("coverage", "30d")),
             Panel::new(View::Lines, Unit::Share, "Success rate")
                 .about("Differs from uptime: a provider that is down gets no traffic, so this rate recovers first.")
                 .ask("{{provider}}", format!("{}\n  / ({} > 0)", attempts("provider", r#", outcome="success""#), attempts("provider", ""))),
@@ -144,9 +145,6 @@ fn routing() -> Row {
             Panel::new(View::Lines, Unit::Count, "Open circuit breakers")
                 .about("If many edges open theirs, the region ejects the endpoint. For a single edge, see below.")
                 .ask("{{provider}} in {{region}}", format!("sum by (provider, region) ({} == bool 2)", of("tidegate_edge_breaker_state"))),
-            Panel::new(View::Lines, Unit::Count, "Rate-limited endpoints")
-                .about("Endpoints, summed over edges, that return 429.")
-                .ask("{{provider}}", format!("sum by (provider) ({})", of("tidegate_edge_endpoint_blocked"))),
             Panel::new(View::Lines, Unit::Share, "Concurrency limit usage")
                 .about("Share of the adaptive concurrency limits in use. Near 100%, requests go elsewhere or wait.")
                 .should_be_low(0.8, 0.95)

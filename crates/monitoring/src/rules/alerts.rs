@@ -8,6 +8,10 @@ const LEAST_FAILURES: u32 = 10;
 /// As `ModelOutcomes::ENOUGH`.
 const ENOUGH_REQUESTS: u32 = 5;
 
+/// What was said most often of a model. A change of an alert's labels would start it anew.
+const USUAL_TROUBLE: &str =
+    "topk by (region, model) (1, sum by (region, model, provider, reason) (count_over_time(tidegate_edge_model_trouble[5m])))";
+
 pub(super) fn groups() -> Vec<Group> {
     let group = |name, alerts: Vec<Alert>| Group { name, interval: 15, rules: alerts.into_iter().map(Rule::Alert).collect() };
     let mut about_providers = group("tidegate-providers", providers());
@@ -23,14 +27,14 @@ pub(super) fn groups() -> Vec<Group> {
 
 fn clients() -> Vec<Alert> {
     vec![
-        requests_fail(&[("14.4", "1h", "5m"), ("6", "6h", "30m")], Severity::Critical),
-        requests_fail(&[("1", "3d", "6h")], Severity::Warning),
+        requests_fail(&[("14.4", "1h", "5m"), ("6", "6h", "30m")], "40m", Severity::Critical),
+        requests_fail(&[("1", "3d", "6h")], "7h", Severity::Warning),
         Alert {
             name: "TidegateModelUnavailable",
             severity: Severity::Critical,
-            expression: model_unavailable(),
+            expression: with_labels(&model_unavailable(), "region, model", "provider, reason", USUAL_TROUBLE),
             hold: "30s",
-            summary: "Most requests for {{ $labels.model }} fail in {{ $labels.region }}, or it has no endpoint that works.",
+            summary: "Most requests for {{ $labels.model }} fail in {{ $labels.region }}, or it has no endpoint that works{{ with $labels.provider }} ({{ . }}: {{ $labels.reason }}){{ end }}.",
         },
         Alert {
             name: "TidegateFirstTokenSlow",
@@ -57,7 +61,7 @@ count by (region) (last_over_time(tidegate_edge_connections[6h]))
     ]
 }
 
-/// Adds up the edges' counts as the console does. A model whose endpoints are all ejected or drained is unavailable without requests too.
+/// Adds up the edges' counts as the console does. A model whose endpoints are all down or drained is unavailable for an hour after its last request.
 fn model_unavailable() -> String {
     let unserved = "tidegate_edge_model_recent_requests{outcome=~\"failed|waiting\"}";
     let served = "tidegate_edge_model_recent_requests{outcome=\"served\"}";
@@ -65,21 +69,30 @@ fn model_unavailable() -> String {
     // The counts drop at the start of each minute, which must not restart the alert of a quiet model.
     let enough = format!("sum by (region, model) (max_over_time({unserved}[45s])) >= {ENOUGH_REQUESTS}");
     let no_endpoint = "max by (region, model) (tidegate_edge_model_endpoints{state=\"healthy\"}) == 0";
-    format!("(\n  {most}\n    and {enough}\n) or {no_endpoint}")
+    let in_use = "max by (region, model) (max_over_time(tidegate_edge_model_recent_requests[1h])) > 0";
+    format!("(\n  {most}\n    and {enough}\n) or (\n  {no_endpoint}\n    and {in_use}\n)")
+}
+
+/// `expression`, with the `labels` of the series of `source` that has the same values for `on`, if there is one.
+fn with_labels(expression: &str, on: &str, labels: &str, source: &str) -> String {
+    format!("({expression})\n  * on ({on}) group_left ({labels}) ({source} > bool 0)\n  or on ({on}) ({expression})")
 }
 
 /// Requests fail so fast that what may fail in thirty days is used up so many times sooner, seen over a long and a short time: the long one
-/// shows that it matters, the short one that it still goes on.
-fn requests_fail(burns: &[(&str, &str, &str)], severity: Severity) -> Alert {
+/// shows that it matters, the short one that it still goes on. It `outlasts` an outage by a while, and has the label `after_outage` then.
+fn requests_fail(burns: &[(&str, &str, &str)], outlasts: &str, severity: Severity) -> Alert {
     let burns = burns.iter().map(|(times, long, short)| {
         let over =
             |window: &str| format!("tidegate:failed_requests:ratio_rate{window} > {times} * (1 - scalar(tidegate:availability:objective))");
         format!("(\n  {}\n    and {}\n    and tidegate:failed_requests:count{long} >= {LEAST_FAILURES}\n)", over(long), over(short))
     });
+    let outage =
+        format!(r#"max by (region) (max_over_time(ALERTS{{alertname="TidegateModelUnavailable", alertstate="firing"}}[{outlasts}]))"#);
+    let outage = format!(r#"label_replace({outage}, "after_outage", "true", "", "")"#);
     Alert {
         name: "TidegateRequestsFail",
         severity,
-        expression: burns.collect::<Vec<_>>().join(" or "),
+        expression: with_labels(&burns.collect::<Vec<_>>().join(" or "), "region", "after_outage", &outage),
         hold: "0s",
         summary: "{{ $value | humanizePercentage }} of all requests fail in {{ $labels.region }}.",
     }

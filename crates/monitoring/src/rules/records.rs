@@ -23,8 +23,8 @@ pub(super) fn record(name: impl Into<String>, expression: impl Into<String>) -> 
 fn availability() -> Vec<Rule> {
     let mut rules = vec![
         record("tidegate:availability:objective", OBJECTIVE),
-        record("tidegate:requests:rate5m", "sum by (region) (rate(tidegate_edge_requests_total[5m]))"),
-        record("tidegate:failed_requests:rate5m", failed("5m")),
+        record("tidegate:requests:rate5m", "sum by (region) (rate(tidegate_edge_slo_requests_total[5m]))"),
+        record("tidegate:failed_requests:rate5m", "sum by (region) (rate(tidegate_edge_slo_failures_total[5m]))"),
         record("tidegate:failed_requests:ratio_rate5m", "tidegate:failed_requests:rate5m / (tidegate:requests:rate5m > 0)"),
     ];
     // Of the five minutes that are there, so that three days cost no more than an hour.
@@ -38,18 +38,6 @@ fn availability() -> Vec<Rule> {
         rules.push(record(format!("tidegate:failed_requests:count{window}"), count));
     }
     rules
-}
-
-/// The error types with a 5xx status. A stream that has begun keeps its status 200.
-const SERVER_ERRORS: &str = "provider_overloaded|provider_unavailable|server|timeout|unmapped";
-
-/// Requests per second that failed by no fault of their clients.
-fn failed(window: &str) -> String {
-    format!(
-        "sum by (region) (\n  rate(tidegate_edge_requests_total{{status=~\"5..\"}}[{window}])\n    or \
-         rate(tidegate_edge_requests_total{{status=\"200\", error_type=~\"{SERVER_ERRORS}\"}}[{window}])\n    or \
-         rate(tidegate_edge_unroutable_requests_total[{window}])\n)"
-    )
 }
 
 fn speed() -> Vec<Rule> {

@@ -7,9 +7,8 @@ tests:
   - name: one request in twenty fails
     interval: 30s
     input_series: &busy
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type=""}', values: 0+2850x360 }
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="503", error_type="provider_overloaded"}', values: 0+150x360 }
-      - { series: 'tidegate_edge_unroutable_requests_total{region="eu", instance="a"}', values: 0x360 }
+      - { series: 'tidegate_edge_slo_requests_total{region="eu", instance="a"}', values: 0+3000x360 }
+      - { series: 'tidegate_edge_slo_failures_total{region="eu", instance="a", cause="provider_error"}', values: 0+150x360 }
     promql_expr_test:
       - expr: round(tidegate:failed_requests:ratio_rate1h, 0.001)
         eval_time: 2h
@@ -19,31 +18,31 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
-            exp_annotations: &fail { summary: 5% of all requests fail in eu., runbook_url: docs/operate/alerts.md#tidegaterequestsfail }
+            exp_annotations: &fail { summary: 5% of all requests fail in eu., runbook: docs/operate/alerts.md#tidegaterequestsfail }
           - exp_labels: { severity: warning, region: eu }
             exp_annotations: *fail
 
-  - name: streams that break off count, callers that leave or ask for too much do not
+  - name: an outage that has its own alert is named
     interval: 30s
     input_series:
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type=""}', values: 0+2700x360 }
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type="timeout"}', values: 0+30x360 }
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="429", error_type="rate_limit_exceeded"}', values: 0+200x360 }
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="499", error_type="cancelled"}', values: 0+40x360 }
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type="cancelled"}', values: 0+20x360 }
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type="tool_error"}', values: 0+10x360 }
-      - { series: 'tidegate_edge_unroutable_requests_total{region="eu", instance="a"}', values: 0x360 }
-    promql_expr_test:
-      - expr: round(tidegate:failed_requests:ratio_rate5m, 0.001)
+      - { series: 'tidegate_edge_slo_requests_total{region="eu", instance="a"}', values: 0+3000x360 }
+      - { series: 'tidegate_edge_slo_failures_total{region="eu", instance="a", cause="throttled"}', values: 0+150x360 }
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="failed", region="eu", instance="a"}', values: 9x10 0x350 }
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="served", region="eu", instance="a"}', values: 0x360 }
+    alert_rule_test:
+      - alertname: TidegateRequestsFail
         eval_time: 1h
-        exp_samples: [{ labels: '{region="eu"}', value: 0.01 }]
+        exp_alerts:
+          - exp_labels: { severity: critical, region: eu }
+            exp_annotations: *fail
+          - exp_labels: { severity: warning, region: eu, after_outage: "true" }
+            exp_annotations: *fail
 
   - name: it is over, and the short window ends the alert
     interval: 30s
     input_series:
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type=""}', values: 0+2850x360 }
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="503", error_type="server"}', values: 0+150x60 9000x300 }
-      - { series: 'tidegate_edge_unroutable_requests_total{region="eu", instance="a"}', values: 0x360 }
+      - { series: 'tidegate_edge_slo_requests_total{region="eu", instance="a"}', values: 0+3000x60 182850+2850x300 }
+      - { series: 'tidegate_edge_slo_failures_total{region="eu", instance="a", cause="provider_error"}', values: 0+150x60 9000x300 }
     alert_rule_test:
       - alertname: TidegateRequestsFail
         eval_time: 30m
@@ -56,17 +55,15 @@ tests:
         eval_time: 70m
         exp_alerts:
           - exp_labels: { severity: warning, region: eu }
-            exp_annotations: { summary: 2.277% of all requests fail in eu., runbook_url: docs/operate/alerts.md#tidegaterequestsfail }
+            exp_annotations: { summary: 2.277% of all requests fail in eu., runbook: docs/operate/alerts.md#tidegaterequestsfail }
 
   - name: one of a thousand may fail, and at night three of twenty wake nobody
     interval: 30s
     input_series:
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type=""}', values: 0+3000x360 }
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="503", error_type="server"}', values: 0+2x360 }
-      - { series: 'tidegate_edge_requests_total{region="us", instance="b", model="m", status="200", error_type=""}', values: 0x100 0+1x17 17x250 }
-      - { series: 'tidegate_edge_requests_total{region="us", instance="b", model="m", status="503", error_type="server"}', values: 0x100 0+1x3 3x260 }
-      - { series: 'tidegate_edge_unroutable_requests_total{region="eu", instance="a"}', values: 0x360 }
-      - { series: 'tidegate_edge_unroutable_requests_total{region="us", instance="b"}', values: 0x360 }
+      - { series: 'tidegate_edge_slo_requests_total{region="eu", instance="a"}', values: 0+3000x360 }
+      - { series: 'tidegate_edge_slo_failures_total{region="eu", instance="a", cause="provider_error"}', values: 0+2x360 }
+      - { series: 'tidegate_edge_slo_requests_total{region="us", instance="b"}', values: 0x100 0+1x20 20x250 }
+      - { series: 'tidegate_edge_slo_failures_total{region="us", instance="b", cause="provider_error"}', values: 0x100 0+1x3 3x260 }
     alert_rule_test:
       - { alertname: TidegateRequestsFail, eval_time: 53m, exp_alerts: [] }
       - { alertname: TidegateRequestsFail, eval_time: 3h, exp_alerts: [] }

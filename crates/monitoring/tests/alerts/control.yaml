@@ -17,7 +17,7 @@ tests:
           - exp_labels: { severity: critical, region: eu }
             exp_annotations:
               summary: "The control nodes of eu have had no leader for 2m 0s: the configuration cannot be changed."
-              runbook_url: docs/operate/alerts.md#tidegatenoleader
+              runbook: docs/operate/alerts.md#tidegatenoleader
 
   - name: an edge follows nothing, and one is not meant to
     interval: 15s
@@ -34,15 +34,15 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: { severity: warning, region: eu, instance: a }
-            exp_annotations: { summary: The edge a in eu is not connected to a control node., runbook_url: docs/operate/alerts.md#tidegateedgealone }
+            exp_annotations: { summary: The edge a in eu is not connected to a control node., runbook: docs/operate/alerts.md#tidegateedgealone }
       - { alertname: TidegateStateOld, eval_time: 8m, exp_alerts: [] }
       - alertname: TidegateStateOld
         eval_time: 14m
         exp_alerts:
           - exp_labels: { severity: critical, region: eu, kind: keys }
-            exp_annotations: { summary: An edge in eu uses stale state (keys) that is 12m 45s old., runbook_url: docs/operate/alerts.md#tidegatestateold }
+            exp_annotations: { summary: An edge in eu uses stale state (keys) that is 12m 45s old., runbook: docs/operate/alerts.md#tidegatestateold }
           - exp_labels: { severity: critical, region: eu, kind: snapshot }
-            exp_annotations: { summary: An edge in eu uses stale state (snapshot) that is 12m 45s old., runbook_url: docs/operate/alerts.md#tidegatestateold }
+            exp_annotations: { summary: An edge in eu uses stale state (snapshot) that is 12m 45s old., runbook: docs/operate/alerts.md#tidegatestateold }
 
   - name: a change is refused by edges, or a file by an edge
     interval: 15s
@@ -59,11 +59,11 @@ tests:
           - exp_labels: { severity: warning, region: eu }
             exp_annotations:
               summary: Edges in eu rejected the latest configuration and still use the previous one.
-              runbook_url: docs/operate/alerts.md#tidegatechangerefused
+              runbook: docs/operate/alerts.md#tidegatechangerefused
           - exp_labels: { severity: warning, region: ap }
             exp_annotations:
               summary: Edges in ap rejected the latest configuration and still use the previous one.
-              runbook_url: docs/operate/alerts.md#tidegatechangerefused
+              runbook: docs/operate/alerts.md#tidegatechangerefused
 
   - name: an edge sees what no other sees
     interval: 15s
@@ -77,7 +77,7 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: { severity: warning, region: eu }
-            exp_annotations: { summary: 1 edges in eu see failures that no other edge sees., runbook_url: docs/operate/alerts.md#tidegateedgesuspect }
+            exp_annotations: { summary: 1 edges in eu see failures that no other edge sees., runbook: docs/operate/alerts.md#tidegateedgesuspect }
 
   - name: a certificate ends within a week
     interval: 1m
@@ -92,4 +92,4 @@ tests:
           - exp_labels: { severity: warning, region: eu, instance: a, certificate: /certs/tls.crt }
             exp_annotations:
               summary: The certificate /certs/tls.crt on a expires in 6d 23h 50m 0s.
-              runbook_url: docs/operate/alerts.md#tidegatecertificateends
+              runbook: docs/operate/alerts.md#tidegatecertificateends

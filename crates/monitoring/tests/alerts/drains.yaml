@@ -19,15 +19,15 @@ tests:
           - exp_labels: { severity: warning, provider: p, region: eu }
             exp_annotations:
               summary: p has been drained in eu for 1d 1h 0m 0s, with no expiry.
-              runbook_url: docs/operate/alerts.md#tidegatedrainforgotten
+              runbook: docs/operate/alerts.md#tidegatedrainforgotten
       - alertname: TidegateDrainForgotten
         eval_time: 27h
         exp_alerts:
           - exp_labels: { severity: warning, provider: p, region: eu }
             exp_annotations:
               summary: p has been drained in eu for 1d 3h 0m 0s, with no expiry.
-              runbook_url: docs/operate/alerts.md#tidegatedrainforgotten
+              runbook: docs/operate/alerts.md#tidegatedrainforgotten
           - exp_labels: { severity: warning, provider: q, endpoint: m@q }
             exp_annotations:
               summary: q (m@q) has been drained for 1d 1h 0m 0s, with no expiry.
-              runbook_url: docs/operate/alerts.md#tidegatedrainforgotten
+              runbook: docs/operate/alerts.md#tidegatedrainforgotten

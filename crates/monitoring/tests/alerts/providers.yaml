@@ -21,7 +21,7 @@ tests:
           - exp_labels: { severity: info, provider: p, region: eu }
             exp_annotations:
               summary: "p is degraded or down in eu: 1 of its endpoints get less traffic, or none."
-              runbook_url: docs/operate/alerts.md#tidegateproviderunwell
+              runbook: docs/operate/alerts.md#tidegateproviderunwell
 
   - name: one provider hangs and another is slow
     interval: 15s
@@ -40,7 +40,7 @@ tests:
           - exp_labels: { severity: info, provider: p, region: eu, reason: not_responding }
             exp_annotations:
               summary: "p is degraded or down in eu (not_responding): 1 of its endpoints get less traffic, or none."
-              runbook_url: docs/operate/alerts.md#tidegateproviderunwell
+              runbook: docs/operate/alerts.md#tidegateproviderunwell
       - { alertname: TidegateProviderSlow, eval_time: 1m, exp_alerts: [] }
       - alertname: TidegateProviderSlow
         eval_time: 3m
@@ -48,7 +48,7 @@ tests:
           - exp_labels: { severity: info, provider: q, region: eu }
             exp_annotations:
               summary: "q is slow in eu: 1 of its endpoints take several times as long as usual."
-              runbook_url: docs/operate/alerts.md#tidegateproviderslow
+              runbook: docs/operate/alerts.md#tidegateproviderslow
 
   - name: a drained provider is nobody's alarm
     interval: 15s
@@ -62,7 +62,11 @@ tests:
     input_series:
       - { series: 'tidegate_edge_model_endpoints{model="m", state="healthy", region="eu", instance="a"}', values: 2x4 0x40 }
       - { series: 'tidegate_edge_model_endpoints{model="m", state="healthy", region="eu", instance="b"}', values: 2x4 0x40 }
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="served", region="eu", instance="a"}', values: 1x4 stale }
+      # Nobody uses this one.
+      - { series: 'tidegate_edge_model_endpoints{model="n", state="healthy", region="eu", instance="a"}', values: 0x40 }
       # One edge that sees nothing is no outage.
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="served", region="us", instance="d"}', values: 1x40 }
       - { series: 'tidegate_edge_model_endpoints{model="m", state="healthy", region="us", instance="c"}', values: 0x40 }
       - { series: 'tidegate_edge_model_endpoints{model="m", state="healthy", region="us", instance="d"}', values: 1x40 }
     alert_rule_test:
@@ -73,7 +77,7 @@ tests:
           - exp_labels: { severity: critical, model: m, region: eu }
             exp_annotations: &unavailable
               summary: Most requests for m fail in eu, or it has no endpoint that works.
-              runbook_url: docs/operate/alerts.md#tidegatemodelunavailable
+              runbook: docs/operate/alerts.md#tidegatemodelunavailable
 
   - name: most requests of a region fail or hang, though no edge has enough of them
     interval: 15s
@@ -102,6 +106,22 @@ tests:
         eval_time: 3m
         exp_alerts: [{ exp_labels: { severity: critical, model: m, region: eu }, exp_annotations: *unavailable }]
 
+  - name: an unavailable model names its provider and the reason
+    interval: 15s
+    input_series:
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="failed", region="eu", instance="a"}', values: 9x20 }
+      - { series: 'tidegate_edge_model_recent_requests{model="m", outcome="served", region="eu", instance="a"}', values: 0x20 }
+      - { series: 'tidegate_edge_model_trouble{model="m", provider="p", reason="credit_exhausted", region="eu", instance="a"}', values: 1x20 }
+      - { series: 'tidegate_edge_model_trouble{model="m", provider="p", reason="errors", region="eu", instance="b"}', values: _x10 1x10 }
+    alert_rule_test:
+      - alertname: TidegateModelUnavailable
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, model: m, region: eu, provider: p, reason: credit_exhausted }
+            exp_annotations:
+              summary: "Most requests for m fail in eu, or it has no endpoint that works (p: credit_exhausted)."
+              runbook: docs/operate/alerts.md#tidegatemodelunavailable
+
   - name: a credential is refused
     interval: 15s
     input_series:
@@ -112,7 +132,7 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: { severity: warning, provider: p, credential: main, reason: credit_exhausted, region: eu }
-            exp_annotations: { summary: "p rejects the credential main: credit_exhausted.", runbook_url: docs/operate/alerts.md#tidegatecredentialrefused }
+            exp_annotations: { summary: "p rejects the credential main: credit_exhausted.", runbook: docs/operate/alerts.md#tidegatecredentialrefused }
 
   - name: prices grow old, and one of two retiring models is in use
     interval: 1m
@@ -128,12 +148,12 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: info, region: eu }
-            exp_annotations: { summary: Prices in eu have not been updated for more than 90 days., runbook_url: docs/operate/alerts.md#tidegatepricesold }
+            exp_annotations: { summary: Prices in eu have not been updated for more than 90 days., runbook: docs/operate/alerts.md#tidegatepricesold }
       - alertname: TidegateModelRetiring
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: warning, model: m, region: eu }
-            exp_annotations: { summary: m is in use in eu and retires within 30 days., runbook_url: docs/operate/alerts.md#tidegatemodelretiring }
+            exp_annotations: { summary: m is in use in eu and retires within 30 days., runbook: docs/operate/alerts.md#tidegatemodelretiring }
 
   - name: one response has no price, and one reports another cost
     interval: 1m
@@ -147,7 +167,7 @@ tests:
           - exp_labels: { severity: warning, provider: p, model: m, region: eu }
             exp_annotations:
               summary: p bills something for m that has no configured price.
-              runbook_url: docs/operate/alerts.md#tidegateunpricedusage
+              runbook: docs/operate/alerts.md#tidegateunpricedusage
       - { alertname: TidegateUnpricedUsage, eval_time: 70m, exp_alerts: [] }
       - { alertname: TidegateCostMismatch, eval_time: 70m, exp_alerts: [] }
       - alertname: TidegateCostMismatch
@@ -156,7 +176,7 @@ tests:
           - exp_labels: { severity: info, provider: p, model: m, region: eu }
             exp_annotations:
               summary: The cost that p reports for m is far from the configured prices.
-              runbook_url: docs/operate/alerts.md#tidegatecostmismatch
+              runbook: docs/operate/alerts.md#tidegatecostmismatch
 
   - name: first tokens come late
     interval: 1m
@@ -179,7 +199,7 @@ tests:
           - exp_labels: { severity: warning, model: m, region: eu }
             exp_annotations:
               summary: Responses of m in eu have a time to first token of 2.75s, 3 times the usual.
-              runbook_url: docs/operate/alerts.md#tidegatefirsttokenslow
+              runbook: docs/operate/alerts.md#tidegatefirsttokenslow
 
   - name: no edge of a region is read any more
     interval: 15s
@@ -195,7 +215,7 @@ tests:
           - exp_labels: { severity: critical, region: eu }
             exp_annotations:
               summary: "No edge of eu reports metrics any more: 1 did within the last 6 hours."
-              runbook_url: docs/operate/alerts.md#tidegateregionsilent
+              runbook: docs/operate/alerts.md#tidegateregionsilent
 
   - name: an endpoint responds with unusable output
     interval: 15s
@@ -212,7 +232,7 @@ tests:
           - exp_labels: { severity: warning, provider: p, endpoint: p/m, check: tools, scope: all }
             exp_annotations:
               summary: p/m responds, but fails the quality check tools.
-              runbook_url: docs/operate/alerts.md#tidegateproviderquality
+              runbook: docs/operate/alerts.md#tidegateproviderquality
       - { alertname: TidegateProviderQuality, eval_time: 18m, exp_alerts: [] }
 
   - name: a pool rejects standard requests, and batch requests do not count
@@ -229,7 +249,7 @@ tests:
           - exp_labels: { severity: warning, pool: claude, priority: standard }
             exp_annotations:
               summary: The pool claude rejects more than 1% of its standard requests.
-              runbook_url: docs/operate/alerts.md#tidegatepoolexhausted
+              runbook: docs/operate/alerts.md#tidegatepoolexhausted
 
   - name: a split stops
     interval: 15s
@@ -243,4 +263,4 @@ tests:
           - exp_labels: { severity: info, experiment: small }
             exp_annotations:
               summary: The split small has stopped, because its candidate has exceeded a limit.
-              runbook_url: docs/operate/alerts.md#tidegatesplitstopped
+              runbook: docs/operate/alerts.md#tidegatesplitstopped

@@ -13,7 +13,7 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
-            exp_annotations: { summary: 1 edges in eu cannot reach the Redis quota store., runbook_url: docs/operate/alerts.md#tidegatelimitstoredown }
+            exp_annotations: { summary: 1 edges in eu cannot reach the Redis quota store., runbook: docs/operate/alerts.md#tidegatelimitstoredown }
 
   - name: records wait, and are lost
     interval: 15s
@@ -29,13 +29,13 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { severity: warning, region: eu, destination: objects }
-            exp_annotations: { summary: Usage records are not reaching their destination (objects) in eu., runbook_url: docs/operate/alerts.md#tidegaterecordswait }
+            exp_annotations: { summary: Usage records are not reaching their destination (objects) in eu., runbook: docs/operate/alerts.md#tidegaterecordswait }
       - { alertname: TidegateRecordsLost, eval_time: 20m, exp_alerts: [] }
       - alertname: TidegateRecordsLost
         eval_time: 21m
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
-            exp_annotations: { summary: "Usage records are being lost in eu: bills will be too low.", runbook_url: docs/operate/alerts.md#tidegaterecordslost }
+            exp_annotations: { summary: "Usage records are being lost in eu: bills will be too low.", runbook: docs/operate/alerts.md#tidegaterecordslost }
 
   - name: daily backups have stopped
     interval: 15s
@@ -48,7 +48,7 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: { severity: warning, region: eu, instance: a }
-            exp_annotations: { summary: The newest backup of a is 2d 0h 0m 0s old., runbook_url: docs/operate/alerts.md#tidegatebackupold }
+            exp_annotations: { summary: The newest backup of a is 2d 0h 0m 0s old., runbook: docs/operate/alerts.md#tidegatebackupold }
 
   - name: a disk is nearly full
     interval: 15s
@@ -63,4 +63,4 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: { severity: critical, region: eu, instance: a, folder: ledger }
-            exp_annotations: { summary: 8% is free on the disk of a (ledger)., runbook_url: docs/operate/alerts.md#tidegatediskfull }
+            exp_annotations: { summary: 8% is free on the disk of a (ledger)., runbook: docs/operate/alerts.md#tidegatediskfull }

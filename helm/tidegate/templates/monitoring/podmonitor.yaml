@@ -13,4 +13,8 @@ spec:
   podMetricsEndpoints:
     - port: operations
       interval: {{ .Values.monitoring.interval }}
+      # The operator labels each target with its port's name as `endpoint`, which would displace Tidegate's own label.
+      honorLabels: true
+      relabelings:
+        - { action: labeldrop, regex: endpoint }
 {{- end }}

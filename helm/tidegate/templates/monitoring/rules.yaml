@@ -10,7 +10,7 @@ metadata:
 spec:
   {{- $rules := $.Files.Get "monitoring/rules.yaml" | replace "vector(1 - 1 / 1000)" (printf "vector(1 - 1 / %d)" (int .oneFailureIn)) }}
   {{- with .runbooks }}
-  {{- $rules = replace "runbook_url: docs/operate/alerts.md" (printf "runbook_url: %s" .) $rules }}
+  {{- $rules = replace "runbook: docs/operate/alerts.md" (printf "runbook_url: %s" .) $rules }}
   {{- end }}
   {{- $rules | nindent 2 }}
 {{- end }}

@@ -1,0 +1,39 @@
+# An example for Alertmanager that sends one notification for one cause. Replace the receiver's address. See docs/operate/uptime.md.
+route:
+  receiver: team
+  # All alerts about a provider are one notification, whatever their regions and models.
+  group_by: [provider]
+  # Long enough for a critical alert about the same cause to come first.
+  group_wait: 3m
+  group_interval: 15m
+  routes:
+    # The outage that has used the error budget was announced already.
+    - matchers: [after_outage="true"]
+      receiver: nobody
+    - matchers: [alertname="TidegateRequestsFail"]
+      group_by: [alertname]
+    - matchers: [severity="critical"]
+      group_by: [alertname, provider]
+      group_wait: 1m
+    - matchers: [provider=""]
+      group_by: [alertname]
+
+inhibit_rules:
+  - source_matchers: [alertname="TidegateModelUnavailable", provider!=""]
+    target_matchers: [severity!="critical"]
+    equal: [provider]
+  # A model with several providers names them all.
+  - source_matchers: [alertname="TidegateModelUnavailable", 'provider=~".+,.+"']
+    target_matchers: [alertname="TidegateProviderUnwell"]
+    equal: [region]
+
+receivers:
+  - name: nobody
+  - name: team
+    slack_configs:
+      - api_url: https://hooks.example.org/replace-me
+        send_resolved: true
+        title: '{{ .Status }}: {{ or .GroupLabels.provider .GroupLabels.alertname }}{{ with .CommonLabels.reason }} ({{ . }}){{ end }}'
+        text: |-
+          {{ range .Alerts }}{{ .Annotations.summary }}
+          {{ end }}
