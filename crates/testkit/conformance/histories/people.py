@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from caching_vendor import CLAUDE, GPT, CachingVendor, Turn
 from regions import Regions
+
 from server import ViolationError, wait_until
 from vendor import Object
 

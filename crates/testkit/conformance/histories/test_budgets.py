@@ -11,10 +11,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 
 import pytest
-
 from caching_vendor import CLAUDE, GPT, CachingVendor
 from people import Agent, Person
 from regions import EDGES, Regions
+
 from server import wait_until
 
 pytestmark = pytest.mark.timeout(300)

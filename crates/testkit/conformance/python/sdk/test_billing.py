@@ -206,13 +206,18 @@ POLICIES = {
     ),
     # 2,000 output tokens cost $0.05 at Opus and $0.01 at Haiku.
     "reservation": (
-        {"key": {"limits": [{"spend_per_day": 0.08}]}},
+        {"key": {"organisation": "acme"}, "organisations": {"acme": {"credits": 0.08}}},
         [
             (MESSAGES, OPUS, {"speed": "fast"}, 402),
             (MESSAGES, HAIKU, {"tools": [SEARCH]}, 402),
             (MESSAGES, HAIKU, {"tools": [ADVISOR]}, 402),
             (MESSAGES, OPUS, {}, 200),
         ],
+    ),
+    # A budget reserves 500 of them at first.
+    "likely_cost": (
+        {"key": {"limits": [{"spend_per_day": 0.02}]}},
+        [(MESSAGES, OPUS, {"speed": "fast"}, 402), (MESSAGES, OPUS, {}, 200)],
     ),
 }
 
