@@ -25,6 +25,8 @@ pub(crate) struct ProviderRecord {
     /// The settled part of the minute.
     pub(crate) minute: StateTimes,
     pub(crate) details: ProviderDetails,
+    /// The last second in which a client's request met an outage.
+    pub(crate) client_affected_at: u64,
 }
 
 impl ProviderRecord {
@@ -43,6 +45,9 @@ impl ProviderRecord {
             if let Some(since) = status.down_since {
                 down += endpoint.demand.max(f64::MIN_POSITIVE);
                 down_since = since.max(down_since);
+                if signs.failures_in_outage() + signs.of(Sign::Saved) > 0 {
+                    self.client_affected_at = second;
+                }
                 self.details.failed += signs.failures_in_outage() - signs.errors();
                 self.details.account_faults -= signs.of(Sign::Contradicted).min(signs.of(Sign::AccountFault));
                 let incident = self.details.incident.get_or_insert_with(|| Incident { start: second, ..Incident::default() });
@@ -60,9 +65,12 @@ impl ProviderRecord {
         // Only a model that has served since the outage began shows that the provider works in part.
         let serving =
             self.endpoints.values().filter(|endpoint| endpoint.settled.served_at > down_since).map(|endpoint| endpoint.demand).sum::<f64>();
-        let down_ms = (down / (down + serving) * 1e3).round() as u64;
+        // Probes of one dead model say nothing about the others, or it would count as the whole provider all night.
+        let is_only_probed = second > self.client_affected_at.max(down_since) + IN_USE_FOR;
+        let all = if is_only_probed { self.endpoints.values().map(|endpoint| endpoint.demand).sum() } else { 0.0 };
+        let down_ms = (down / (down + serving).max(all) * 1e3).round() as u64;
         self.count(ObservedState::Down, down_ms);
-        self.count(ObservedState::Up, 1_000 - down_ms);
+        self.count(if is_up || !is_only_probed { ObservedState::Up } else { ObservedState::Unknown }, 1_000 - down_ms);
     }
 
     fn count(&mut self, state: ObservedState, millis: u64) {
@@ -83,3 +91,6 @@ impl ProviderRecord {
         }
     }
 }
+
+/// Seconds.
+const IN_USE_FOR: u64 = 120;

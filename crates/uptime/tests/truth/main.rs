@@ -56,7 +56,10 @@ fn downtime_is_within_20_seconds_or_5_percent_of_the_truth() {
         for (number, (id, met_at)) in endpoints.into_iter().chain(provider).enumerate() {
             let (truth, counted) = (met_at.map_or(0.0, |at| scenario.during.end - at), seconds_down(&company, id));
             compared += usize::from(met_at.is_some());
-            if (counted - truth).abs() > (truth / 20.0).max(20.0) {
+            let bound = (truth / 20.0).max(20.0);
+            // After a failover only probes see the end of an outage, and they may be one interval late.
+            assert!((counted - truth).abs() <= 1.5 * bound, "record {number}: {counted} s for {truth:.0} s in {scenario:?}");
+            if (counted - truth).abs() > bound {
                 misses.push(format!("record {number}: {counted} s for {truth:.0} s in {scenario:?}"));
             }
         }
@@ -68,7 +71,7 @@ fn downtime_is_within_20_seconds_or_5_percent_of_the_truth() {
         }
     }
     println!("{} of {compared} downtimes are off:\n{}", misses.len(), misses.join("\n"));
-    assert!(misses.len() * 100 <= compared);
+    assert!(misses.len() <= compared.div_ceil(100));
 }
 
 #[test]

@@ -40,6 +40,15 @@ fn a_model_with_one_request_has_hardly_any_weight() {
 }
 
 #[test]
+fn at_night_only_the_share_of_the_probed_model_stays_down() {
+    let after_a_busy_evening = |dead| {
+        let night = (100..600).step_by(10).map(|at| (dead, if at == 100 { Failed } else { ProbeFailed }, 1, at, at));
+        seconds_up_and_down((0..100).flat_map(|at| served(0, at, at)).chain(night)).1
+    };
+    assert_eq!([0, 1].map(after_a_busy_evening).map(|seconds| seconds / 60), [7, 2]);
+}
+
+#[test]
 fn the_time_between_blips_is_no_downtime() {
     let blips = [10, 60, 110].into_iter().flat_map(|at| [(0, Failed, 6, at, at), (0, ProbeServed, 1, at + 5, at + 5)]);
     assert_eq!(seconds_up_and_down(blips).1, 15);
