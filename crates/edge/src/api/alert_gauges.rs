@@ -10,7 +10,7 @@ use prometheus::{IntCounter, IntGaugeVec};
 use tidegate_admin::read::{FailureCause, FailureList, FailureQuery};
 use tidegate_journal::progress::Destination;
 use tidegate_metrics::opts;
-use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, RemoteVerdict, StateReason, Timestamp};
+use tidegate_routing::{EndpointIndex, ObservedState, StateReason, Timestamp};
 use tidegate_uptime::Status;
 
 use crate::active_config::state::{RoutingState, Target};
@@ -139,13 +139,11 @@ fn trouble_of<'a>(target: &Target, status: Status, recent: &'a FailureList) -> O
     })
 }
 
-/// Whether a request could go to this endpoint now. A short back-off, as after a 429, is no outage; having no account left is one.
+/// Whether a request could go to this endpoint now. A short back-off or an open circuit breaker is no outage; having no account left is one.
 fn takes_requests(state: &RoutingState, index: EndpointIndex, now: Timestamp) -> bool {
     let view = state.health.endpoint_view(index, now);
-    let is_ejected = view.remote.is_some_and(|region| region.verdict == RemoteVerdict::Ejected);
-    let is_shut = matches!(view.breaker, BreakerState::Open { .. }) || is_ejected;
     let is_blocked = view.blocked_until.is_some_and(|until| until > now && until - now > A_MOMENT);
-    !(state.endpoint(index).drained || is_shut || is_blocked)
+    !(state.endpoint(index).drained || is_blocked)
 }
 
 /// Longer than providers ask clients to wait for a limit of a minute.
