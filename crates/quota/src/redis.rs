@@ -11,6 +11,7 @@
 mod breaker;
 mod commands;
 mod connections;
+mod connector;
 mod link;
 mod options;
 mod recent;
@@ -29,6 +30,7 @@ use ulid::Ulid;
 use self::breaker::Breaker;
 use self::commands::Reply;
 use self::connections::Lines;
+use self::connector::Eviction;
 pub use self::link::{MOST_REDIS_ARGUMENTS, RedisLink};
 pub use self::options::{RedisAuth, RedisOptions, RedisTls, RedisTopology};
 use self::recent::Recent;
@@ -56,6 +58,8 @@ pub struct RedisStore {
     name: Ulid,
     /// How many processes use the server; 0 before the first response.
     edges: AtomicU32,
+    /// As the servers last said.
+    eviction: Mutex<Option<Eviction>>,
 }
 
 /// Settlements beyond this many micro-dollars wait for a replica.
@@ -92,6 +96,7 @@ impl RedisStore {
             began: Instant::now(),
             name: Ulid::from_parts(0, fastrand::u128(..)),
             edges: AtomicU32::new(0),
+            eviction: Mutex::default(),
         })
     }
 
@@ -239,6 +244,24 @@ impl QuotaStore for RedisStore {
             }
             Ok(changed)
         })
+    }
+
+    fn has_evicted(&self) -> Pending<'_, bool> {
+        Box::pin(async move {
+            let Some(now) = self.lines.eviction().await else { return Ok(false) };
+            let before = self.eviction.lock().replace(now.clone());
+            if let Some(policy) = now.policy.filter(|_| before.as_ref().is_none_or(|before| before.policy.is_none())) {
+                tracing::warn!(
+                    policy,
+                    "Redis may evict counters when it is full: set `maxmemory-policy noeviction`, or give it enough memory"
+                );
+            }
+            Ok(before.is_some_and(|before| now.keys > before.keys))
+        })
+    }
+
+    fn eviction_policy(&self) -> Option<String> {
+        self.eviction.lock().as_ref()?.policy.clone()
     }
 
     fn edges(&self) -> Option<u32> {

@@ -68,6 +68,16 @@ pub trait QuotaStore: Send + Sync + 'static {
         0
     }
 
+    /// Whether it has evicted keys since the last call.
+    fn has_evicted(&self) -> Pending<'_, bool> {
+        Box::pin(async { Ok(false) })
+    }
+
+    /// The policy by which it may evict counters, as of the last [`QuotaStore::has_evicted`].
+    fn eviction_policy(&self) -> Option<String> {
+        None
+    }
+
     /// How many processes use this store, this one included, as of the last [`QuotaStore::tend`]; `None` when only this process can use it.
     fn edges(&self) -> Option<u32> {
         None

@@ -169,6 +169,9 @@ impl Gate {
                             self.doubt.notify_one();
                         }
                         self.tended.send_modify(|looks| *looks += 1);
+                        if matches!(self.store.has_evicted().await, Ok(true)) {
+                            self.doubt.notify_one();
+                        }
                     }
                     Err(error) => tracing::debug!(%error, "the quota store is away"),
                 }

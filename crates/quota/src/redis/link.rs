@@ -28,9 +28,9 @@ impl RedisLink {
     /// # Errors
     /// When the server does not respond in time, or rejects.
     pub async fn run(&self, operation: &'static str, command: &Cmd) -> Result<Value, StoreError> {
-        match tokio::time::timeout(self.call_timeout, self.lines.run(command)).await {
-            Ok(response) => response.map_err(|error| StoreError::Unavailable { operation, detail: error.to_string() }),
-            Err(_) => Err(StoreError::Timeout { operation, millis: u64::try_from(self.call_timeout.as_millis()).unwrap_or(u64::MAX) }),
+        match self.lines.run(command, self.call_timeout).await {
+            Some(response) => response.map_err(|error| StoreError::Unavailable { operation, detail: error.to_string() }),
+            None => Err(StoreError::Timeout { operation, millis: u64::try_from(self.call_timeout.as_millis()).unwrap_or(u64::MAX) }),
         }
     }
 }

@@ -1,8 +1,9 @@
 //! The addresses and connection settings of Redis.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
-use secrecy::SecretString;
+use secrecy::{ExposeSecret, SecretString};
 
 /// Everything a [`super::RedisStore`] needs to know.
 #[derive(Debug, Clone)]
@@ -48,6 +49,21 @@ pub struct RedisAuth {
     pub username: Option<String>,
     /// Its password.
     pub password: SecretString,
+    /// The file that it is from, which is read again for each connection.
+    pub password_file: Option<PathBuf>,
+}
+
+impl RedisAuth {
+    /// Whether the file has another password. A file that is being replaced may be missing or empty for a moment.
+    pub(super) fn refresh(&mut self) -> bool {
+        let text = self.password_file.as_ref().and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
+        let password = text.trim_start_matches('\u{feff}').trim();
+        let is_new = !password.is_empty() && password != self.password.expose_secret().trim();
+        if is_new {
+            self.password = password.into();
+        }
+        is_new
+    }
 }
 
 /// Certificates, as PEM.
@@ -57,6 +73,8 @@ pub struct RedisTls {
     pub roots: Option<Vec<u8>>,
     /// Our certificate chain and key, when the server asks for one.
     pub client: Option<(Vec<u8>, SecretString)>,
+    /// The name in the certificates of the servers, if it is not the host by which they are reached.
+    pub server_name: Option<String>,
 }
 
 impl RedisOptions {

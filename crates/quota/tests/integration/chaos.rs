@@ -11,9 +11,9 @@ use std::time::Duration;
 use crate::servers::{SLOT_RANGES, Server, cluster_agrees, form_cluster, free_port, wait, wait_async};
 use futures_util::future::join_all;
 use tidegate_quota::{
-    Clock, Decision, Dimension, Funding, Gate, GateOptions, Limit, LimitSet, Mode, Period, QuotaStore, RedisAuth, RedisOptions, RedisStore,
-    RedisTls, RedisTopology, RejectionKind, Reservation, ReserveRequest, Scope, Settled, Settlement, SpentEntry, StoreDown, StoreError,
-    Subject, SystemClock, Usage, Window,
+    Clock, Decision, Dimension, Funding, Gate, GateOptions, Limit, LimitSet, Mode, Period, QuotaStore, RedisAuth, RedisLink, RedisOptions,
+    RedisStore, RedisTls, RedisTopology, RejectionKind, Reservation, ReserveRequest, Scope, Settled, Settlement, SpentEntry, StoreDown,
+    StoreError, Subject, SystemClock, Usage, Window,
 };
 use ulid::Ulid;
 
@@ -551,7 +551,8 @@ async fn tls_with_a_client_certificate_and_an_acl_user() {
     let key = write("key", &key);
     let port = free_port();
     let tls_port = port.to_string();
-    let mut arguments = vec!["--tls-port", &tls_port, "--tls-ca-cert-file", &ca, "--tls-cert-file", &certificate, "--tls-key-file", &key];
+    let files = ["--tls-ca-cert-file", &ca, "--tls-cert-file", &certificate, "--tls-key-file", &key];
+    let mut arguments = [&["--tls-port", &tls_port][..], &files].concat();
     arguments.extend(["--user", "default", "off"]);
     // All that the store needs, and the documentation names.
     arguments.extend([
@@ -574,8 +575,8 @@ async fn tls_with_a_client_certificate_and_an_acl_user() {
     let _server = Server::start_on(free_port(), &arguments);
     wait("the TLS port", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
     let (certificate, key) = leaf("edge");
-    let tls = RedisTls { roots: Some(root.pem().into_bytes()), client: Some((certificate.into_bytes(), key.into())) };
-    let auth = RedisAuth { username: Some("quota".to_owned()), password: "secret".to_owned().into() };
+    let tls = RedisTls { roots: Some(root.pem().into_bytes()), client: Some((certificate.into_bytes(), key.into())), server_name: None };
+    let auth = RedisAuth { username: Some("quota".to_owned()), password: "secret".to_owned().into(), password_file: None };
     let good = RedisOptions {
         tls: Some(tls.clone()),
         auth: Some(auth.clone()),
@@ -589,9 +590,24 @@ async fn tls_with_a_client_certificate_and_an_acl_user() {
     assert_eq!(store.settle(&Settlement::new(reservation, &cost(3 * DOLLAR))).await.unwrap(), Settled::Applied);
     store.tend().await.unwrap();
 
+    // A cluster that lists its shard by IP address.
+    let shard_port = free_port().to_string();
+    let mut arguments =
+        vec!["--tls-port", &shard_port, "--tls-cluster", "yes", "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1"];
+    arguments.extend(files);
+    let shard = Server::start(&arguments);
+    shard.ask(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]).unwrap();
+    wait("the cluster", || shard.text(&["CLUSTER", "INFO"]).contains("cluster_state:ok"));
+    for server_name in [None, Some("other"), Some("localhost")] {
+        let tls = Some(RedisTls { server_name: server_name.map(str::to_owned), ..tls.clone() });
+        let topology = RedisTopology::Cluster(vec![format!("localhost:{shard_port}")]);
+        let store = RedisStore::new(RedisOptions { topology, tls, auth: None, ..good.clone() }).unwrap();
+        assert_eq!(store.reserve(&request(&limits, 1)).await.is_ok(), server_name == Some("localhost"), "{server_name:?}");
+    }
+
     let stranger = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
     let wrong_root = RedisTls { roots: Some(stranger.cert.pem().into_bytes()), ..tls.clone() };
-    let wrong_password = RedisAuth { username: Some("quota".to_owned()), password: "guess".to_owned().into() };
+    let wrong_password = RedisAuth { username: Some("quota".to_owned()), password: "guess".to_owned().into(), password_file: None };
     for bad in [
         RedisOptions { tls: Some(wrong_root), ..good.clone() },
         RedisOptions { auth: Some(wrong_password), ..good.clone() },
@@ -670,4 +686,34 @@ async fn rounds_of_kills_and_pauses_lose_and_double_nothing() {
     tokio::join!(edges, faults);
     let snapshot = stores[0].snapshot(&limits, limits.select_all()).await.unwrap();
     assert_eq!(snapshot.limits[1].used, 0, "no slot is held");
+}
+
+#[tokio::test]
+async fn a_link_replaces_a_silent_connection_and_signs_in_with_the_current_password() {
+    let server = Server::start(&[]);
+    let file = server.folder().join("password");
+    let set_password = |password: &str| {
+        server.ask(&["ACL", "SETUSER", "edge", "on", "resetpass", &format!(">{password}"), "~*", "+@all"]).unwrap();
+        std::fs::write(&file, format!("{password}\n")).unwrap();
+    };
+    set_password("old");
+    let auth = Some(RedisAuth { username: Some("edge".to_owned()), password: "old".into(), password_file: Some(file.clone()) });
+    let link = RedisLink::new(RedisOptions { auth, ..options(server.address()) }, Duration::from_millis(400)).unwrap();
+    let responds = async || link.run("ping", &redis::cmd("PING")).await.is_ok();
+    wait_async("the first connection", responds).await;
+    set_password("new");
+    // The server never responds on this connection again.
+    link.run("block", redis::cmd("BLPOP").arg("nothing").arg(0)).await.unwrap_err();
+    wait_async("a new connection", responds).await;
+}
+
+#[tokio::test]
+async fn evictions_are_noticed_once() {
+    let server = Server::start(&[]);
+    let store = RedisStore::new(RedisOptions { call_timeout: Duration::from_secs(5), ..options(server.address()) }).unwrap();
+    assert_eq!((store.has_evicted().await.unwrap(), store.eviction_policy()), (false, None));
+    server.ask(&["SET", "counter", "1", "EX", "1000"]).unwrap();
+    server.ask(&["CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", "1"]).unwrap();
+    wait_async("the eviction", async || store.has_evicted().await.unwrap()).await;
+    assert_eq!((store.has_evicted().await.unwrap(), store.eviction_policy().as_deref()), (false, Some("volatile-lru")));
 }

@@ -66,7 +66,7 @@ pub struct Redis {
     pub cluster: Vec<String>,
     /// The ACL user. Default: the default user.
     pub username: Option<String>,
-    /// Password of the ACL user.
+    /// Password of the ACL user. A `file:` is read again for each connection.
     pub password: Option<SecretRef>,
     /// User name for Sentinel.
     pub sentinel_username: Option<String>,
@@ -95,6 +95,8 @@ pub struct WrittenRedisTls {
     pub cert: Option<PathBuf>,
     /// PEM file of the client certificate's private key.
     pub key: Option<PathBuf>,
+    /// Name in the certificates of servers that a cluster or Sentinel lists by IP address. Default: the host of each server.
+    pub server_name: Option<String>,
 }
 
 impl Validator<'_> {
@@ -166,8 +168,9 @@ impl Validator<'_> {
             }
             return None;
         };
+        let password_file = if let SecretRef::File(path) = password { Some(path.clone()) } else { None };
         let password = self.secret(password, place.get(name))?;
-        Some(RedisAuth { username: username.cloned(), password })
+        Some(RedisAuth { username: username.cloned(), password, password_file })
     }
 
     fn redis_tls(&mut self, raw: &WrittenRedisTls, place: Place<'_>) -> RedisTls {
@@ -184,7 +187,10 @@ impl Validator<'_> {
                 None
             }
         };
-        RedisTls { roots, client }
+        if raw.server_name.as_ref().is_some_and(|name| name.is_empty() || name.contains([' ', ':', '/', '*'])) {
+            self.error(place.get("server_name"), "not a host name", "write it without a port, such as `cache.example.org`");
+        }
+        RedisTls { roots, client, server_name: raw.server_name.clone() }
     }
 
     /// Reads a PEM file; a missing one is reported as seriously as secrets are.

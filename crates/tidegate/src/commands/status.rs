@@ -73,6 +73,7 @@ struct File {
 #[derive(Debug, Deserialize)]
 struct Counters {
     store: String,
+    eviction_policy: Option<String>,
     answers: bool,
     settlements_waiting: u64,
     /// Number of edges that share the limits, as far as this edge knows. Older edges do not send this.
@@ -221,6 +222,11 @@ impl Edge {
         lines.extend(self.overrides.iter().map(|forced| format!("  {}", super::overrides::sentence(forced))));
         let reminder = self.control_plane.as_ref().and_then(|plane| super::control::finalize::reminder(&plane.feature_level));
         lines.extend(reminder.map(|reminder| format!("  {reminder}")));
+        lines.extend(self.counters.eviction_policy.iter().map(|policy| {
+            format!(
+                "  Redis may evict counters ({policy}): set `maxmemory-policy noeviction`, or give it enough memory (docs/guides/quotas.md)"
+            )
+        }));
         lines.extend(self.ledger.only_in_redis.as_deref().map(|what| format!("  {}", redis_advice(what))));
         if !self.ledger.journal {
             lines.push("  no journal: usage is lost when this edge exits (`ledger.directory`)".to_owned());

@@ -72,6 +72,8 @@ struct QuotaStoreStatus {
     store: &'static str,
     /// Whether the store responds.
     answers: bool,
+    /// The `maxmemory-policy` of Redis, if it can lose counters.
+    eviction_policy: Option<String>,
     /// The number of edges that share the store.
     edges: u32,
     settlements_waiting: usize,
@@ -153,6 +155,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         counters: QuotaStoreStatus {
             store: if shared.config.quota.is_shared() { "redis" } else { "memory" },
             answers: gate.is_store_up(),
+            eviction_policy: gate.store().eviction_policy(),
             edges: gate.live_edges(),
             settlements_waiting: gate.pending_settlements(),
         },

@@ -1,0 +1,265 @@
+//! Opens a connection to any kind of installation, with the current password and the configured TLS server name.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use redis::aio::{ConnectionLike, MultiplexedConnection};
+use redis::cluster::ClusterClient;
+use redis::cluster_async::{ClusterConnection, Connect};
+use redis::io::AsyncDNSResolver;
+use redis::sentinel::{SentinelClient, SentinelClientBuilder, SentinelServerType};
+use redis::{
+    AsyncConnectionConfig, Client, ClientTlsConfig, Cmd, ConnectionAddr, ConnectionInfo, ErrorKind, IntoConnectionInfo, Pipeline,
+    RedisConnectionInfo, RedisFuture, RedisResult, TlsCertificates, TlsMode, Value,
+};
+use secrecy::ExposeSecret;
+
+use super::options::{RedisAuth, RedisOptions, RedisTls, RedisTopology};
+
+pub(super) struct Connector {
+    current: Mutex<(RedisOptions, Arc<Source>)>,
+    config: AsyncConnectionConfig,
+    /// Empty if there is none.
+    server_name: String,
+}
+
+#[expect(clippy::large_enum_variant, reason = "one per process")]
+enum Source {
+    Single(Client),
+    // Boxed: several times larger than the others.
+    Sentinel(Box<tokio::sync::Mutex<SentinelClient>>),
+    Cluster(ClusterClient),
+}
+
+#[derive(Clone)]
+pub(super) enum Connection {
+    Single(MultiplexedConnection),
+    Cluster(ClusterConnection<Shard>),
+}
+
+/// What the servers do when their memory is full.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Eviction {
+    /// `None` if they keep every key.
+    pub(super) policy: Option<String>,
+    /// Evicted since their start.
+    pub(super) keys: u64,
+}
+
+impl Connector {
+    pub(super) fn new(options: RedisOptions) -> RedisResult<Self> {
+        // We apply both time-outs ourselves, around the whole call. The client's own time-out would also cancel a connect that other calls wait for.
+        let config = AsyncConnectionConfig::new().set_response_timeout(None).set_connection_timeout(Some(options.connect_timeout));
+        let source = Arc::new(Source::new(&options)?);
+        Ok(Self { config, server_name: server_name(&options).to_owned(), current: Mutex::new((options, source)) })
+    }
+
+    pub(super) async fn connect(&self) -> RedisResult<Connection> {
+        let client = match &*self.source()? {
+            Source::Single(client) => client.clone(),
+            Source::Sentinel(sentinels) => sentinels.lock().await.async_get_client().await?,
+            Source::Cluster(client) => return Ok(Connection::Cluster(client.get_async_generic_connection().await?)),
+        };
+        open(client.get_connection_info().clone(), self.config.clone(), &self.server_name).await.map(Connection::Single)
+    }
+
+    fn source(&self) -> RedisResult<Arc<Source>> {
+        let (options, source) = &mut *self.current.lock();
+        if [&mut options.auth, &mut options.sentinel_auth].map(|auth| auth.as_mut().is_some_and(RedisAuth::refresh)).contains(&true) {
+            *source = Arc::new(Source::new(options)?);
+        }
+        Ok(Arc::clone(source))
+    }
+}
+
+/// The client checks a certificate against the host that it is given. So it is given the server name, which resolves to the real host.
+async fn open(info: ConnectionInfo, mut config: AsyncConnectionConfig, server_name: &str) -> RedisResult<MultiplexedConnection> {
+    let mut address = info.addr().clone();
+    if let (ConnectionAddr::TcpTls { host, .. }, false) = (&mut address, server_name.is_empty()) {
+        config = config.set_dns_resolver(RealHost(std::mem::replace(host, server_name.to_owned())));
+    }
+    Client::open(info.set_addr(address))?.get_multiplexed_async_connection_with_config(&config).await
+}
+
+struct RealHost(String);
+
+impl AsyncDNSResolver for RealHost {
+    fn resolve<'a, 'b: 'a>(&'a self, _: &'b str, port: u16) -> RedisFuture<'a, Box<dyn Iterator<Item = SocketAddr> + Send + 'a>> {
+        Box::pin(async move { Ok(Box::new(tokio::net::lookup_host((&*self.0, port)).await?) as Box<_>) })
+    }
+}
+
+/// A connection to one node of a cluster.
+#[derive(Clone)]
+pub(super) struct Shard(MultiplexedConnection);
+
+impl Shard {
+    /// [`Connect`] has no context but these settings, so the server name travels before the user's name. Neither can have a space.
+    fn pack(settings: RedisConnectionInfo, server_name: &str) -> RedisConnectionInfo {
+        let both = format!("{server_name} {}", settings.username().unwrap_or_default());
+        settings.set_username(both)
+    }
+}
+
+impl Connect for Shard {
+    fn connect_with_config<'a, T: IntoConnectionInfo + Send + 'a>(info: T, config: AsyncConnectionConfig) -> RedisFuture<'a, Self> {
+        Box::pin(async move {
+            let info = info.into_connection_info()?;
+            let packed = info.redis_settings().clone();
+            let (server_name, username) = packed.username().and_then(|both| both.split_once(' ')).unwrap_or_default();
+            let username = (!username.is_empty()).then(|| username.to_owned());
+            let auth = packed.password().map(|password| RedisAuth { username, password: password.into(), password_file: None });
+            open(info.set_redis_settings(settings(auth.as_ref(), 0)), config, server_name).await.map(Self)
+        })
+    }
+}
+
+impl ConnectionLike for Shard {
+    fn req_packed_command<'a>(&'a mut self, command: &'a Cmd) -> RedisFuture<'a, Value> {
+        self.0.req_packed_command(command)
+    }
+
+    fn req_packed_commands<'a>(&'a mut self, pipeline: &'a Pipeline, offset: usize, count: usize) -> RedisFuture<'a, Vec<Value>> {
+        self.0.req_packed_commands(pipeline, offset, count)
+    }
+
+    fn get_db(&self) -> i64 {
+        self.0.get_db()
+    }
+}
+
+impl Connection {
+    pub(super) async fn send(&mut self, command: &Cmd) -> RedisResult<Value> {
+        match self {
+            Self::Single(connection) => command.query_async(connection).await,
+            Self::Cluster(connection) => command.query_async(connection).await,
+        }
+    }
+
+    pub(super) async fn eviction(&mut self) -> RedisResult<Eviction> {
+        let texts = match self.send(redis::cmd("INFO").arg("memory").arg("stats")).await? {
+            Value::Map(shards) => shards.into_iter().map(|(_, text)| text).collect(),
+            text => vec![text],
+        };
+        let mut found = Eviction::default();
+        for text in texts {
+            for line in redis::from_redis_value::<String>(text)?.lines() {
+                match line.trim().split_once(':') {
+                    Some(("maxmemory_policy", policy)) if policy != "noeviction" => found.policy = Some(policy.to_owned()),
+                    Some(("evicted_keys", count)) => found.keys += count.parse().unwrap_or(0),
+                    _ => {}
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// A text that changes when another server has taken over.
+    pub(super) async fn identity(&mut self) -> RedisResult<Option<String>> {
+        let (command, argument, field) = match self {
+            Self::Single(_) => ("INFO", "server", "run_id:"),
+            Self::Cluster(_) => ("CLUSTER", "INFO", "cluster_current_epoch:"),
+        };
+        let response = self.send(redis::cmd(command).arg(argument)).await?;
+        let text: String = redis::from_redis_value(response)?;
+        Ok(text.lines().find_map(|line| line.strip_prefix(field)).map(|value| value.trim().to_owned()))
+    }
+}
+
+impl Source {
+    fn new(options: &RedisOptions) -> RedisResult<Self> {
+        let settings = settings(options.auth.as_ref(), options.database);
+        let certificates = options.tls.as_ref().map(certificates);
+        let tls = options.tls.is_some();
+        Ok(match &options.topology {
+            RedisTopology::Single(server) => {
+                let info = address(server, tls)?.into_connection_info()?.set_redis_settings(settings);
+                Self::Single(match certificates {
+                    Some(certificates) => Client::build_with_tls(info, certificates)?,
+                    None => Client::open(info)?,
+                })
+            }
+            RedisTopology::Sentinel { sentinels, primary } => {
+                let sentinels = sentinels.iter().map(|sentinel| address(sentinel, tls)).collect::<RedisResult<Vec<_>>>()?;
+                let mut builder = SentinelClientBuilder::new(sentinels, primary, SentinelServerType::Master)?
+                    .set_client_to_redis_db(options.database.into());
+                if let Some(auth) = &options.auth {
+                    builder = builder.set_client_to_redis_password(auth.password.expose_secret());
+                    if let Some(username) = &auth.username {
+                        builder = builder.set_client_to_redis_username(username);
+                    }
+                }
+                if let Some(auth) = &options.sentinel_auth {
+                    builder = builder.set_client_to_sentinel_password(auth.password.expose_secret());
+                    if let Some(username) = &auth.username {
+                        builder = builder.set_client_to_sentinel_username(username);
+                    }
+                }
+                if let Some(certificates) = certificates {
+                    builder = builder
+                        .set_client_to_redis_tls_mode(TlsMode::Secure)
+                        .set_client_to_redis_certificates(certificates.clone())
+                        .set_client_to_sentinel_tls_mode(TlsMode::Secure)
+                        .set_client_to_sentinel_certificates(certificates);
+                }
+                Self::Sentinel(Box::new(tokio::sync::Mutex::new(builder.build()?)))
+            }
+            RedisTopology::Cluster(nodes) => {
+                let infos = nodes.iter().map(|node| {
+                    let cluster_settings = Shard::pack(self::settings(options.auth.as_ref(), 0), server_name(options));
+                    Ok(address(node, tls)?.into_connection_info()?.set_redis_settings(cluster_settings))
+                });
+                let infos = infos.collect::<RedisResult<Vec<ConnectionInfo>>>()?;
+                let mut builder = ClusterClient::builder(infos)
+                    .retries(CLUSTER_RETRIES)
+                    .min_retry_wait(CLUSTER_RETRY_MS.0)
+                    .max_retry_wait(CLUSTER_RETRY_MS.1)
+                    .connection_timeout(options.connect_timeout)
+                    .response_timeout(options.call_timeout);
+                if let Some(certificates) = certificates {
+                    builder = builder.certs(certificates);
+                }
+                Self::Cluster(builder.build()?)
+            }
+        })
+    }
+}
+
+fn server_name(options: &RedisOptions) -> &str {
+    options.tls.as_ref().and_then(|tls| tls.server_name.as_deref()).unwrap_or_default()
+}
+
+fn address(server: &str, tls: bool) -> RedisResult<ConnectionAddr> {
+    let (host, port) = server
+        .rsplit_once(':')
+        .and_then(|(host, port)| Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?)))
+        .ok_or((ErrorKind::InvalidClientConfig, "a Redis address is `host:port`"))?;
+    Ok(if tls { ConnectionAddr::TcpTls { host, port, insecure: false, tls_params: None } } else { ConnectionAddr::Tcp(host, port) })
+}
+
+fn settings(auth: Option<&RedisAuth>, database: u16) -> RedisConnectionInfo {
+    let mut settings = RedisConnectionInfo::default().set_db(database.into());
+    if let Some(auth) = auth {
+        settings = settings.set_password(auth.password.expose_secret());
+        if let Some(username) = &auth.username {
+            settings = settings.set_username(username);
+        }
+    }
+    settings
+}
+
+fn certificates(tls: &RedisTls) -> TlsCertificates {
+    TlsCertificates {
+        client_tls: tls.client.as_ref().map(|(certificate, key)| ClientTlsConfig {
+            client_cert: certificate.clone(),
+            client_key: key.expose_secret().as_bytes().to_vec(),
+        }),
+        root_cert: tls.roots.clone(),
+    }
+}
+
+/// While a slot moves between nodes a script is told to try again; a few tries fit into one call.
+const CLUSTER_RETRIES: u32 = 4;
+/// The shortest and the longest pause between two tries, in milliseconds.
+const CLUSTER_RETRY_MS: (u64, u64) = (2, 10);
