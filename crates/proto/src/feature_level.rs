@@ -58,7 +58,7 @@ impl Command {
     pub fn required_level(&self) -> FeatureLevel {
         match &self.body {
             Some(Body::SetFeatureLevel(set)) => FeatureLevel(set.level).max(FeatureLevel::V3),
-            Some(Body::RecordToken(_)) => FeatureLevel::V6,
+            Some(Body::RecordToken(_) | Body::EditCluster(_)) => FeatureLevel::V6,
             Some(Body::HealthBatch(batch)) if batch.shares.iter().flat_map(|share| &share.counts).any(|count| count.provider.is_some()) => {
                 FeatureLevel::V6
             }

@@ -5,6 +5,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod cluster;
 #[cfg(test)]
 mod codegen;
 mod feature_level;

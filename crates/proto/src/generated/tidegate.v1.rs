@@ -2078,6 +2078,13 @@ pub struct Override {
     #[prost(uint64, tag = "7")]
     pub started_at: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterIdentity {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(fixed64, tag = "2")]
+    pub uid: u64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum KeyRole {
@@ -2164,7 +2171,7 @@ pub struct Command {
     pub term: u64,
     #[prost(
         oneof = "command::Body",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35"
     )]
     pub body: ::core::option::Option<command::Body>,
 }
@@ -2223,6 +2230,8 @@ pub mod command {
         GrantPerson(super::GrantPerson),
         #[prost(message, tag = "34")]
         RecordToken(super::RecordToken),
+        #[prost(message, tag = "35")]
+        EditCluster(super::EditCluster),
     }
 }
 /// Makes declared things so, all at once or not at all. Keys, credentials and overrides have commands of their own.
@@ -2790,13 +2799,95 @@ pub struct ChangesSection {
     pub records: ::prost::alloc::vec::Vec<ChangeRecord>,
 }
 /// Present from feature level 3 on, so that older binaries reject the snapshot.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FeatureLevelSection {
     #[prost(uint32, tag = "1")]
     pub level: u32,
     /// Tells this cluster from another one of the same name.
     #[prost(fixed64, tag = "2")]
     pub cluster_uid: u64,
+    #[prost(message, optional, tag = "3")]
+    pub cluster: ::core::option::Option<ClusterRecord>,
+}
+/// What a cluster knows of its own past.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterRecord {
+    /// The clusters that this one replaces, oldest first. Their edges may follow it.
+    #[prost(message, repeated, tag = "1")]
+    pub predecessors: ::prost::alloc::vec::Vec<ClusterIdentity>,
+    /// Their members that have not joined this cluster.
+    #[prost(message, repeated, tag = "2")]
+    pub former_members: ::prost::alloc::vec::Vec<FormerMember>,
+    #[prost(message, repeated, tag = "3")]
+    pub removed_regions: ::prost::alloc::vec::Vec<RemovedRegion>,
+    /// Unix milliseconds.
+    #[prost(uint64, tag = "4")]
+    pub last_backup_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FormerMember {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub region: ::prost::alloc::string::String,
+    /// Of its Raft listener.
+    #[prost(string, tag = "3")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemovedRegion {
+    #[prost(string, tag = "1")]
+    pub region: ::prost::alloc::string::String,
+    /// Unix milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub time_ms: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EditCluster {
+    /// Other recoveries of the same cluster, which this one replaces.
+    #[prost(message, repeated, tag = "1")]
+    pub discarded: ::prost::alloc::vec::Vec<ClusterIdentity>,
+    #[prost(string, tag = "2")]
+    pub removed_region: ::prost::alloc::string::String,
+    /// A backup has just been stored.
+    #[prost(bool, tag = "3")]
+    pub backed_up: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeRequest {
+    /// The caller's Raft address, if the receiver's address is that of a member. A node that has lost its volume finds its cluster so.
+    #[prost(string, tag = "1")]
+    pub member_address: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeDescription {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub region: ::prost::alloc::string::String,
+    /// 0 while it belongs to no cluster.
+    #[prost(uint64, tag = "3")]
+    pub node_id: u64,
+    #[prost(message, optional, tag = "4")]
+    pub cluster: ::core::option::Option<ClusterIdentity>,
+    #[prost(message, repeated, tag = "5")]
+    pub predecessors: ::prost::alloc::vec::Vec<ClusterIdentity>,
+    /// `cluster.id` of its file.
+    #[prost(string, tag = "6")]
+    pub configured_id: ::prost::alloc::string::String,
+    /// The Raft addresses of its cluster's members.
+    #[prost(string, repeated, tag = "7")]
+    pub member_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// It hears a leader that has a quorum.
+    #[prost(bool, tag = "8")]
+    pub has_leader: bool,
+    #[prost(bool, tag = "9")]
+    pub is_recovering: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RejoinRequest {
+    #[prost(message, optional, tag = "1")]
+    pub successor: ::core::option::Option<NodeDescription>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterChange {
@@ -3135,6 +3226,53 @@ pub mod relay_client {
                 .insert(GrpcMethod::new("tidegate.v1.Relay", "ChangeCluster"));
             self.inner.unary(req, path, codec).await
         }
+        /// Answers nodes of any cluster.
+        pub async fn describe(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::NodeDescription>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.Relay/Describe",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.Relay", "Describe"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes a node of a replaced cluster set its data aside and join the caller's cluster.
+        pub async fn rejoin(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RejoinRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::NodeDescription>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/tidegate.v1.Relay/Rejoin");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("tidegate.v1.Relay", "Rejoin"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3161,6 +3299,16 @@ pub mod relay_server {
             &self,
             request: tonic::Request<super::ClusterChange>,
         ) -> std::result::Result<tonic::Response<super::ClusterChanged>, tonic::Status>;
+        /// Answers nodes of any cluster.
+        async fn describe(
+            &self,
+            request: tonic::Request<super::DescribeRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeDescription>, tonic::Status>;
+        /// Makes a node of a replaced cluster set its data aside and join the caller's cluster.
+        async fn rejoin(
+            &self,
+            request: tonic::Request<super::RejoinRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeDescription>, tonic::Status>;
     }
     /// Between control nodes, on the Raft listener.
     #[derive(Debug)]
@@ -3310,6 +3458,92 @@ pub mod relay_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ChangeClusterSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.Relay/Describe" => {
+                    #[allow(non_camel_case_types)]
+                    struct DescribeSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::DescribeRequest>
+                    for DescribeSvc<T> {
+                        type Response = super::NodeDescription;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DescribeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::describe(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.Relay/Rejoin" => {
+                    #[allow(non_camel_case_types)]
+                    struct RejoinSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RejoinRequest>
+                    for RejoinSvc<T> {
+                        type Response = super::NodeDescription;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RejoinRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::rejoin(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RejoinSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3535,7 +3769,7 @@ pub struct UsageAck {
     #[prost(uint64, tag = "1")]
     pub seq: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Welcome {
     #[prost(string, tag = "1")]
     pub cluster_id: ::prost::alloc::string::String,
@@ -3564,6 +3798,9 @@ pub struct Welcome {
     /// As in `Bookmark`, so that an edge knows it before its first request.
     #[prost(uint32, tag = "20")]
     pub feature_level: u32,
+    /// The clusters that this one replaces.
+    #[prost(message, repeated, tag = "21")]
+    pub predecessors: ::prost::alloc::vec::Vec<ClusterIdentity>,
 }
 /// The whole set of resources: begin, chunks, end. It replaces what the edge holds.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5062,6 +5299,9 @@ pub struct RaftNode {
     /// Whether the node is to become a voter once it has caught up.
     #[prost(bool, tag = "5")]
     pub wants_vote: bool,
+    /// With `wants_vote`: the leader decides whether it votes.
+    #[prost(bool, tag = "6")]
+    pub auto_vote: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RaftVoters {
@@ -5345,6 +5585,28 @@ pub struct RaftLeaderHint {
     /// Absent while no leader is known.
     #[prost(message, optional, tag = "1")]
     pub leader: ::core::option::Option<RaftMember>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RaftAnnounceRequest {
+    #[prost(message, optional, tag = "1")]
+    pub hello: ::core::option::Option<RaftHello>,
+    #[prost(message, optional, tag = "2")]
+    pub node: ::core::option::Option<RaftNode>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RaftTailRequest {
+    #[prost(message, optional, tag = "1")]
+    pub hello: ::core::option::Option<RaftHello>,
+    #[prost(uint64, tag = "2")]
+    pub after: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RaftTail {
+    #[prost(message, optional, tag = "1")]
+    pub last_log_id: ::core::option::Option<RaftLogId>,
+    /// The first entries after the requested index; none if they are purged.
+    #[prost(message, repeated, tag = "2")]
+    pub entries: ::prost::alloc::vec::Vec<RaftEntry>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RaftIdentifyRequest {
@@ -5706,6 +5968,46 @@ pub mod raft_client {
             req.extensions_mut().insert(GrpcMethod::new("tidegate.v1.Raft", "Join"));
             self.inner.unary(req, path, codec).await
         }
+        /// A member tells its address and its wish to vote. Only a leader answers, and only if it reaches the member at that address.
+        pub async fn announce(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RaftAnnounceRequest>,
+        ) -> std::result::Result<tonic::Response<super::RaftBlank>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.Raft/Announce",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("tidegate.v1.Raft", "Announce"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The end of a member's log, for a recovery without a quorum.
+        pub async fn tail(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RaftTailRequest>,
+        ) -> std::result::Result<tonic::Response<super::RaftTail>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/tidegate.v1.Raft/Tail");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("tidegate.v1.Raft", "Tail"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Who is there. Needs no greeting, so that a node that belongs to nothing yet may ask.
         pub async fn identify(
             &mut self,
@@ -5860,6 +6162,16 @@ pub mod raft_server {
             tonic::Response<super::RaftJoinResponse>,
             tonic::Status,
         >;
+        /// A member tells its address and its wish to vote. Only a leader answers, and only if it reaches the member at that address.
+        async fn announce(
+            &self,
+            request: tonic::Request<super::RaftAnnounceRequest>,
+        ) -> std::result::Result<tonic::Response<super::RaftBlank>, tonic::Status>;
+        /// The end of a member's log, for a recovery without a quorum.
+        async fn tail(
+            &self,
+            request: tonic::Request<super::RaftTailRequest>,
+        ) -> std::result::Result<tonic::Response<super::RaftTail>, tonic::Status>;
         /// Who is there. Needs no greeting, so that a node that belongs to nothing yet may ask.
         async fn identify(
             &self,
@@ -6304,6 +6616,92 @@ pub mod raft_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = JoinSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.Raft/Announce" => {
+                    #[allow(non_camel_case_types)]
+                    struct AnnounceSvc<T: Raft>(pub Arc<T>);
+                    impl<T: Raft> tonic::server::UnaryService<super::RaftAnnounceRequest>
+                    for AnnounceSvc<T> {
+                        type Response = super::RaftBlank;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RaftAnnounceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Raft>::announce(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AnnounceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.Raft/Tail" => {
+                    #[allow(non_camel_case_types)]
+                    struct TailSvc<T: Raft>(pub Arc<T>);
+                    impl<T: Raft> tonic::server::UnaryService<super::RaftTailRequest>
+                    for TailSvc<T> {
+                        type Response = super::RaftTail;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RaftTailRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Raft>::tail(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TailSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
