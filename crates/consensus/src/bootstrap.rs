@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use crate::consensus::Consensus;
 use crate::error::{BackupError, InitError, StartError};
+use crate::member::Instance;
 use crate::message::Message as _;
 use crate::network::{client, expect, hello};
 use crate::node::{Life, Node, Running, error_text};
@@ -45,6 +46,19 @@ pub enum PeerMembership {
     },
 }
 
+/// What a backup holds.
+pub struct BackupContents {
+    /// The cluster that it was taken from.
+    pub cluster_id: String,
+    /// The members of that cluster.
+    pub members: Vec<Instance>,
+    /// The application's state.
+    pub sections: Vec<(String, Bytes)>,
+}
+
+/// Changes the state of a backup into that of its successor, or says why there can be none. It may block.
+type Adapt = Box<dyn FnOnce(&mut BackupContents) -> Result<(), String> + Send>;
+
 impl Consensus {
     /// The configured peers.
     pub fn peers(&self) -> Vec<String> {
@@ -56,9 +70,10 @@ impl Consensus {
         *self.node.peers.lock() = peers;
     }
 
-    /// Asks every configured peer but this node which cluster it belongs to.
-    pub async fn ask_peers(&self) -> Vec<PeerResponse> {
-        let peers = self.peers();
+    /// Asks every configured peer but this node, and `further`, which cluster it belongs to.
+    pub async fn ask_peers(&self, further: Option<String>) -> Vec<PeerResponse> {
+        let mut peers = self.peers();
+        peers.extend(further);
         let others = peers.iter().filter(|peer| **peer != self.node.config.address);
         futures_util::future::join_all(others.map(|peer| async {
             let membership = self.node.identify(peer).await.map(|response| match response {
@@ -169,7 +184,7 @@ impl Consensus {
     ///
     /// # Errors
     /// See [`BackupError`].
-    pub async fn restore_from(&self, cluster_id: &str, backup: Bytes) -> Result<(), BackupError> {
+    pub async fn restore_from(&self, cluster_id: &str, backup: Bytes, adapt: Adapt) -> Result<(), BackupError> {
         let life = self.node.life.lock().await;
         if *life == Life::Over {
             return Err(BackupError::Stopped(self.node.why_not()));
@@ -178,15 +193,20 @@ impl Consensus {
             let text = format!("this node belongs to cluster `{}`; a backup is restored on an empty one", running.own.cluster_id);
             return Err(BackupError::NotEmpty(text));
         }
-        let old = tidegate_runtime::spawn_blocking(move || Snapshot::decode(&backup)).await;
-        let old = old.map_err(|error| BackupError::Damaged(error.to_string()))?;
-        let old = old.map_err(|error| BackupError::Damaged(error_text(&error)))?;
+        let read = move || {
+            let old = Snapshot::decode(&backup).map_err(|error| error_text(&error))?;
+            let members = old.membership.nodes().map(|(_, node)| node.clone()).collect();
+            let mut contents = BackupContents { cluster_id: old.cluster_id, members, sections: old.sections };
+            adapt(&mut contents).map(|()| (contents, old.last_log_id))
+        };
+        let read = tidegate_runtime::spawn_blocking(read).await.map_err(|error| error.to_string());
+        let (old, last) = read.flatten().map_err(BackupError::Damaged)?;
         if cluster_id.is_empty() || cluster_id == old.cluster_id {
             let text = format!("the new cluster must have another id than the old one (`{}`)", old.cluster_id);
             return Err(BackupError::Damaged(text));
         }
-        let last = old.last_log_id.ok_or_else(|| BackupError::Damaged("the backup is empty".to_owned()))?;
-        let instance = self.node.instance.clone();
+        let last = last.ok_or_else(|| BackupError::Damaged("the backup is empty".to_owned()))?;
+        let instance = self.node.instance.without_auto_vote();
         let members = std::collections::BTreeMap::from([(BOOTSTRAP_NODE, instance.clone())]);
         let membership =
             Membership::new(vec![[BOOTSTRAP_NODE].into()], members).map_err(|error| BackupError::Damaged(error.to_string()))?;
@@ -240,7 +260,7 @@ impl Consensus {
     async fn found(&self, running: &Running) -> Result<(), InitError> {
         let stopped = |error: String| InitError::Start(StartError::Core(error));
         if running.own.sender == BOOTSTRAP_NODE && !running.raft.is_initialized().await.map_err(|error| stopped(error.to_string()))? {
-            let members = std::collections::BTreeMap::from([(BOOTSTRAP_NODE, self.node.instance.clone())]);
+            let members = std::collections::BTreeMap::from([(BOOTSTRAP_NODE, self.node.instance.without_auto_vote())]);
             running.raft.initialize(members).await.map_err(|error| stopped(error.to_string()))?;
         }
         wait_for_leader(running).await;
@@ -270,12 +290,12 @@ impl Node {
     }
 
     /// A client for one question to an address.
-    fn peer(&self, address: &str) -> v1::raft_client::RaftClient<tonic::transport::Channel> {
+    pub(crate) fn peer(&self, address: &str) -> v1::raft_client::RaftClient<tonic::transport::Channel> {
         client(channel(Arc::clone(&self.dial), address, expect(""), ChannelOptions::default()))
     }
 }
 
-async fn with_timeout<T>(call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>) -> Result<T, String> {
+pub(crate) async fn with_timeout<T>(call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>) -> Result<T, String> {
     match tokio::time::timeout(RESPONSE_TIMEOUT, call).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(status.message().to_owned()),

@@ -317,7 +317,7 @@ async fn a_pod_with_an_empty_volume_takes_the_place_of_its_predecessor() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn learners_stay_learners_until_they_are_promoted_and_voters_can_be_taken_out() {
     let mut hosts = cluster(&["a", "b", "c"], no_elections).await;
-    let learner = Host::empty("d", |config| config.voter = false).await;
+    let learner = Host::empty("d", |config| config.voter = Some(false)).await;
     let peers: Vec<String> = hosts.iter().map(|host| host.address.to_string()).collect();
     let id = learner.up().join_through(&peers).await.unwrap();
     hosts.push(learner);
@@ -428,16 +428,16 @@ async fn a_backup_becomes_a_new_cluster_that_the_old_members_cannot_join() {
     }
     let backup = old[1].up().backup().await.unwrap();
     let state = old[1].seen.kept.lock().clone();
-    let rejected = old[0].up().restore_from("south", backup.clone()).await.unwrap_err();
+    let rejected = old[0].up().restore_from("south", backup.clone(), Box::new(|_| Ok(()))).await.unwrap_err();
     assert!(matches!(rejected, BackupError::NotEmpty(_)), "{rejected}");
     let new = vec![Host::empty("x", as_they_are).await];
     let mut damaged = backup.to_vec();
     damaged[40] ^= 1;
-    let rejected = new[0].up().restore_from("south", damaged.into()).await.unwrap_err();
+    let rejected = new[0].up().restore_from("south", damaged.into(), Box::new(|_| Ok(()))).await.unwrap_err();
     assert!(matches!(rejected, BackupError::Damaged(_)), "{rejected}");
-    let rejected = new[0].up().restore_from("north", backup.clone()).await.unwrap_err();
+    let rejected = new[0].up().restore_from("north", backup.clone(), Box::new(|_| Ok(()))).await.unwrap_err();
     assert!(rejected.to_string().contains("another id"), "{rejected}");
-    new[0].up().restore_from("south", backup).await.unwrap();
+    new[0].up().restore_from("south", backup, Box::new(|_| Ok(()))).await.unwrap();
     assert_eq!(*new[0].seen.kept.lock(), state);
     let committed = propose(&new, "in the new one").await;
     assert!(committed.index > *state.commands.keys().last().unwrap(), "revisions go on");

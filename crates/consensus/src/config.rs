@@ -17,8 +17,8 @@ pub struct ConsensusConfig {
     pub address: String,
     /// Region of this node.
     pub region: String,
-    /// Whether this node is to become a voter.
-    pub voter: bool,
+    /// Whether this node is to vote. `None`: the leader decides.
+    pub voter: Option<bool>,
     /// Raft addresses of nodes that may belong to the cluster: asked before one is founded, and for a place when joining.
     /// [`crate::Consensus::set_peers`] replaces them.
     pub peers: Vec<String>,
@@ -49,7 +49,7 @@ impl ConsensusConfig {
             name: name.into(),
             address: address.into(),
             region: String::new(),
-            voter: true,
+            voter: None,
             peers: Vec::new(),
             leave_after: None,
             timing: Timing::default(),

@@ -225,15 +225,15 @@ impl Consensus {
     /// # Errors
     /// See [`ChangeError`].
     pub async fn join(&self, instance: Instance) -> Result<u64, ChangeError> {
-        self.member()?.join(instance).await
+        self.member()?.join(self.node.storable(instance)).await
     }
 
-    /// Makes a learner a voter, once it has caught up. On the leader only.
+    /// Makes a learner a voter, once it has caught up, until its next start. On the leader only.
     ///
     /// # Errors
     /// See [`ChangeError`].
     pub async fn promote(&self, id: u64) -> Result<(), ChangeError> {
-        self.member()?.promote(id, None, CATCH_UP).await
+        self.member()?.promote_by_command(id, None, CATCH_UP).await
     }
 
     /// Removes a member. A leader that is to remove itself hands over first and returns `NotLeader` with its successor; ask that one again.
@@ -250,7 +250,7 @@ impl Consensus {
     /// # Errors
     /// See [`ChangeError`].
     pub async fn replace(&self, old: u64, new: u64) -> Result<(), ChangeError> {
-        self.member()?.promote(new, Some(old), CATCH_UP).await
+        self.member()?.promote_by_command(new, Some(old), CATCH_UP).await
     }
 
     /// Hands leadership to a voter, or to the one that is best placed. Returns who leads then.
@@ -425,7 +425,8 @@ fn open(config: &ConsensusConfig, metrics: &Metrics) -> Result<Opened, (&'static
         name: config.name.clone(),
         address: config.address.clone(),
         region: config.region.clone(),
-        wants_vote: config.voter,
+        wants_vote: config.voter != Some(false),
+        auto_vote: config.voter.is_none(),
     };
     Ok(Opened { instance, log, writer })
 }
@@ -448,6 +449,8 @@ fn on<T: Send + 'static>(
 const WORKERS: usize = 2;
 /// Most bytes of one proposal: half of what goes into one message, so that an entry always fits.
 pub const LARGEST_PAYLOAD: usize = 2 << 20;
+/// What makes a data directory that of a member. Without these, it is that of a new node.
+pub const DATA_FILES: [&str; 3] = ["instance", "log.redb", "snapshots"];
 const CATCH_UP: Duration = Duration::from_secs(60);
 const SNAPSHOT: Duration = Duration::from_secs(60);
 const ASK_AGAIN: Duration = Duration::from_millis(200);

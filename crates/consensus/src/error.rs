@@ -150,6 +150,9 @@ pub enum BackupError {
     /// A backup that is damaged or of another kind.
     #[error("restore from backup: {0}")]
     Damaged(String),
+    /// The member of this name has entries that this node cannot get.
+    #[error("control node `{0}` has newer data: send the command to that node")]
+    Behind(String),
     /// This node is not empty.
     #[error("restore from backup: {0}")]
     NotEmpty(String),

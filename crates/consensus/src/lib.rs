@@ -24,6 +24,7 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod announcement;
 mod application;
 mod bootstrap;
 #[cfg(test)]
@@ -51,16 +52,20 @@ mod snapshot;
 mod space;
 mod state_store;
 mod survey;
+mod survivor;
 mod timing;
 mod types;
+mod votes;
 
+pub use announcement::Announcement;
 pub use application::{Application, Frozen, RestoreError};
-pub use bootstrap::{PeerMembership, PeerResponse};
+pub use bootstrap::{BackupContents, PeerMembership, PeerResponse};
 pub use config::ConsensusConfig;
-pub use consensus::{Committed, Consensus, LARGEST_PAYLOAD};
+pub use consensus::{Committed, Consensus, DATA_FILES, LARGEST_PAYLOAD};
 pub use error::{BackupError, ChangeError, InitError, ProposeError, ReadError, StartError};
 pub use member::{Instance, Member, MemberStatus, Role, Status, Uuid};
 pub use placement::PlacementRule;
 pub use service::{RaftService, Served};
 pub use space::Room;
 pub use timing::Timing;
+pub use votes::Tolerance;

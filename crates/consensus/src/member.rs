@@ -15,6 +15,15 @@ pub struct Instance {
     pub region: String,
     /// Whether the node is to become a voter once it has caught up. Otherwise it stays a learner.
     pub wants_vote: bool,
+    /// With `wants_vote`: the leader decides whether it votes.
+    pub auto_vote: bool,
+}
+
+impl Instance {
+    /// As a cluster stores it that does not place votes yet.
+    pub(crate) fn without_auto_vote(&self) -> Self {
+        Self { auto_vote: false, ..self.clone() }
+    }
 }
 
 /// 16 random bytes.
@@ -138,6 +147,8 @@ pub struct MemberStatus {
     pub voter: bool,
     /// Is to become a voter.
     pub wants_vote: bool,
+    /// The leader decides whether it votes.
+    pub auto_vote: bool,
     /// Index up to which its log is known to match. `None` on a node that does not lead.
     pub matched: Option<u64>,
     /// Entries of the leader's log that it does not have yet. `None` on a node that does not lead.
@@ -155,6 +166,7 @@ impl MemberStatus {
                 address: self.address.clone(),
                 region: self.region.clone(),
                 wants_vote: self.wants_vote,
+                auto_vote: self.auto_vote,
             },
         }
     }

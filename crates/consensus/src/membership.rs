@@ -16,6 +16,7 @@ use crate::error::ChangeError;
 use crate::member::{Instance, Member};
 use crate::node::{Running, error_text, leader_of};
 use crate::types::{Applied, Command, StoredMembership, Tokio};
+use crate::votes::{self, Seat, Step};
 
 impl Running {
     /// Gives the instance a node id and takes it in as a learner.
@@ -41,8 +42,26 @@ impl Running {
         Ok(id)
     }
 
+    /// Replaces what the cluster knows of a member.
+    pub(crate) async fn update_member(&self, id: u64, instance: Instance) -> Result<(), ChangeError> {
+        let _one = self.changes.lock().await;
+        let membership = self.membership();
+        if membership.membership().get_node(&id).is_none_or(|known| *known == instance) {
+            return Ok(());
+        }
+        self.change(&membership, ChangeMembers::SetNodes(BTreeMap::from([(id, instance)])), Retain::Learners).await
+    }
+
+    /// An operator's promotion, which [`Self::reconcile`] must not undo.
+    pub(crate) async fn promote_by_command(&self, id: u64, instead: Option<u64>, timeout: Duration) -> Result<(), ChangeError> {
+        let _placing = self.placing.lock().await;
+        self.promote(id, instead, timeout).await?;
+        let Some(Member { instance, .. }) = self.member(id) else { return Ok(()) };
+        self.update_member(id, Instance { wants_vote: true, auto_vote: false, ..instance }).await
+    }
+
     /// Waits until the learner has caught up and makes it a voter; `instead` leaves in the same change.
-    pub(crate) async fn promote(&self, id: u64, instead: Option<u64>, timeout: Duration) -> Result<(), ChangeError> {
+    async fn promote(&self, id: u64, instead: Option<u64>, timeout: Duration) -> Result<(), ChangeError> {
         let deadline = Instant::now() + timeout;
         loop {
             if timeout_at(deadline, self.caught_up(id)).await.is_err() {
@@ -172,24 +191,48 @@ impl Running {
         self.preferred_regions.iter().position(|name| name == region).unwrap_or(self.preferred_regions.len())
     }
 
-    /// One look at what the members wish for: a learner that wants to vote and has caught up becomes a voter, in the place of the voter of its
-    /// name when there is one. On any node but the leader there is nothing to do.
+    /// Takes one step towards the voters that [`votes`] wants. On any node but the leader there is nothing to do.
     pub(crate) async fn reconcile(&self) {
-        let wish = {
-            let metrics = self.raft.metrics().borrow_watched().clone();
-            if !metrics.state.is_leader() {
-                return;
-            }
-            next_promotion(&metrics)
-        };
-        let Some((id, instead)) = wish else {
+        let _placing = self.placing.lock().await;
+        let one = self.changes.lock().await;
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        if !metrics.state.is_leader() {
             return;
-        };
-        match self.promote(id, instead, PROMOTION).await {
-            Ok(()) => tracing::info!(node = id, instead, "the node votes now"),
-            Err(ChangeError::NotLeader { .. }) => {}
-            Err(error) => tracing::warn!(%error, node = id, "make a node a voter"),
         }
+        let seen = &metrics.membership_config;
+        let is_joint = seen.membership().get_joint_config().len() > 1;
+        let step = votes::next_step(&self.seats(&metrics)).filter(|_| !is_joint);
+        let outcome = match step {
+            // An earlier leader was lost in the middle of a change.
+            None if is_joint => self.change(seen, ChangeMembers::AddVoterIds(BTreeSet::new()), Retain::Learners).await,
+            None => return,
+            Some(Step::Demote(id)) if id == metrics.id => self.transfer_leader(None).await.map(drop),
+            Some(Step::Demote(id)) => self.change(seen, ChangeMembers::RemoveVoters(BTreeSet::from([id])), Retain::Learners).await,
+            Some(Step::Promote { id, instead }) => {
+                drop(one);
+                self.promote(id, instead, PROMOTION).await
+            }
+        };
+        match (outcome, step) {
+            (Ok(()), Some(Step::Promote { id, instead })) => tracing::info!(node = id, instead, "the node votes now"),
+            (Ok(()), Some(Step::Demote(id))) if id != metrics.id => tracing::info!(node = id, "the node no longer votes"),
+            (Ok(()) | Err(ChangeError::NotLeader { .. }), _) => {}
+            (Err(error), _) => tracing::warn!(%error, "the voters could not be changed"),
+        }
+    }
+
+    fn seats<'a>(&self, metrics: &'a RaftMetrics<Tokio>) -> Vec<Seat<'a>> {
+        let last_response = |id: &u64| metrics.heartbeat.as_ref().and_then(|heartbeat| heartbeat.get(id)).copied().flatten();
+        let responds = |id: &u64| last_response(id).is_some_and(|at| at.elapsed() < self.links.timing().heartbeat * LATELY);
+        let seat = |(id, node): (&u64, &'a Instance)| Seat {
+            id: *id,
+            name: &node.name,
+            region: &node.region,
+            wish: (!node.auto_vote).then_some(node.wants_vote),
+            votes: metrics.membership_config.voter_ids().any(|voter| voter == *id),
+            is_ready: *id == metrics.id || (responds(id) && has_caught_up(metrics, *id)),
+        };
+        metrics.membership_config.nodes().map(seat).collect()
     }
 
     /// Completes when the node has nearly all of the leader's log.
@@ -264,21 +307,6 @@ enum Retain {
     /// Voters that are taken out stay as learners.
     Learners,
     Nobody,
-}
-
-/// The learner to be promoted next, and the voter in whose place.
-fn next_promotion(metrics: &RaftMetrics<Tokio>) -> Option<(u64, Option<u64>)> {
-    let membership = metrics.membership_config.membership();
-    if membership.get_joint_config().len() > 1 {
-        return None;
-    }
-    let voters: BTreeSet<u64> = membership.voter_ids().compact_collect();
-    membership.nodes().filter(|(id, node)| node.wants_vote && !voters.contains(id)).find_map(|(id, node)| {
-        // Of two instances of one name the later one is alive, because ids only grow.
-        let instead = membership.nodes().find(|(other, known)| voters.contains(other) && known.name == node.name).map(|(other, _)| *other);
-        let newer = instead.is_none_or(|old| old < *id);
-        (newer && has_caught_up(metrics, *id)).then_some((*id, instead))
-    })
 }
 
 /// Whether a member has nearly all of the leader's log.

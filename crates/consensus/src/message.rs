@@ -68,12 +68,20 @@ impl Message for Instance {
             address: self.address.clone(),
             region: self.region.clone(),
             wants_vote: self.wants_vote,
+            auto_vote: self.auto_vote,
         }
     }
 
     fn from_proto(proto: v1::RaftNode) -> Result<Self, Malformed> {
         let uuid = Uuid(proto.uuid.as_ref().try_into().map_err(|_| Malformed("uuid of a node"))?);
-        Ok(Self { uuid, name: proto.name, address: proto.address, region: proto.region, wants_vote: proto.wants_vote })
+        Ok(Self {
+            uuid,
+            name: proto.name,
+            address: proto.address,
+            region: proto.region,
+            wants_vote: proto.wants_vote,
+            auto_vote: proto.auto_vote,
+        })
     }
 }
 
@@ -190,6 +198,7 @@ mod tests {
             name,
             address,
             wants_vote,
+            auto_vote: wants_vote,
         })
     }
 

@@ -21,6 +21,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::announcement::Announcement;
 use crate::config::ConsensusConfig;
 use crate::error::StartError;
 use crate::log_store::{LogStore, TailLimits};
@@ -60,6 +61,7 @@ pub(crate) struct Node {
     pub(crate) arriving: Arc<tokio::sync::Mutex<crate::network::Partial>>,
     /// A cluster that an edge follows, heard of while this node belonged to none.
     pub(crate) remembered: Mutex<Option<String>>,
+    pub(crate) announcement: Mutex<Announcement>,
 }
 
 /// Whether the node may still begin something.
@@ -76,6 +78,8 @@ pub(crate) struct Running {
     pub(crate) links: Links,
     /// Changes of the membership, one at a time.
     pub(crate) changes: tokio::sync::Mutex<()>,
+    /// Held from the choice of a voter to the end of that change; before `changes`.
+    pub(crate) placing: tokio::sync::Mutex<()>,
     pub(crate) preferred_regions: Vec<String>,
     /// When a quorum has last acknowledged a leader that this node follows, as far as the leader has told it. Hearing a leader is not enough: one
     /// that is cut off from its quorum still speaks to the nodes on its side.
@@ -117,12 +121,18 @@ impl Node {
             stopped: Mutex::new(None),
             arriving: Arc::default(),
             remembered: Mutex::default(),
+            announcement: Mutex::default(),
         }
     }
 
     /// The running part, when the node is a member.
     pub(crate) fn running(&self) -> Option<Arc<Running>> {
         self.running.read().clone()
+    }
+
+    /// What the cluster may store of an instance.
+    pub(crate) fn storable(&self, instance: Instance) -> Instance {
+        if self.state.allows_auto_votes() { instance } else { instance.without_auto_vote() }
     }
 
     /// Why it takes no part.
@@ -150,11 +160,14 @@ impl Node {
             .map_err(|error| StartError::Core(error.to_string()))?;
         let metrics = raft.metrics();
         links.tell_quorum_age(Box::new(move || quorum_age(&metrics.borrow_watched())));
+        let metrics = raft.metrics();
+        links.tell_members(Box::new(move |id| metrics.borrow_watched().membership_config.membership().get_node(&id).cloned()));
         let running = Arc::new(Running {
             raft,
             own,
             links,
             changes: tokio::sync::Mutex::new(()),
+            placing: tokio::sync::Mutex::new(()),
             preferred_regions: self.config.preferred_regions.clone(),
             heard: Mutex::default(),
             survey: Mutex::default(),
@@ -268,6 +281,7 @@ fn status(own: &RaftHello, metrics: &RaftMetrics<Tokio>) -> Status {
             uuid: node.uuid,
             voter: voters.contains(id),
             wants_vote: node.wants_vote,
+            auto_vote: node.auto_vote,
             matched,
             lag: matched.map(|matched| last.saturating_sub(matched)),
         }

@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::departure;
 use crate::error::{ChangeError, ReadError};
 use crate::member::{Instance, Member, Uuid};
 use crate::message::{Malformed, Message as _};
@@ -24,6 +23,7 @@ use crate::node::{Node, Running, error_text};
 use crate::snapshot as file;
 use crate::state_store::SnapshotFile;
 use crate::types::{LeaderId, SnapshotMeta, Tokio};
+use crate::{announcement, departure};
 
 /// The service of the Raft listener.
 pub type RaftService = RaftServer<Served>;
@@ -205,7 +205,7 @@ impl Raft for Served {
         let outcome = if !cluster_id.is_empty() && cluster_id != running.own.cluster_id {
             Outcome::Rejected(format!("this is cluster `{}`, not `{cluster_id}`", running.own.cluster_id))
         } else {
-            match running.join(instance).await {
+            match running.join(self.node.storable(instance)).await {
                 Ok(node_id) => Outcome::Joined(v1::RaftJoined { cluster_id: running.own.cluster_id.clone(), node_id }),
                 Err(ChangeError::NotLeader { leader }) => Outcome::NotLeader(v1::RaftLeaderHint { leader: leader.map(member) }),
                 Err(ChangeError::Rejected(reason)) => Outcome::Rejected(reason),
@@ -213,6 +213,19 @@ impl Raft for Served {
             }
         };
         Ok(Response::new(v1::RaftJoinResponse { outcome: Some(outcome) }))
+    }
+
+    async fn announce(&self, request: Request<v1::RaftAnnounceRequest>) -> Result<Response<v1::RaftBlank>, Status> {
+        let running = self.greeted(&request, request.get_ref().hello.as_ref())?;
+        let v1::RaftAnnounceRequest { hello, node } = request.into_inner();
+        let instance = Instance::from_proto(node.unwrap_or_default()).map_err(malformed)?;
+        announcement::accept(&self.node, &running, Member { id: hello.unwrap_or_default().sender, instance }).await?;
+        Ok(Response::new(v1::RaftBlank {}))
+    }
+
+    async fn tail(&self, request: Request<v1::RaftTailRequest>) -> Result<Response<v1::RaftTail>, Status> {
+        self.greeted(&request, request.get_ref().hello.as_ref())?;
+        self.node.tail(request.get_ref().after).await.map(Response::new).map_err(stopped)
     }
 
     async fn ping(&self, request: Request<v1::RaftPingRequest>) -> Result<Response<v1::RaftPingResponse>, Status> {

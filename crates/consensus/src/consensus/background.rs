@@ -6,6 +6,7 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::Consensus;
+use crate::announcement;
 use crate::departure;
 use crate::node::Node;
 use crate::removal;
@@ -74,6 +75,7 @@ impl Consensus {
         if let Some(after) = self.node.config.leave_after {
             tasks.spawn_on(handle, "raft-departure", departure::watch(Arc::downgrade(&self.node), after, tasks.shutdown().clone()));
         }
+        tasks.spawn_on(handle, "raft-announcement", announcement::run(Arc::downgrade(&self.node), tick * 2, tasks.shutdown().clone()));
         tasks.spawn_on(handle, "raft-removal", removal::watch(Arc::downgrade(&self.node), tick * 8, tasks.shutdown().clone()));
         let node = Arc::downgrade(&self.node);
         let shutdown = tasks.shutdown().clone();

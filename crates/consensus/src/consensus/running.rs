@@ -57,7 +57,9 @@ impl Running {
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => {
                 Err(ReadError::NoLeader("this node does not lead".into()))
             }
-            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(error))) => Err(ReadError::NoLeader(error.to_string())),
+            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
+                Err(ReadError::NoLeader("there is no quorum: too few voters respond".into()))
+            }
         }
     }
 

@@ -49,7 +49,11 @@ struct Shared {
     snapshots: Semaphore,
     snapshot_bytes_per_second: u64,
     quorum_age: OnceLock<QuorumAge>,
+    members: OnceLock<FindMember>,
 }
+
+/// A member as it is now. openraft keeps the address with which a replication began.
+type FindMember = Box<dyn Fn(u64) -> Option<Instance> + Send + Sync>;
 
 /// Milliseconds since a quorum has acknowledged this node as the leader; `None` while it does not lead.
 pub(crate) type QuorumAge = Box<dyn Fn() -> Option<u64> + Send + Sync>;
@@ -72,6 +76,7 @@ impl Links {
             snapshots: Semaphore::new(SNAPSHOTS_AT_ONCE),
             snapshot_bytes_per_second,
             quorum_age: OnceLock::new(),
+            members: OnceLock::new(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -80,6 +85,11 @@ impl Links {
     pub(crate) fn tell_quorum_age(&self, age: QuorumAge) {
         // A second one would be of the same node.
         let _ = self.shared.quorum_age.set(age);
+    }
+
+    /// As [`Self::tell_quorum_age`].
+    pub(crate) fn tell_members(&self, find: FindMember) {
+        let _ = self.shared.members.set(find);
     }
 
     /// See [`QuorumAge`].
@@ -106,9 +116,11 @@ impl Links {
 
     /// A client on the lane to a node. Connects when it is used.
     pub(crate) fn client(&self, target: u64, node: &Instance, lane: Lane) -> RaftClient<Channel> {
+        let current = self.shared.members.get().and_then(|find| find(target));
+        let node = current.as_ref().unwrap_or(node);
         let mut links = self.shared.links.lock();
         let link = links.entry((target, lane)).or_insert_with(|| self.connect(node));
-        if link.node.address != node.address {
+        if link.node.address != node.address || link.node.region != node.region {
             *link = self.connect(node);
         }
         client(link.channel.clone())

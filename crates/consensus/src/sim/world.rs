@@ -293,7 +293,7 @@ pub(super) fn now() -> u64 {
 pub(super) fn instance(node: u64) -> Instance {
     let mut uuid = Uuid::default();
     uuid.0[..8].copy_from_slice(&node.to_le_bytes());
-    Instance { uuid, name: format!("n{node}"), address: format!("n{node}:1"), region: "sim".to_owned(), wants_vote: true }
+    Instance { uuid, name: format!("n{node}"), address: format!("n{node}:1"), region: "sim".to_owned(), wants_vote: true, auto_vote: false }
 }
 
 const CLUSTER: &str = "sim";

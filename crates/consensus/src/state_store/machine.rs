@@ -95,6 +95,10 @@ impl Machine {
         }
     }
 
+    pub(crate) fn allows_auto_votes(&self) -> bool {
+        self.application.allows_auto_votes()
+    }
+
     pub(crate) fn last_applied(&self) -> Option<LogId> {
         self.last_applied
     }

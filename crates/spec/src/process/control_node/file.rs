@@ -57,6 +57,8 @@ pub struct ControlFile {
     /// The usage totals of the mesh, in the directory `usage` of `data_dir`. Use the same values on every node.
     #[serde(default)]
     pub usage: UsageSettings,
+    /// The time between your scheduled backups. With it, the node exports the age of the newest one, for an alert.
+    pub backup_interval: Option<Duration>,
     /// Directory where the audit log is continuously archived. Default: `audit` in `data_dir`.
     pub audit_archive: Option<PathBuf>,
     /// The port for metrics and probes.
@@ -82,9 +84,8 @@ pub struct Raft {
     /// Raft timing profile. Default: `local`.
     #[serde(default)]
     pub timing: TimingName,
-    /// Whether the node becomes a voter once it has caught up. Otherwise it stays a learner that serves edges and reads.
-    #[serde(default = "votes")]
-    pub voter: bool,
+    /// Whether the node votes. One that does not still serves edges and reads. Default: the leader decides, so that the mesh survives the loss of a region.
+    pub voter: Option<bool>,
     /// Regions to hand leadership to first when this node stops, in order.
     #[serde(default)]
     pub preferred_regions: Vec<String>,
@@ -94,7 +95,7 @@ pub struct Raft {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
-    /// Cluster name. Never reuse it for another cluster.
+    /// Cluster name. Never reuse it for another cluster. The node serves only this cluster, or one that was recovered or restored from it.
     pub id: String,
     /// Name of the node that bootstraps the cluster, once every peer has reported that it has none. Use the same value on every node.
     pub founder: String,
@@ -184,10 +185,6 @@ pub struct UsageSettings {
 
 fn default_leave_after() -> Duration {
     LEAVE_AFTER
-}
-
-fn votes() -> bool {
-    true
 }
 
 /// A pod that moves to another machine with its volume is usually back within this time. If not, it joins again.
