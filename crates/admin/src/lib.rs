@@ -8,6 +8,7 @@
 
 mod access;
 mod browser_guard;
+pub mod cluster;
 mod error;
 mod extract;
 mod feature_level;

@@ -152,7 +152,10 @@ async fn metrics(State(process): State<Arc<Process>>) -> Result<Exposition, Text
 
 async fn ready(State(process): State<Arc<Process>>) -> Text {
     match process.readiness.missing().as_slice() {
-        [] => Text(StatusCode::OK, "ready\n".to_owned()),
+        [] => Text(
+            StatusCode::OK,
+            process.readiness.warnings().iter().fold("ready\n".to_owned(), |text, one| format!("{text}warning: {one}\n")),
+        ),
         missing => Text(StatusCode::SERVICE_UNAVAILABLE, format!("not ready\n{}\n", missing.join("\n"))),
     }
 }

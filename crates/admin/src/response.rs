@@ -1,7 +1,6 @@
 //! Responses. The type says the status code and the media type.
 
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use serde::Serialize;
@@ -31,7 +30,7 @@ impl<T: Serialize> IntoResponse for Created<T> {
 
 /// 200 with a binary file.
 #[derive(Debug)]
-pub struct Download(pub Bytes);
+pub struct Download(pub axum::body::Body);
 
 impl IntoResponse for Download {
     fn into_response(self) -> Response {

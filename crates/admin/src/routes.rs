@@ -15,8 +15,10 @@ use bytes::Bytes;
 use http::header::{ALLOW, CACHE_CONTROL};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri};
+use http_body_util::BodyExt;
 use serde_json::Value;
 use tidegate_runtime::BoxFuture;
+use tidegate_runtime::http_client::StreamBody;
 use tidegate_runtime::mesh::Peer;
 use tower_service::Service;
 
@@ -186,6 +188,11 @@ pub struct InProcess(Router);
 impl InProcess {
     /// Runs a request as `principal`. Returns the body of a successful response.
     pub fn call(&self, principal: Principal, request: http::Request<Bytes>) -> BoxFuture<'_, Result<Bytes, AdminError>> {
+        Box::pin(async move { read_body(Body::new(self.stream(principal, request).await?), usize::MAX).await })
+    }
+
+    /// Like [`Self::call`], for a response of any size.
+    pub fn stream(&self, principal: Principal, request: http::Request<Bytes>) -> BoxFuture<'_, Result<StreamBody, AdminError>> {
         Box::pin(async move {
             let mut request = request.map(Body::from);
             let client = Client { principal, path: request.uri().path().to_owned(), reason: Arc::default() };
@@ -195,7 +202,7 @@ impl InProcess {
             match response.extensions_mut().remove::<AdminError>() {
                 Some(error) => Err(error),
                 None if !response.status().is_success() => Err(AdminError::not_found("there is no such resource")),
-                None => read_body(response.into_body(), usize::MAX).await,
+                None => Ok(response.into_body().map_err(std::io::Error::other).boxed_unsync()),
             }
         })
     }

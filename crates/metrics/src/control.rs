@@ -16,6 +16,16 @@ pub(super) const CONSENSUS: Section = Section {
         gauge("tidegate_raft_leader_id", &[], "Id of the leader, 0 when none is known. A node that is cut off goes on naming the old one."),
         gauge("tidegate_raft_term", &[], "Raft term. Frequent increases mean that heartbeats arrive late."),
         gauge("tidegate_raft_voters", &[], "Members that count in the quorum."),
+        gauge(
+            "tidegate_raft_tolerated_failures",
+            &["kind"],
+            "How many more `nodes`, or `regions`, may fail before the quorum is lost; -1 without one.",
+        ),
+        gauge(
+            "tidegate_raft_member_up",
+            &["member", "member_region"],
+            "Whether a control node responds to this one. Also 0 for a region that has not joined since a recovery.",
+        ),
         gauge("tidegate_raft_lag_entries", &["node"], "On the leader: entries that a member does not have yet, by node id."),
         gauge("tidegate_raft_last_log_index", &[], "Last entry of this node's log."),
         gauge("tidegate_raft_commit_index", &[], "Index of the last committed entry."),

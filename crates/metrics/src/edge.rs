@@ -290,7 +290,7 @@ pub(super) const FOLLOWING: Section = Section {
         gauge(
             "tidegate_backup_age_seconds",
             &[],
-            "Time since the newest scheduled backup of `tidegate serve`; without any, since its start.",
+            "Time since the newest backup of a mesh, or scheduled backup of `tidegate serve`; without any, since the start.",
         ),
         gauge("tidegate_backup_interval_seconds", &[], "The time between two such backups. Both are absent while backups are off."),
         gauge(

@@ -12,6 +12,7 @@ pub(super) const MESH: Section = Section {
             &["certificate"],
             "Time until the certificate in this file expires; negative once it has expired.",
         ),
+        gauge("tidegate_cert_lifetime_seconds", &["certificate"], "The whole time for which it is valid."),
         counter("tidegate_cert_reloads_total", &["result"], "Certificates that changed while running: `replaced`, `refused`."),
         gauge("tidegate_disk_free_bytes", &["folder"], "Free space on the disk with the `state`, or with an edge's `ledger` or `storage`."),
         gauge("tidegate_disk_size_bytes", &["folder"], "Total size of the disk."),

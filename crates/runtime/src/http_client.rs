@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
+use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper_util::client::legacy::Client;
 
@@ -21,10 +22,13 @@ use crate::Tasks;
 use crate::mesh::DialError;
 pub use connector::Transport;
 
-/// Sends requests and buffers their responses.
+/// A body that is not in memory as a whole.
+pub type StreamBody = UnsyncBoxBody<Bytes, std::io::Error>;
+
+/// Sends requests.
 #[derive(Debug, Clone)]
 pub struct HttpClient {
-    client: Client<Transport, Full<Bytes>>,
+    client: Client<Transport, StreamBody>,
     limits: ClientLimits,
 }
 
@@ -82,7 +86,7 @@ impl HttpClient {
             let server = connector::address(request.uri());
             let ClientLimits { timeout, max_response_bytes } = self.limits;
             let exchange = async {
-                let (head, body) = self.client.request(request.map(Full::new)).await?.into_parts();
+                let (head, body) = self.client.request(request.map(whole_body)).await?.into_parts();
                 let body = Limited::new(body, max_response_bytes).collect().await?.to_bytes();
                 Ok::<_, Box<dyn Error + Send + Sync>>(Response::from_parts(head, body))
             };
@@ -94,11 +98,31 @@ impl HttpClient {
             if error.is::<LengthLimitError>() {
                 return Err(HttpClientError::TooLarge { server, limit: max_response_bytes });
             }
-            if let Some(dial) = error.source().and_then(|source| source.downcast_ref::<DialError>()) {
-                return Err(HttpClientError::Connect(dial.to_string()));
-            }
-            Err(HttpClientError::Failed { server, reason: causes(&*error) })
+            Err(failure(server, &*error))
         })
+    }
+
+    /// Like [`Self::send`], for bodies of any size. It returns with the response's head, and the client's limits do not apply.
+    pub fn stream(&self, request: Request<StreamBody>, timeout: Duration) -> BoxFuture<'_, Result<Response<StreamBody>, HttpClientError>> {
+        Box::pin(async move {
+            let server = connector::address(request.uri());
+            match tokio::time::timeout(timeout, self.client.request(request)).await {
+                Ok(Ok(response)) => Ok(response.map(|body| body.map_err(std::io::Error::other).boxed_unsync())),
+                Ok(Err(error)) => Err(failure(server, &error)),
+                Err(_) => Err(HttpClientError::Timeout { server, after: timeout }),
+            }
+        })
+    }
+}
+
+fn whole_body(bytes: Bytes) -> StreamBody {
+    Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
+}
+
+fn failure(server: String, error: &(dyn Error + 'static)) -> HttpClientError {
+    match error.source().and_then(|source| source.downcast_ref::<DialError>()) {
+        Some(dial) => HttpClientError::Connect(dial.to_string()),
+        None => HttpClientError::Failed { server, reason: causes(error) },
     }
 }
 

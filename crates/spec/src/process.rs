@@ -20,6 +20,7 @@ pub use control_link::{ControlEndpoint, ControlFiles, ControlLinkConfig};
 pub(crate) use edge::default_region;
 pub use edge::{AccessLogConfig, EdgeConfig, Generations, RuntimeModel, WorkerConfig};
 pub use files::FilesConfig;
+pub use ledger::objects::parse_bucket;
 pub use ledger::{ContentConfig, LedgerConfig, LedgerQueue, retention};
 pub use limits::Limits;
 pub(crate) use listener::same_port;

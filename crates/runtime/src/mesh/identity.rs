@@ -239,6 +239,7 @@ pub(super) struct Leaf {
     name: MeshName,
     names: Vec<String>,
     not_after: u64,
+    not_before: u64,
 }
 
 impl Leaf {
@@ -261,11 +262,11 @@ impl Leaf {
             return Err(material::content(&pair.cert, problem));
         }
         let key = material::certified_key(pair, chain, &provider())?;
-        Ok(Self { key: Arc::new(key), name, names: facts.names, not_after: facts.not_after })
+        Ok(Self { key: Arc::new(key), name, names: facts.names, not_after: facts.not_after, not_before: facts.not_before })
     }
 
     fn info(&self, pair: &CertificateFiles) -> CertificateInfo {
-        CertificateInfo { path: pair.cert.clone(), names: self.names.clone(), not_after: self.not_after }
+        CertificateInfo { path: pair.cert.clone(), names: self.names.clone(), not_after: self.not_after, not_before: self.not_before }
     }
 }
 

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 #[derive(Debug, Clone, Default)]
 pub struct Readiness {
     conditions: Arc<Mutex<Vec<Entry>>>,
+    warnings: Arc<Mutex<Vec<String>>>,
 }
 
 impl Readiness {
@@ -22,6 +23,16 @@ impl Readiness {
         let index = conditions.len();
         conditions.push(Entry { name, unmet: Some("not reached yet".to_owned()) });
         Condition { readiness: self.clone(), index }
+    }
+
+    /// What a ready process has to say.
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.lock().clone()
+    }
+
+    /// Replaces [`Self::warnings`].
+    pub fn set_warnings(&self, warnings: Vec<String>) {
+        *self.warnings.lock() = warnings;
     }
 
     /// Whether all conditions hold.

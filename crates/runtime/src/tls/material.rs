@@ -22,6 +22,7 @@ pub(crate) struct LeafFacts {
     pub(crate) uris: Vec<String>,
     /// End of validity, seconds since the Unix epoch.
     pub(crate) not_after: u64,
+    pub(crate) not_before: u64,
 }
 
 /// All certificates of a PEM file, at least one.
@@ -71,7 +72,8 @@ pub(crate) fn leaf_facts(path: &Path, leaf: &CertificateDer<'_>) -> Result<LeafF
             _ => {}
         }
     }
-    Ok(LeafFacts { names, uris, not_after })
+    let not_before = u64::try_from(parsed.validity().not_before.timestamp()).unwrap_or(0);
+    Ok(LeafFacts { names, uris, not_after, not_before })
 }
 
 /// An error about the content of a file.

@@ -56,8 +56,9 @@ impl Watched {
 pub fn register_certificate_metrics<W: Into<Watched>>(registry: &Registry, watched: Vec<W>, clock: Clock) -> prometheus::Result<()> {
     let watched = watched.into_iter().map(Into::into).collect();
     let expiry = GaugeVec::new(opts("tidegate_cert_expiry_seconds"), &["certificate"])?;
+    let lifetime = GaugeVec::new(opts("tidegate_cert_lifetime_seconds"), &["certificate"])?;
     let reloads = IntCounterVec::new(opts("tidegate_cert_reloads_total"), &["result"])?;
-    registry.register(Box::new(CertificateCollector { watched, clock, expiry, reloads }))
+    registry.register(Box::new(CertificateCollector { watched, clock, expiry, lifetime, reloads }))
 }
 
 /// Counts of one reloader, or one identity, and its clones.
@@ -84,12 +85,14 @@ struct CertificateCollector {
     watched: Vec<Watched>,
     clock: Clock,
     expiry: GaugeVec,
+    lifetime: GaugeVec,
     reloads: IntCounterVec,
 }
 
 impl Collector for CertificateCollector {
     fn desc(&self) -> Vec<&Desc> {
         let mut all = self.expiry.desc();
+        all.extend(self.lifetime.desc());
         all.extend(self.reloads.desc());
         all
     }
@@ -102,6 +105,7 @@ impl Collector for CertificateCollector {
             for certificate in watched.certificates() {
                 let path = certificate.path.to_string_lossy();
                 self.expiry.with_label_values(&[&*path]).set(certificate.not_after as f64 - now);
+                self.lifetime.with_label_values(&[&*path]).set(certificate.not_after.saturating_sub(certificate.not_before) as f64);
             }
             let counts = watched.counts();
             replaced += counts.replaced.load(Ordering::Relaxed);
@@ -112,6 +116,7 @@ impl Collector for CertificateCollector {
             counter.inc_by(total.saturating_sub(counter.get()));
         }
         let mut all = self.expiry.collect();
+        all.extend(self.lifetime.collect());
         all.extend(self.reloads.collect());
         all
     }

@@ -35,6 +35,8 @@ pub struct CertificateInfo {
     pub names: Vec<String>,
     /// End of its validity, seconds since the Unix epoch.
     pub not_after: u64,
+    /// Its start.
+    pub not_before: u64,
 }
 
 impl CertificateStore {
@@ -130,7 +132,12 @@ impl Entry {
     }
 
     fn info(&self, pair: &CertificateFiles) -> CertificateInfo {
-        CertificateInfo { path: pair.cert.clone(), names: self.facts.names.clone(), not_after: self.facts.not_after }
+        CertificateInfo {
+            path: pair.cert.clone(),
+            names: self.facts.names.clone(),
+            not_after: self.facts.not_after,
+            not_before: self.facts.not_before,
+        }
     }
 
     fn can_sign(&self, schemes: &[SignatureScheme]) -> bool {

@@ -7,9 +7,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tidegate_cloud::{ObjectsConfig, ObjectsCredentials};
 
-use crate::document::Place;
+use crate::document::{self, Environment, Place, Reading, Report};
 use crate::resource::provider::cloud::identity::{Audience, Identity};
-use crate::validator::Validator;
+use crate::validator::{Sealed, Secrets, Validator};
 use crate::value::{SecretRef, Size};
 
 /// Export to object storage: one JSON object per line, compressed with zstd. The credentials need only the permission to put objects.
@@ -42,6 +42,14 @@ pub struct Objects {
     pub rotate_every: Option<Duration>,
     /// Disk space for objects that could not be uploaded. Beyond it, records wait in the journal. Default: `1GiB`.
     pub waiting_bytes: Option<Size>,
+}
+
+/// Reads the settings of a bucket by themselves, for a command.
+pub fn parse_bucket(name: &str, text: String, environment: &Environment) -> Result<ObjectsConfig, Report> {
+    let Reading { report, file, tree, .. } = document::read::<Objects>(name, text, &Environment::default())?;
+    let mut validator = Validator::new(environment, Secrets::Required, Sealed::Nowhere, report, Place::of(&tree));
+    let config = validator.objects(&file, Place::of(&tree));
+    config.filter(|_| !validator.report.has_errors()).ok_or(validator.report)
 }
 
 impl Validator<'_> {
