@@ -3,11 +3,13 @@
 //! Any node serves it. Reads are linearizable unless the client passes `stale=true`. Writes go to the leader and return their revision. The
 //! audit log has the client and the reason of every change.
 
+mod backup;
 mod builtin_providers;
 mod change;
 mod cluster;
 mod configuration;
 mod credentials;
+mod declared_keys;
 mod edge_queries;
 mod embedded;
 mod error;
@@ -20,6 +22,8 @@ mod people;
 mod planning;
 mod privileges;
 mod read;
+mod recovery;
+mod regions;
 mod request;
 mod resources;
 mod rollouts;
@@ -63,6 +67,7 @@ use crate::fleet::FleetService;
 use crate::proposer::{Proposer, SubmitError};
 use crate::published::Published;
 use crate::relay::Peers;
+use crate::standing::Standing;
 use crate::state::State;
 use crate::upgrade::Upgrades;
 use crate::usage::MeshUsage;
@@ -117,6 +122,8 @@ pub struct Admin {
     sign_ins: Arc<sign_ins::Pending>,
     /// Set if the only edge runs in this process.
     embedded: Option<Arc<Embedded>>,
+    /// `None` without Raft.
+    standing: Option<Arc<Standing>>,
 }
 
 /// Serves until the admin's tasks are asked to stop or the listener is closed.
@@ -134,7 +141,16 @@ pub async fn serve(admin: Admin, listener: Arc<dyn Accept>) {
 impl Admin {
     /// An API over these parts.
     pub fn new(parts: AdminParts) -> Admin {
-        Admin { parts: Arc::new(parts), sign_ins: Arc::default(), embedded: None }
+        Admin { parts: Arc::new(parts), sign_ins: Arc::default(), embedded: None, standing: None }
+    }
+
+    pub(crate) fn with_standing(self, standing: Arc<Standing>) -> Self {
+        Self { standing: Some(standing), ..self }
+    }
+
+    /// See [`Standing::fence`].
+    fn fence(&self) -> Option<String> {
+        self.standing.as_ref()?.fence()
     }
 
     /// Whether this node's disk is nearly full.
@@ -171,6 +187,9 @@ impl Admin {
                 format!("this node has index {has}, not yet {index}: ask again, or ask another"),
             ));
         }
+        if let Some(why) = self.fence().filter(|_| !consistency.stale) {
+            return Err(SubmitError::Stopped(why).into());
+        }
         let agreement = self.parts.proposer.agreement();
         if !consistency.stale
             && let Err(error) = agreement.read_barrier().await
@@ -187,6 +206,9 @@ impl Admin {
 
     /// Gets a command agreed on in the client's name.
     async fn write(&self, context: &WriteContext, body: command::Body) -> Result<Applied, SubmitError> {
+        if let Some(why) = self.fence() {
+            return Err(SubmitError::Stopped(why));
+        }
         let applied = self.parts.proposer.submit(self.command(context, body)).await?;
         self.wait_for_embedded_edge(applied.revision).await;
         Ok(applied)

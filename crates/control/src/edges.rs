@@ -1,6 +1,6 @@
 //! Live edges of all control nodes: each node knows its own and asks the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tidegate_compact::CompactSort;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::sync_client::SyncClient;
-use tidegate_proto::v1::{EdgeQueryResult, EdgeStatus, EdgesRequest, GoneEdge, QueryEdgesRequest};
+use tidegate_proto::v1::{ClusterRecord, EdgeQueryResult, EdgeStatus, EdgesRequest, GoneEdge, QueryEdgesRequest};
 use tidegate_runtime::Clock;
 use tokio::time::{Instant, timeout};
 
@@ -65,6 +65,8 @@ pub struct Confirmed {
     pub lost: Vec<EdgeStatus>,
     /// Names of control nodes that did not respond.
     pub unreachable: Vec<String>,
+    /// Expected regions of which no edge is known.
+    pub regions: Vec<String>,
 }
 
 impl Edges {
@@ -157,19 +159,24 @@ impl Edges {
         }
     }
 
-    /// Waits until every live edge (see [`Confirmed`]) has what was revoked at an index, or says which have not.
-    pub async fn confirmed(&self, index: u64, limit: Duration) -> Confirmed {
+    /// Waits until every live edge (see [`Confirmed`]) has what was revoked at an index, and one in each `expected` region, or says which have not.
+    pub async fn confirmed(&self, index: u64, expected: &BTreeSet<String>, record: &ClusterRecord, limit: Duration) -> Confirmed {
         let deadline = Instant::now() + limit;
         let mut news = self.followers.watch();
         loop {
             news.mark_unchanged();
             let gathered = self.everywhere().await;
+            let is_known = |region: &String| gathered.edges.iter().chain(&gathered.lost).any(|edge| edge.region == *region);
+            let regions: Vec<_> = expected.iter().filter(|region| !is_known(region)).cloned().collect();
+            let is_removed = |edge: &EdgeStatus| record.has_removed(&edge.region, self.clock.unix_millis().saturating_sub(edge.silent_ms));
             // An edge that rejects a configuration still uses the keys that come with it, so a revocation that it has received is in force.
             let has = |edge: &EdgeStatus| edge.revoked >= index || edge.received >= index;
             let (confirmed, missing): (Vec<_>, Vec<_>) = gathered.edges.into_iter().partition(has);
-            let lost: Vec<_> = gathered.lost.into_iter().filter(|edge| !has(edge)).collect();
-            if (missing.is_empty() && lost.is_empty() && gathered.unreachable.is_empty()) || Instant::now() >= deadline {
-                return Confirmed { edges: confirmed.len(), missing, lost, unreachable: gathered.unreachable };
+            let lost: Vec<_> = gathered.lost.into_iter().filter(|edge| !has(edge) && !is_removed(edge)).collect();
+            if (missing.is_empty() && lost.is_empty() && gathered.unreachable.is_empty() && regions.is_empty())
+                || Instant::now() >= deadline
+            {
+                return Confirmed { edges: confirmed.len(), missing, lost, unreachable: gathered.unreachable, regions };
             }
             // News of this node's edges comes at once; other nodes are asked again after a pause. Both branches are cancel-safe, because everything
             // is read again.

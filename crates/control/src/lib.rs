@@ -9,6 +9,7 @@
 pub mod admin;
 pub mod agreement;
 pub mod api;
+mod applied;
 pub mod discovered;
 mod edges;
 pub mod fleet;
@@ -25,7 +26,9 @@ mod published;
 pub mod publisher;
 mod relay;
 pub mod shares;
+mod standing;
 pub mod state;
+mod transition;
 pub mod upgrade;
 pub mod usage;
 
@@ -37,5 +40,5 @@ pub use node::{
 };
 pub use proposer::{Proposer, SubmitError};
 pub use published::Published;
-pub use relay::{Peers, RelayService};
+pub use relay::Peers;
 pub use state::State;

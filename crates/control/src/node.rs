@@ -1,6 +1,5 @@
 //! Assembles a control node: consensus, the state, edge streams, health, the admin API, and their listeners.
 
-mod applied;
 mod archive;
 mod config;
 mod connections;
@@ -9,6 +8,7 @@ mod health;
 mod in_memory;
 mod leave;
 mod membership;
+mod monitor;
 mod mount;
 mod overrides;
 mod presence;
@@ -21,6 +21,7 @@ pub use membership::{AutoJoin, BOOTSTRAP_DELAY};
 pub use tidegate_spec::process::control_node::LEAVE_AFTER;
 pub use views::run as tell_edges;
 
+use std::net::TcpListener;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -37,6 +38,7 @@ use tokio::sync::watch;
 use crate::admin::{self, Admin, AdminParts, Embedded};
 use crate::agreement::Agreement;
 use crate::api::sync::{SyncLimits, SyncParts, SyncService};
+use crate::applied::Applied;
 use crate::edges::Edges;
 use crate::fleet::FleetService;
 use crate::leader::{self, LeaderParts};
@@ -46,9 +48,10 @@ use crate::published::Published;
 use crate::publisher::Followers;
 use crate::relay::{Peers, RelayService};
 use crate::shares::{ShareParts, ShareService};
+use crate::standing::Standing;
+use crate::transition::Transition;
 use crate::upgrade::{UpgradeConfig, Upgrades};
 use crate::usage::{MeshUsage, UsageParts};
-use applied::Applied;
 use connections::Connections;
 use health::FleetParts;
 use mount::{ForEdges, Mounted, Services};
@@ -61,6 +64,8 @@ const ADMIN_DRAIN: Duration = Duration::from_secs(5);
 pub struct Node {
     consensus: Consensus,
     admin: Admin,
+    restart: Shutdown,
+    admin_socket: Option<Arc<TcpListener>>,
     peers: Arc<Peers>,
     followers: Followers,
     fleet: Arc<OnceLock<FleetService>>,
@@ -119,6 +124,8 @@ impl Node {
         let Connections { clock, tasks, admin_tasks, raft, sync, admin: admin_listener, .. } = connections;
         let operations_server = config.operations.map(OpsServer::bind_configured).transpose()?;
 
+        let transition = Transition::resume(&config.consensus.directory, &config.audit_archive, Clock::start().unix_seconds())
+            .map_err(NodeError::Transition)?;
         let machine = Machine::new();
         let published = machine.published().clone();
         // The edge of a server exports overrides and health under the same names.
@@ -139,6 +146,21 @@ impl Node {
 
         tasks.spawn("discovered-models", edges.discovered().clone().follow(edges.clone(), published.clone(), tasks.shutdown().clone()));
 
+        let standing = Arc::new(Standing {
+            consensus: consensus.clone(),
+            published: published.clone(),
+            describe: Arc::clone(&peers).describer(),
+            directory: config.consensus.directory.clone(),
+            configured_id: config.auto_join.as_ref().map(|wish| wish.cluster_id.clone()).unwrap_or_default(),
+            lease_ms: u64::try_from(config.consensus.timing.election_max.as_millis()).unwrap_or(u64::MAX),
+            learned: Default::default(),
+            changing: Default::default(),
+            restart: Shutdown::new(),
+        });
+        if embedded.is_none() {
+            let monitor = monitor::Monitor::register(&registry, config.backup_interval, clock)?;
+            tasks.spawn("monitor", monitor.run(Arc::clone(&standing), followers.clone(), tasks.shutdown().clone()));
+        }
         let fleet: Arc<OnceLock<FleetService>> = Arc::default();
         let parts = FleetParts {
             discovered: edges.discovered().clone(),
@@ -195,10 +217,11 @@ impl Node {
             clock,
             tasks: admin_tasks.clone(),
         })
-        .with_embedded(embedded);
+        .with_embedded(embedded)
+        .with_standing(Arc::clone(&standing));
         let remembering = consensus.clone();
         let sync_service = Arc::new(SyncService::new(SyncParts {
-            presence: presence(&agreement, &config, &build),
+            presence: presence(Arc::clone(&standing), &config, &build),
             remember: Arc::new(move |cluster_id| remembering.remember_cluster(cluster_id)),
             published: published.clone(),
             followers: followers.clone(),
@@ -212,7 +235,7 @@ impl Node {
         }));
         let mounted = Mounted {
             raft: consensus.service(),
-            relay: RelayService::server(proposer.clone(), config.consensus.name.clone(), build.clone()),
+            relay: RelayService::server(proposer.clone(), Arc::clone(&standing), config.consensus.name.clone(), build.clone()),
             sync: SyncServer::from_arc(Arc::clone(&sync_service)),
             shares: shares.grpc(),
             usage: usage.grpc(),
@@ -234,10 +257,8 @@ impl Node {
         tasks.spawn("bind-credentials", api.clone().bind_credentials_once_finalized(tasks.shutdown().clone()));
 
         let (waits, waits_for) = watch::channel(String::new());
-        if let Some(wish) = config.auto_join {
-            tasks.spawn("find-place", membership::find_place(consensus.clone(), upgrades, wish, waits, tasks.shutdown().clone()));
-        }
-
+        let entry = membership::Entry { standing: Arc::clone(&standing), admin: api.clone(), upgrades, waits };
+        tasks.spawn("find-place", entry.run(transition, config.auto_join, tasks.shutdown().clone()));
         let lease = config.consensus.timing.election_max;
         let leading =
             LeaderParts { proposer: proposer.clone(), published: published.clone(), edges: edges.clone(), lease, clock, bake: config.bake };
@@ -260,7 +281,7 @@ impl Node {
         let operations_bound = operations_server.as_ref().map(OpsServer::local_addr);
         if let Some(server) = operations_server {
             let readiness = Readiness::new();
-            tasks.spawn("readiness", ready(readiness.condition("cluster"), consensus.clone(), waits_for, tasks.shutdown().clone()));
+            tasks.spawn("readiness", ready(readiness.condition("cluster"), Arc::clone(&standing), waits_for, tasks.shutdown().clone()));
             let region = Some(config.consensus.region.as_str().into());
             server.serve(Operations { registry, region, readiness, ..Operations::default() }, &operations);
         }
@@ -273,6 +294,8 @@ impl Node {
             published,
             tasks,
             admin: api,
+            restart: standing.restart.clone(),
+            admin_socket: config.admin_socket,
             admin_tasks,
             operations,
             identity: connections.identity,
@@ -322,6 +345,12 @@ impl Node {
         }
     }
 
+    /// Waits until the node must be shut down and started again, after `recover` or `rejoin`. Returns [`ControlConfig::admin_socket`] for that.
+    pub async fn restart_requested(&self) -> Option<Arc<TcpListener>> {
+        self.restart.requested().await;
+        self.admin_socket.clone()
+    }
+
     /// Leaves the cluster before a permanent stop, so that the other nodes do not wait for this one. A log message says whether it has left in time.
     /// Call [`Self::shutdown`] afterwards.
     pub fn leave(&self, timeout: Duration) -> BoxFuture<'_, ()> {
@@ -331,7 +360,8 @@ impl Node {
     }
 
     /// Sends edges elsewhere, drains the admin API and hands leadership over. Tasks that still run get `deadline` to end.
-    pub fn shutdown(self, deadline: Duration) -> BoxFuture<'static, ()> {
+    pub fn shutdown(mut self, deadline: Duration) -> BoxFuture<'static, ()> {
+        self.admin_socket = None;
         Box::pin(async move {
             self.followers.send_away(&tidegate_proto::v1::GoAway {
                 retry_after_ms: 0,

@@ -10,7 +10,8 @@ use tidegate_consensus::ChangeError;
 use tidegate_proto::v1::relay_client::RelayClient;
 use tidegate_proto::v1::relay_server::{Relay, RelayServer};
 use tidegate_proto::v1::{
-    ClusterChange, ClusterChanged, Command, NotLeading, Outdated, Proposed, ReplaceMember, cluster_change, cluster_changed, proposed,
+    ClusterChange, ClusterChanged, Command, DescribeRequest, NodeDescription, NotLeading, Outdated, Proposed, RejoinRequest, ReplaceMember,
+    cluster_change, cluster_changed, proposed,
 };
 use tidegate_runtime::mesh::{ChannelOptions, Dial, Expect, Peer, Role, channel};
 use tonic::transport::Channel;
@@ -18,11 +19,14 @@ use tonic::{Request, Response, Status};
 
 use crate::agreement::Agreement;
 use crate::proposer::Proposer;
+use crate::standing::{Describe, Standing};
 
 /// Longest time for one call: a slow quorum, but not an election.
 const CALL: Duration = Duration::from_secs(5);
 /// Longest time for a change of the cluster: a learner has to catch up first.
 const CHANGE: Duration = Duration::from_secs(60);
+/// Longest time for a node to describe itself.
+const DESCRIBE: Duration = Duration::from_secs(2);
 /// Channels that are kept; there are at most about 60 control nodes.
 const CHANNELS: usize = 256;
 /// Header of a relayed command: its length as the sender knows it, in bytes.
@@ -54,24 +58,32 @@ impl Peers {
         let bytes = command.encoded_len();
         let mut request = Request::new(command);
         request.metadata_mut().insert(COMMAND_BYTES, bytes.into());
-        let call = async { RelayClient::new(self.channel(address)).propose(request).await };
-        match tokio::time::timeout(CALL, call).await {
-            Ok(response) => response.map(Response::into_inner),
-            Err(_elapsed) => Err(Status::deadline_exceeded("no response in time")),
-        }
+        within(CALL, RelayClient::new(self.channel(address)).propose(request)).await
     }
 
     pub(crate) async fn change_cluster(&self, address: &str, change: ClusterChange) -> Result<ClusterChanged, Status> {
-        let call = async { RelayClient::new(self.channel(address)).change_cluster(change).await };
-        match tokio::time::timeout(CHANGE, call).await {
-            Ok(response) => response.map(Response::into_inner),
-            Err(_elapsed) => Err(Status::deadline_exceeded("no response in time")),
-        }
+        within(CHANGE, RelayClient::new(self.channel(address)).change_cluster(change)).await
+    }
+
+    pub(crate) async fn rejoin(&self, address: &str, successor: NodeDescription) -> Result<(), Status> {
+        within(CALL, RelayClient::new(self.channel(address)).rejoin(RejoinRequest { successor: Some(successor) })).await.map(drop)
+    }
+
+    pub(crate) fn describer(self: Arc<Self>) -> Describe {
+        Arc::new(move |address, request| {
+            let mut client = RelayClient::new(self.channel(&address));
+            Box::pin(async move { within(DESCRIBE, client.describe(request)).await })
+        })
     }
 }
 
+async fn within<T>(limit: Duration, call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Status> {
+    tokio::time::timeout(limit, call).await.map_err(|_| Status::deadline_exceeded("no response in time"))?.map(Response::into_inner)
+}
+
 /// The other side of [`Peers`].
-pub struct RelayService {
+pub(crate) struct RelayService {
+    standing: Arc<Standing>,
     proposer: Proposer,
     /// This node's name and version, for the message that asks an operator to upgrade it.
     this: Outdated,
@@ -79,8 +91,8 @@ pub struct RelayService {
 
 impl RelayService {
     /// To be mounted on the Raft listener of the node of this name and build.
-    pub fn server(proposer: Proposer, node: String, build: String) -> RelayServer<RelayService> {
-        RelayServer::new(RelayService { proposer, this: Outdated { node, build } })
+    pub(crate) fn server(proposer: Proposer, standing: Arc<Standing>, node: String, build: String) -> RelayServer<RelayService> {
+        RelayServer::new(RelayService { standing, proposer, this: Outdated { node, build } })
     }
 }
 
@@ -98,6 +110,21 @@ impl Relay for RelayService {
     async fn change_cluster(&self, request: Request<ClusterChange>) -> Result<Response<ClusterChanged>, Status> {
         admit(&request)?;
         Ok(Response::new(change_here(self.proposer.agreement(), request.into_inner()).await))
+    }
+
+    async fn describe(&self, request: Request<DescribeRequest>) -> Result<Response<NodeDescription>, Status> {
+        admit(&request)?;
+        let DescribeRequest { member_address } = request.into_inner();
+        if !member_address.is_empty() {
+            self.standing.learned.lock().member_address = Some(member_address);
+        }
+        Ok(Response::new(self.standing.own()))
+    }
+
+    async fn rejoin(&self, request: Request<RejoinRequest>) -> Result<Response<NodeDescription>, Status> {
+        admit(&request)?;
+        self.standing.rejoin(request.into_inner().successor.unwrap_or_default()).await.map_err(Status::failed_precondition)?;
+        Ok(Response::new(self.standing.own()))
     }
 }
 

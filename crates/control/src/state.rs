@@ -7,6 +7,7 @@
 mod apply;
 mod audit;
 mod changes;
+mod cluster;
 mod credentials;
 mod draft;
 mod feature_level;
@@ -33,7 +34,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::OrdMap;
 use tidegate_compact::CompactCollect;
-use tidegate_proto::v1::{Change, Command, MemberMeta, Reply, Resource};
+use tidegate_proto::v1::{Change, ClusterRecord, Command, MemberMeta, Reply, Resource};
 use tidegate_proto::{Digest, FeatureLevel, Kind};
 
 pub use audit::{AUDIT_KEPT, Audit, BrokenChain, verify as verify_audit};
@@ -68,6 +69,7 @@ pub struct State {
     leader_time_ms: u64,
     feature_level: FeatureLevel,
     cluster_uid: u64,
+    cluster: Arc<ClusterRecord>,
     resources: Resources,
     managers: Managers,
     rollouts: Rollouts,

@@ -25,7 +25,7 @@ mod store;
 
 use tidegate_runtime::Tasks;
 
-pub(crate) use backup::{Backup, StagedRestore};
+pub(crate) use backup::{Backup, StagedRestore, WriteBackup};
 pub use node::{MeshUsage, UsageConfig, UsageError, UsageParts};
 pub(crate) use progress::regions;
 pub use store::SERVER_EDGE;

@@ -50,6 +50,8 @@ fn config(directory: &Path, name: &str, peers: &[String]) -> ControlConfig {
         finalize_feature_level: None,
         raft_listen: local,
         sync_listen: local,
+        admin_socket: None,
+        backup_interval: None,
         admin_listen: local,
         operations: None,
         admin_address: "127.0.0.1:0".into(),

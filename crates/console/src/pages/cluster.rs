@@ -3,8 +3,9 @@
 use axum::response::Response;
 use http::Method;
 use maud::{Markup, html};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tidegate_admin::cluster::ClusterCheck;
 use tidegate_admin::{Result, Role};
 use tidegate_compact::CompactSort;
 
@@ -22,16 +23,17 @@ struct Cluster {
     cluster: Value,
     edges: Value,
     rollouts: Value,
+    #[serde(skip)]
+    check: ClusterCheck,
 }
 
 async fn load(cx: &Context<'_>) -> Result<Cluster> {
     let read = |path: &str| cx.read(Link::new(path.to_owned()));
-    Ok(Cluster {
-        status: read("/status").await?,
-        cluster: read("/cluster").await?,
-        edges: read("/edges").await?,
-        rollouts: read("/rollouts").await?,
-    })
+    // Both wait for nodes that are down.
+    let (cluster, edges): (Value, Value) =
+        tokio::try_join!(cx.read(Link::new("/cluster".to_owned()).with("check", "true")), read("/edges"))?;
+    let check = ClusterCheck::deserialize(&cluster["check"]).unwrap_or_default();
+    Ok(Cluster { status: read("/status").await?, cluster, edges, rollouts: read("/rollouts").await?, check })
 }
 
 /// What is wrong with the gateway itself, in sentences.
@@ -46,18 +48,9 @@ impl Cluster {
         };
         let about = |names: Vec<String>, what: &str| (!names.is_empty()).then(|| format!("{what}: {}.", format::list(&names, 3)));
         let edges = items(&self.edges["edges"]);
-        let voters: Vec<&Value> = items(&self.cluster["members"]).iter().filter(|member| member["voter"] == true).collect();
-        let lost = voters.iter().filter(|voter| items(&self.edges["unreachable_nodes"]).contains(&voter["name"])).count();
-        // A leader that has lost its followers does not know that it is none.
-        let has_no_quorum = lost > 0 && 2 * lost >= voters.len();
+        let sentence = |text: &String| format!("{}{}.", text[..1].to_uppercase(), &text[1..]);
         let problems = [
-            has_no_quorum.then(|| {
-                format!(
-                    "The control plane has no quorum: {lost} of {} voters do not respond. Edges keep serving, but nothing can be changed.",
-                    voters.len()
-                )
-            }),
-            (self.status["leader"].is_null() && !has_no_quorum)
+            (self.status["leader"].is_null() && self.check.problems.is_empty())
                 .then(|| "This control node knows no leader. Edges keep serving, but nothing can be changed.".to_owned()),
             self.status["refusing"].as_str().map(|why| format!("This control node rejects writes: {why}.")),
             about(names(&mut items(&self.edges["unreachable_nodes"]).iter()), "Control nodes do not respond"),
@@ -65,7 +58,7 @@ impl Cluster {
             about(names(&mut edges.iter().filter(|edge| !edge["refused"].is_null())), "Edges reject the newest configuration"),
             edges.is_empty().then(|| "No edge is connected.".to_owned()),
         ];
-        problems.into_iter().flatten().collect()
+        self.check.problems.iter().chain(&self.check.warnings).map(sentence).chain(problems.into_iter().flatten()).collect()
     }
 }
 
@@ -96,6 +89,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 div.tiles {
                     (ui::tile("Leader", leader, &format!("term {}", data.status["term"]), &[]))
                     (ui::tile("Control nodes", members.len(), &voters, &[]))
+                    @if let Some(left) = data.check.may_fail {
+                        (ui::tile("May still fail", format::count(left.nodes, "node"), &format!("or {}", format::count(left.regions, "region")), &[]))
+                    }
                     (ui::tile("Edges", items(&data.edges["edges"]).len(), &format!("in {}", format::count(cx.regions.len(), "region")), &[]))
                     (ui::tile("Revision", data.status["revision"].to_string(), &format!("{} resources", data.status["resources"]), &[]))
                 }

@@ -5,16 +5,16 @@ use std::time::Duration;
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tidegate_admin::{AdminError, Download, Json, Permission, Query, Result, Role};
-use tidegate_consensus::{BackupError, Consensus, InitError};
-use tidegate_proto::v1::{ClusterChange, Note, ReplaceMember, cluster_change, cluster_changed, command};
+use tidegate_admin::{AdminError, Json, Result};
+use tidegate_consensus::{Consensus, InitError};
+use tidegate_proto::FeatureLevel;
+use tidegate_proto::v1::{ClusterChange, Command, EditCluster, Note, ReplaceMember, cluster_change, cluster_changed, command};
 use tokio::time::timeout;
 
 use super::Admin;
-use super::request::{BackupFile, Write, WriteContext};
+use super::request::{Write, WriteContext};
 use crate::relay::change_here;
-use crate::state::Audit;
-use crate::usage::{Backup, StagedRestore};
+use crate::standing::Standing;
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct MemberChanged {
@@ -32,9 +32,22 @@ pub(super) struct Membership {
 }
 
 impl Admin {
-    fn consensus(&self) -> Result<&Consensus> {
+    pub(super) fn standing(&self) -> Result<&Standing> {
         let message = "this node has no cluster that others could be in";
-        self.parts.proposer.agreement().consensus().ok_or_else(|| AdminError::new(StatusCode::NOT_IMPLEMENTED, "alone", message))
+        self.standing.as_deref().ok_or_else(|| AdminError::new(StatusCode::NOT_IMPLEMENTED, "alone", message))
+    }
+
+    fn consensus(&self) -> Result<&Consensus> {
+        Ok(&self.standing()?.consensus)
+    }
+
+    /// Does nothing below feature level 6, which has no such record.
+    pub(super) async fn edit_cluster(&self, context: &WriteContext, edit: EditCluster) -> Result<()> {
+        if self.parts.published.load().feature_level() >= FeatureLevel::V6 {
+            let request_id = format!("cluster-{:032x}", fastrand::u128(..));
+            self.parts.proposer.submit(Command { request_id, ..self.command(context, command::Body::EditCluster(edit)) }).await?;
+        }
+        Ok(())
     }
 
     /// Writes a line in the audit log for a change that consensus itself has agreed on. True when the line was written. A failure is no error,
@@ -55,9 +68,14 @@ impl Admin {
         noted.is_ok()
     }
 
-    /// Sends a change of the cluster to the leader.
     async fn change_cluster(&self, context: &WriteContext, change: cluster_change::Change, action: String) -> Result<Json<MemberChanged>> {
         context.needs_reason()?;
+        let node_id = self.change_members(change).await?;
+        Ok(Json(MemberChanged { node_id, audited: self.note(context, action).await }))
+    }
+
+    /// Sends a change of the cluster to the leader.
+    pub(super) async fn change_members(&self, change: cluster_change::Change) -> Result<u64> {
         let request = ClusterChange { change: Some(change) };
         let mut outcome = change_here(self.parts.proposer.agreement(), request).await.outcome;
         if let Some(cluster_changed::Outcome::NotLeading(_)) = &outcome {
@@ -70,10 +88,7 @@ impl Admin {
             outcome = response.outcome;
         }
         match outcome {
-            Some(cluster_changed::Outcome::Done(id)) => {
-                let audited = self.note(context, action).await;
-                Ok(Json(MemberChanged { node_id: id, audited }))
-            }
+            Some(cluster_changed::Outcome::Done(id)) => Ok(id),
             Some(cluster_changed::Outcome::NotLeading(_)) => {
                 Err(AdminError::unavailable("no_leader", "leadership moved while we asked: ask again"))
             }
@@ -177,81 +192,6 @@ pub(super) struct Transfer {
 pub(super) async fn transfer(admin: Admin, Write(context, body): Write<Transfer>) -> Result<Json<MemberChanged>> {
     let change = cluster_change::Change::TransferLeader(body.to.unwrap_or_default());
     admin.change_cluster(&context, change, "transfer leadership".to_owned()).await
-}
-
-pub(super) async fn backup(admin: Admin) -> Result<Download> {
-    let backup = admin.consensus()?.backup().await.map_err(failed)?;
-    match &admin.parts.usage {
-        Some(usage) => Ok(Download(usage.backup(backup).await?)),
-        None => Ok(Download(backup)),
-    }
-}
-
-#[derive(Deserialize, JsonSchema)]
-pub(super) struct RestoreQuery {
-    /// The name of the new cluster.
-    #[schemars(required)]
-    cluster_id: Option<String>,
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Restored {
-    cluster_id: String,
-    node_id: u64,
-    /// False if the node already belonged to that cluster.
-    restored: bool,
-    /// Whether the change is in the audit log.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    audited: Option<bool>,
-}
-
-pub(super) async fn restore(
-    admin: Admin,
-    Query(query): Query<RestoreQuery>,
-    Write(context, BackupFile(backup)): Write<BackupFile>,
-) -> Result<Json<Restored>> {
-    // Whoever has a backup can edit it, and it brings API keys, issuers and the destinations of secrets.
-    context.principal.may(Permission::Needs(Role::SecretAdmin))?;
-    context.principal.may(Permission::Needs(Role::KeyAdmin))?;
-    context.needs_reason()?;
-    let Some(cluster_id) = query.cluster_id.filter(|id| !id.trim().is_empty()) else {
-        return Err(AdminError::bad_request("a restored cluster is a new one: name it, `?cluster_id=…`"));
-    };
-    let consensus = admin.consensus()?;
-    let before = consensus.status();
-    if before.cluster_id == cluster_id {
-        return Ok(Json(Restored { cluster_id, node_id: before.node_id, restored: false, audited: None }));
-    }
-    let Backup { snapshot, usage } = Backup::parse(backup);
-    // Consensus rejects a node that is not empty, whose usage must stay as it is.
-    let staged = match admin.parts.usage.as_ref().zip(usage).filter(|_| before.cluster_id.is_empty()) {
-        Some((store, dump)) => Some(store.stage_restore(dump).await.map_err(|error| not_staged(&error))?),
-        None => None,
-    };
-    consensus.restore_from(&cluster_id, snapshot).await.map_err(failed)?;
-    staged.into_iter().for_each(StagedRestore::keep);
-    let state = admin.parts.published.load();
-    // Requests move the time of health. A backup has no time of its own.
-    let as_of_ms = state.audit().entries().next_back().map_or(0, |entry| entry.time_ms).max(state.health().leader_time_ms());
-    let audited = admin.note(&context, Audit::restore_action(&cluster_id, as_of_ms)).await;
-    Ok(Json(Restored { cluster_id, node_id: consensus.status().node_id, restored: true, audited: Some(audited) }))
-}
-
-fn not_staged(error: &std::io::Error) -> AdminError {
-    match error.kind() {
-        std::io::ErrorKind::InvalidData => AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, "damaged", error.to_string()),
-        _ => AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "storage", error.to_string()),
-    }
-}
-
-fn failed(error: BackupError) -> AdminError {
-    let message = error.to_string();
-    match error {
-        BackupError::Read(_) | BackupError::Stopped(_) => AdminError::unavailable("no_backup", message),
-        BackupError::Damaged(_) => AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, "damaged", message),
-        BackupError::NotEmpty(_) => AdminError::new(StatusCode::CONFLICT, "not_empty", message),
-        BackupError::Start(_) => AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "storage", message),
-    }
 }
 
 /// How long the audit line of a change waits for a leader.

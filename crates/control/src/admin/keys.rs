@@ -31,7 +31,7 @@ const LARGEST_PAGE: u64 = 10_000;
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct KeyPath {
     /// The public part of the key.
-    id: String,
+    pub(super) id: String,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -401,6 +401,8 @@ struct Confirmation {
     lost: Vec<Unconfirmed>,
     /// Control nodes whose edges are unknown because the node did not respond.
     unreachable_nodes: Vec<String>,
+    /// Known regions from which no edge is connected.
+    unconfirmed_regions: Vec<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -422,8 +424,16 @@ pub(super) async fn confirm(admin: &Admin, applied: &Applied, wait: Wait) -> Key
     let confirmation = match wait {
         Wait::None => None,
         Wait::All => {
-            let Confirmed { edges, missing, lost, unreachable } = admin.parts.edges.confirmed(applied.revision, CONFIRM).await;
-            Some(Confirmation { confirmed: edges, missing: unconfirmed(missing), lost: unconfirmed(lost), unreachable_nodes: unreachable })
+            let (expected, state) = (admin.regions_that_may_serve().await, admin.parts.published.load());
+            let Confirmed { edges, missing, lost, unreachable, regions } =
+                admin.parts.edges.confirmed(applied.revision, &expected, state.cluster(), CONFIRM).await;
+            Some(Confirmation {
+                confirmed: edges,
+                missing: unconfirmed(missing),
+                lost: unconfirmed(lost),
+                unreachable_nodes: unreachable,
+                unconfirmed_regions: regions,
+            })
         }
     };
     KeyBlocked { written: applied.into(), confirmation }
@@ -465,7 +475,7 @@ pub(super) fn belongs(state: &State, organisation: &str, workspace: &str) -> Res
     }
 }
 
-fn present(state: &State, public_id: &str) -> Result<(Key, u64)> {
+pub(super) fn present(state: &State, public_id: &str) -> Result<(Key, u64)> {
     let found = state.get(Kind::Key, public_id).and_then(|resource| Some((Key::decode(resource.body.clone()).ok()?, resource.revision)));
     found.ok_or_else(|| AdminError::not_found(format!("no key `{public_id}`")))
 }

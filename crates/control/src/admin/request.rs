@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use aide::OperationInput;
 use aide::generate::GenContext;
 use aide::openapi::Operation;
+use axum::body::Body;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use bytes::Bytes;
 use http::request::Parts;
@@ -74,11 +75,22 @@ pub(super) struct WriteContext {
 }
 
 impl WriteContext {
-    /// Also returns the body, of at most `limit` bytes.
-    async fn read(request: Request, limit: usize) -> Result<(Self, Bytes)> {
+    /// For the rest of a change that was authorized before a restart.
+    pub(super) fn resumed(actor: &str, reason: &str) -> Self {
+        Self {
+            principal: Principal { name: actor.to_owned(), roles: Default::default() },
+            reason: reason.to_owned(),
+            request_id: String::new(),
+            digest: Bytes::new(),
+            consistency: Consistency { min_index: None, stale: false },
+        }
+    }
+
+    /// Also returns the body.
+    async fn read(request: Request) -> Result<(Self, Bytes)> {
         let (mut parts, body) = request.into_parts();
         let client = Client::from_request_parts(&mut parts, &()).await?;
-        let body = read_body(body, limit).await?;
+        let body = read_body(body, MAX_BODY).await?;
         let Query(Reason { reason: in_query }) = Query::from_request_parts(&mut parts, &()).await?;
         let reason = header(&parts, "x-reason").map(str::to_owned).or(in_query).or_else(|| reason_in(&body)).unwrap_or_default();
         client.log_reason(&reason);
@@ -114,25 +126,26 @@ impl<S: Send + Sync, B: WriteBody> FromRequest<S> for Write<B> {
     type Rejection = AdminError;
 
     async fn from_request(request: Request, _: &S) -> Result<Self> {
-        let (context, body) = WriteContext::read(request, B::LIMIT).await?;
+        let (context, body) = WriteContext::read(request).await?;
         Ok(Write(context, B::parse(body)?))
     }
 }
 
 impl<B: WriteBody> OperationInput for Write<B> {
     fn operation_input(context: &mut GenContext, operation: &mut Operation) {
-        openapi::add_header(context, operation, "idempotency-key", "A retry with the same key and body returns the first response.");
-        openapi::add_header(context, operation, "x-reason", "The reason for the change. It may also be `reason` in the query or the body.");
-        Query::<Reason>::operation_input(context, operation);
+        describe_context(context, operation);
         B::describe(context, operation);
     }
 }
 
+fn describe_context(context: &mut GenContext, operation: &mut Operation) {
+    openapi::add_header(context, operation, "idempotency-key", "A retry with the same key and body returns the first response.");
+    openapi::add_header(context, operation, "x-reason", "The reason for the change. It may also be `reason` in the query or the body.");
+    Query::<Reason>::operation_input(context, operation);
+}
+
 /// The body of a [`Write`].
 pub(super) trait WriteBody: Sized {
-    /// In bytes. The default is enough for 10,000 resources.
-    const LIMIT: usize = 16 << 20;
-
     fn parse(body: Bytes) -> Result<Self>;
 
     fn describe(context: &mut GenContext, operation: &mut Operation);
@@ -163,18 +176,21 @@ impl WriteBody for ReasonOnly {
     }
 }
 
-/// A backup as the request body.
-pub(super) struct BackupFile(pub(super) Bytes);
+/// A request for a change whose body is a file of any size.
+pub(super) struct Upload(pub(super) WriteContext, pub(super) Body);
 
-impl WriteBody for BackupFile {
-    /// Enough for a million keys.
-    const LIMIT: usize = 1 << 30;
+impl<S: Send + Sync> FromRequest<S> for Upload {
+    type Rejection = AdminError;
 
-    fn parse(body: Bytes) -> Result<Self> {
-        Ok(BackupFile(body))
+    async fn from_request(mut request: Request, _: &S) -> Result<Self> {
+        let body = std::mem::take(request.body_mut());
+        Ok(Upload(WriteContext::read(request).await?.0, body))
     }
+}
 
-    fn describe(context: &mut GenContext, operation: &mut Operation) {
+impl OperationInput for Upload {
+    fn operation_input(context: &mut GenContext, operation: &mut Operation) {
+        describe_context(context, operation);
         openapi::set_file_body(context, operation);
     }
 }
@@ -186,7 +202,6 @@ struct Reason {
 }
 
 fn reason_in(body: &[u8]) -> Option<String> {
-    // A body that is not JSON (a backup) has no reason in it.
     if body.first() != Some(&b'{') {
         return None;
     }
@@ -197,5 +212,7 @@ fn header<'a>(parts: &'a Parts, name: &str) -> Option<&'a str> {
     parts.headers.get(name)?.to_str().ok()
 }
 
+/// In bytes: enough for 10,000 resources.
+const MAX_BODY: usize = 16 << 20;
 /// Longest `Idempotency-Key`.
 const MAX_KEY: usize = 200;

@@ -3,8 +3,8 @@
 use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
 use super::{
-    Admin, builtin_providers, cluster, configuration, credentials, edge_queries, feature_level, history, keys, overrides, people,
-    resources, rollouts, status, usage,
+    Admin, backup, builtin_providers, cluster, configuration, credentials, declared_keys, edge_queries, feature_level, history, keys,
+    overrides, people, recovery, regions, resources, rollouts, status, usage,
 };
 
 const READ: Permission = Permission::Read;
@@ -35,8 +35,16 @@ pub(super) fn api() -> Routes<Admin> {
         .post("/cluster/replace", cluster::replace, OPERATOR.to("replaceMember", "Replace a voter with a learner"))
         .post("/cluster/transfer-leader", cluster::transfer, OPERATOR.to("transferLeader", "Transfer leadership"))
         .post("/cluster/finalize", feature_level::finalize, OPERATOR.to("finalizeUpgrade", "Raise the feature level after an upgrade"))
-        .get("/cluster/backup", cluster::backup, OPERATOR.to("backup", "Download the state and the usage. Secrets stay encrypted"))
-        .post("/cluster/restore", cluster::restore, OPERATOR.to("restore", "Bootstrap an empty node from a backup. Needs all roles"))
+        .get("/cluster/backup", backup::backup, OPERATOR.to("backup", "Download the state and the usage. Secrets stay encrypted"))
+        .post("/cluster/restore", backup::restore, OPERATOR.to("restore", "Bootstrap an empty node from a backup. Needs all roles"))
+        .post(
+            "/cluster/backed-up",
+            backup::record,
+            OPERATOR.to("recordBackup", "Record that a backup was stored, for the alert on its age"),
+        )
+        .post("/cluster/recover", recovery::recover, OPERATOR.to("recover", "Make this survivor a new cluster. Needs all roles"))
+        .post("/cluster/rejoin", recovery::rejoin, OPERATOR.to("rejoin", "Move the nodes of a replaced cluster into this one"))
+        .post("/cluster/remove-region", regions::remove, OPERATOR.to("removeRegion", "Remove the members of a region, and forget it"))
         .get("/resources", configuration::list, READ.to("listResources", "List resources"))
         .get("/resources/{kind}/{*name}", configuration::get, READ.to("getResource", "One resource of any kind"))
         .merge(resources::routes())
@@ -55,6 +63,7 @@ pub(super) fn api() -> Routes<Admin> {
         .patch("/keys/{id}", keys::edit, KEYS.to("editKey", "Change the given fields of a key"))
         .delete("/keys/{id}", keys::revoke, KEYS.to("deleteKey", "Revoke a key permanently"))
         .post("/keys/{id}/rotate", keys::rotate, KEYS.to("rotateKey", "Give a key a new secret. The old one stays valid for a while"))
+        .post("/keys/{id}/reinstate", declared_keys::reinstate, KEYS.to("reinstateKey", "Store a secret again that a restore has lost"))
         .post("/keys/{id}/revoke", keys::revoke, KEYS.to("revokeKey", "Revoke a key permanently"))
         .post("/keys/{id}/disable", keys::disable, KEYS.to("disableKey", "Disable a key"))
         .post("/keys/{id}/enable", keys::enable, KEYS.to("enableKey", "Enable a disabled key"))

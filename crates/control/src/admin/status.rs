@@ -2,13 +2,14 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tidegate_admin::cluster::ClusterCheck;
 use tidegate_admin::{FeatureLevelView, Json, Query};
 use tidegate_consensus::Status;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{EdgeStatus, RolloutStage};
 
 use super::views::{ResourceView, hex};
-use super::{Admin, overrides};
+use super::{Admin, overrides, regions};
 use crate::edges::Gathered;
 
 /// The Raft state of one node.
@@ -104,6 +105,10 @@ pub(super) struct ClusterStatus {
     #[serde(flatten)]
     raft: RaftStatus,
     members: Vec<Member>,
+    /// The clusters that this one replaces, oldest first.
+    predecessors: Vec<String>,
+    /// Null without `check`, and on a node that is no member.
+    check: Option<ClusterCheck>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -124,7 +129,7 @@ struct Member {
     build: Option<String>,
     /// Whether its disk is nearly full. For another node: as it said last, and null without `disks`.
     disk_full: Option<bool>,
-    /// Whether it responds to this node. Null without `disks`.
+    /// Whether it responds to this node. Null without `disks` or `check`.
     responds: Option<bool>,
 }
 
@@ -133,10 +138,20 @@ pub(super) struct ClusterQuery {
     /// Ask the other nodes about their disks. This takes up to 2 s while one is down.
     #[serde(default)]
     disks: bool,
+    /// Ask them which cluster they belong to, and say what may still fail. This takes as long.
+    #[serde(default)]
+    check: bool,
 }
 
 pub(super) async fn cluster(admin: Admin, Query(query): Query<ClusterQuery>) -> Json<ClusterStatus> {
-    let Gathered { mut disks_full, unreachable, .. } = if query.disks { admin.parts.edges.everywhere().await } else { Gathered::default() };
+    let gathering = async { if query.disks { admin.parts.edges.everywhere().await } else { Gathered::default() } };
+    let checking = async {
+        let standing = admin.standing.as_deref().filter(|_| query.check)?;
+        let survey = standing.wide_survey().await;
+        survey.members.iter().any(|member| member.id == survey.own.node_id).then(|| (regions::check(standing, &survey), survey))
+    };
+    let (Gathered { mut disks_full, unreachable, .. }, checked) = tokio::join!(gathering, checking);
+    let (check, survey) = checked.unzip();
     let status = admin.parts.proposer.agreement().status();
     disks_full.insert(status.node_id, admin.is_disk_full());
     let state = admin.parts.published.load();
@@ -155,10 +170,11 @@ pub(super) async fn cluster(admin: Admin, Query(query): Query<ClusterQuery>) -> 
             sync_address: meta.map(|meta| meta.sync_address.clone()),
             build: meta.map(|meta| meta.build.clone()),
             disk_full: disks_full.get(&member.id).copied(),
-            responds: query.disks.then(|| !unreachable.contains(&member.name)),
+            responds: survey.as_ref().map(|survey| survey.responds(member)).or(query.disks.then(|| !unreachable.contains(&member.name))),
         }
     });
-    Json(ClusterStatus { members: members.collect(), raft: status.into() })
+    let predecessors = state.cluster().predecessors.iter().map(|cluster| cluster.id.clone()).collect();
+    Json(ClusterStatus { members: members.collect(), predecessors, check, raft: status.into() })
 }
 
 #[derive(Serialize, JsonSchema)]

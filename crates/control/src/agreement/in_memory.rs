@@ -39,6 +39,7 @@ impl Alone {
             uuid: Uuid::default(),
             voter: true,
             wants_vote: true,
+            auto_vote: false,
             matched: Some(0),
             lag: Some(0),
         };

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use tidegate_proto::v1::sync_server::Sync;
 use tidegate_proto::v1::{
-    ControlMessage, EdgeMessage, EdgesReply, EdgesRequest, FindOwnerReply, FindOwnerRequest, GoAway, HealthReport, Hello, KeyInfo,
-    ManageReply, ManageRequest, QueryEdgesReply, QueryEdgesRequest, RecordToken, ShareReports, TokenReported, Welcome, control_message,
-    edge_message,
+    ClusterIdentity, ControlMessage, EdgeMessage, EdgesReply, EdgesRequest, FindOwnerReply, FindOwnerRequest, GoAway, HealthReport, Hello,
+    KeyInfo, ManageReply, ManageRequest, QueryEdgesReply, QueryEdgesRequest, RecordToken, ShareReports, TokenReported, Welcome,
+    control_message, edge_message,
 };
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::mesh::{Peer, Role};
@@ -112,7 +112,7 @@ impl Sync for SyncService {
         let seat = self.admission.admit().map_err(|why| Status::resource_exhausted(why.to_string()))?;
         let peer = request.extensions().get::<Peer>().cloned();
         let mut incoming = request.into_inner();
-        let hello = match timeout(HELLO_TIMEOUT, incoming.message()).await {
+        let mut hello = match timeout(HELLO_TIMEOUT, incoming.message()).await {
             Ok(Ok(Some(EdgeMessage { body: Some(edge_message::Body::Hello(hello)) }))) => hello,
             Ok(Ok(_)) => return Err(Status::invalid_argument("a stream begins with `Hello`")),
             Ok(Err(status)) => return Err(status),
@@ -122,8 +122,13 @@ impl Sync for SyncService {
             if !hello.cluster_id.is_empty() {
                 (self.parts.remember)(&hello.cluster_id);
             }
-            return Err(Status::unavailable("this control node belongs to no cluster yet"));
+            return Err(Status::unavailable("this control node belongs to no cluster yet, or to one that was replaced"));
         };
+        let followed = ClusterIdentity { id: hello.cluster_id.clone(), uid: hello.cluster_uid };
+        if self.parts.published.load().cluster().predecessors.contains(&followed) {
+            // Its position is one in another log.
+            hello = Hello { cluster_id: String::new(), cluster_uid: 0, resume: None, ..hello };
+        }
         let introduction = introduced(&hello, peer.as_ref(), &presence)?;
         check_cluster_uid(&hello, self.parts.published.load().cluster_uid())?;
         let cursor = Cursor::resume(&introduction.edge, hello.resume.as_ref(), &self.parts.published.load());
@@ -407,6 +412,7 @@ impl Conversation {
             report_every_ms: REPORT_EVERY_MS,
             bookmark_every_ms: u32::try_from(BOOKMARK_EVERY_MS).unwrap_or(u32::MAX),
             takes_shares: true,
+            predecessors: self.parts.published.load().cluster().predecessors.clone(),
             feature_level: self.parts.published.load().feature_level().get(),
         }
     }

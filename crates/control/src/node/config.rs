@@ -1,8 +1,9 @@
 //! The configuration of a control node, and its start-up errors.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use prometheus::Registry;
@@ -38,6 +39,10 @@ pub struct ControlConfig {
     pub sync_listen: SocketAddr,
     /// Where operators connect.
     pub admin_listen: SocketAddr,
+    /// That socket, if it is open already. It stays open over a restart, because one refused connection ends a `kubectl port-forward`.
+    pub admin_socket: Option<Arc<TcpListener>>,
+    /// The time between scheduled backups, if there are any.
+    pub backup_interval: Option<Duration>,
     /// The operations port; `None` switches it off.
     pub operations: Option<OpsAddress>,
     /// Address of the admin API for other machines, `host:port`; empty when there is none.
@@ -85,6 +90,8 @@ impl From<ControlNode> for ControlConfig {
             raft_listen: file.raft.listen,
             sync_listen: file.sync.listen,
             admin_listen: file.admin.listen,
+            admin_socket: None,
+            backup_interval: file.backup_interval,
             operations: resolved.operations,
             admin_address: resolved.admin_address,
             sync_address: resolved.sync_address,
@@ -149,6 +156,9 @@ pub enum NodeError {
     /// The disk cannot be trusted, or settings cannot work.
     #[error("start consensus")]
     Consensus(#[from] StartError),
+    /// The data of the previous cluster cannot be moved.
+    #[error("set the data of the previous cluster aside")]
+    Transition(#[source] io::Error),
     /// Metrics could not be registered.
     #[error("register metrics")]
     Metrics(#[from] prometheus::Error),

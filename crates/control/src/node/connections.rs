@@ -57,26 +57,35 @@ impl Connections {
                 Arc::new(PlainDialer::default())
             }
         };
-        let listen = |address, advertised: &mut String, what, admit, tasks: &Tasks| -> Result<Listener, NodeError> {
-            let socket = listen::bind_tokio(address).map_err(|error| error.with_setting(what))?;
-            let address = socket.local_addr().map_err(|source| NodeError::Listener { what, source })?;
-            if let Some(host) = advertised.strip_suffix(":0") {
-                *advertised = format!("{host}:{}", address.port());
-            }
-            let accept: Arc<dyn Accept> = match &identity {
-                Some(identity) => {
-                    let started = MtlsListener::start(socket, Arc::clone(identity), admit, metrics.clone(), MtlsOptions::default(), tasks);
-                    Arc::new(started.map_err(|source| NodeError::Listener { what, source })?)
+        let bind = |address, what| listen::bind_tokio(address).map_err(|error| error.with_setting(what));
+        let listen =
+            |socket: tokio::net::TcpListener, advertised: &mut String, what, admit, tasks: &Tasks| -> Result<Listener, NodeError> {
+                let address = socket.local_addr().map_err(|source| NodeError::Listener { what, source })?;
+                if let Some(host) = advertised.strip_suffix(":0") {
+                    *advertised = format!("{host}:{}", address.port());
                 }
-                None => Arc::new(PlainListener::new(socket)),
+                let accept: Arc<dyn Accept> = match &identity {
+                    Some(identity) => {
+                        let started =
+                            MtlsListener::start(socket, Arc::clone(identity), admit, metrics.clone(), MtlsOptions::default(), tasks);
+                        Arc::new(started.map_err(|source| NodeError::Listener { what, source })?)
+                    }
+                    None => Arc::new(PlainListener::new(socket)),
+                };
+                Ok(Listener { accept, address })
             };
-            Ok(Listener { accept, address })
-        };
-        let raft = listen(config.raft_listen, &mut config.consensus.address, "raft", Admit::roles([Role::Control]), &tasks)?;
+        let raft = listen(bind(config.raft_listen, "raft")?, &mut config.consensus.address, "raft", Admit::roles([Role::Control]), &tasks)?;
         // Control nodes connect here too, to ask each other for their edges.
-        let sync = listen(config.sync_listen, &mut config.sync_address, "sync", Admit::roles([Role::Edge, Role::Control]), &tasks)?;
+        let sync =
+            listen(bind(config.sync_listen, "sync")?, &mut config.sync_address, "sync", Admit::roles([Role::Edge, Role::Control]), &tasks)?;
         let everyone = Admit::roles([Role::Admin, Role::Control, Role::Edge]);
-        let admin = listen(config.admin_listen, &mut config.admin_address, "admin", everyone, &admin_tasks)?;
+        let unusable = |source| NodeError::Listener { what: "admin", source };
+        let kept = match config.admin_socket.take() {
+            Some(kept) => kept,
+            None => Arc::new(bind(config.admin_listen, "admin")?.into_std().map_err(unusable)?),
+        };
+        let socket = config.admin_socket.insert(kept).try_clone().and_then(tokio::net::TcpListener::from_std).map_err(unusable)?;
+        let admin = listen(socket, &mut config.admin_address, "admin", everyone, &admin_tasks)?;
         Ok(Connections { dial: wrap(dial), identity, raft, sync, admin, clock, tasks, admin_tasks })
     }
 }

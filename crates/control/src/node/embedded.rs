@@ -90,6 +90,8 @@ impl EmbeddedNode {
             finalize_feature_level: None,
             raft_listen: NO_ADDRESS,
             sync_listen: NO_ADDRESS,
+            admin_socket: None,
+            backup_interval: None,
             admin_listen: admin_address,
             operations: None,
             admin_address: admin_address.to_string(),

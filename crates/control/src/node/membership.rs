@@ -7,14 +7,19 @@
 //! A node that was removed because its region was scaled down joins again when it is restarted. A node that is removed while it runs stays
 //! out.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_consensus::{Consensus, PeerMembership, PeerResponse, Role, Status};
+use tidegate_consensus::{PeerMembership, PeerResponse, Role, Status};
+use tidegate_proto::v1::DescribeRequest;
 use tidegate_runtime::Shutdown;
 use tidegate_runtime::backoff::{Backoff, BackoffBounds};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use crate::admin::Admin;
+use crate::standing::{Standing, answers_to};
+use crate::transition::Transition;
 use crate::upgrade::Upgrades;
 
 /// The cluster that a node is to belong to.
@@ -44,15 +49,13 @@ enum NextStep {
 fn next_step(wish: &AutoJoin, responses: &[PeerResponse], remembered: Option<&str>, waited: Duration) -> NextStep {
     let mut members = Vec::new();
     let mut silent = Vec::new();
+    let mut stranger = None;
     let mut memory = remembered.map(str::to_owned);
     for PeerResponse { address, membership } in responses {
         match membership {
             Ok(PeerMembership::Member(cluster)) if *cluster == wish.cluster_id => members.push(address.clone()),
             Ok(PeerMembership::Member(other)) => {
-                return NextStep::Wait(format!(
-                    "{address} belongs to cluster `{other}`, and this node is to belong to `{}`",
-                    wish.cluster_id
-                ));
+                stranger = Some(format!("{address} belongs to cluster `{other}`, and this node is to belong to `{}`", wish.cluster_id));
             }
             Ok(PeerMembership::None { remembered }) => memory = memory.or_else(|| remembered.clone()),
             Err(why) => silent.push(format!("{address} ({why})")),
@@ -61,6 +64,9 @@ fn next_step(wish: &AutoJoin, responses: &[PeerResponse], remembered: Option<&st
     if !members.is_empty() {
         return NextStep::Join(members);
     }
+    if let Some(why) = stranger {
+        return NextStep::Wait(why);
+    }
     if let Some(cluster) = memory {
         return NextStep::Wait(format!(
             "edges follow cluster `{cluster}`, and no control node has its data any more: restore a backup with `tidegate control restore FILE \
@@ -68,7 +74,8 @@ fn next_step(wish: &AutoJoin, responses: &[PeerResponse], remembered: Option<&st
         ));
     }
     if !wish.may_bootstrap {
-        return NextStep::Wait("no peer belongs to a cluster yet, and another node is to found it".to_owned());
+        let unknown = if silent.is_empty() { String::new() } else { format!("; no response from {}", silent.join(", ")) };
+        return NextStep::Wait(format!("no peer belongs to a cluster yet, and another node is to found it{unknown}"));
     }
     if !silent.is_empty() {
         return NextStep::Wait(format!(
@@ -101,53 +108,103 @@ fn membership(status: &Status) -> Membership {
     }
 }
 
-/// Works until the node has a place, or stops. `waits` is why it has none yet, for people.
-pub(super) async fn find_place(consensus: Consensus, upgrades: Upgrades, wish: AutoJoin, waits: watch::Sender<String>, shutdown: Shutdown) {
-    let mut backoff = Backoff::new(ASK, fastrand::u64(..));
-    let mut all_up_since = None;
-    loop {
-        // A founding or a join that is dropped half-way is finished by the next start: what is on the disk says how far it came.
-        let why = match membership(&consensus.status()) {
-            Membership::Member => {
-                waits.send_replace(String::new());
-                return;
-            }
-            Membership::Remembered => None,
-            Membership::None => tokio::select! {
-                () = shutdown.requested() => return,
-                why = take_step(&consensus, &upgrades, &wish, &mut all_up_since) => why,
-            },
-        };
-        if let Some(why) = why.filter(|why| *why != *waits.borrow()) {
-            tracing::info!(cluster = wish.cluster_id, "waiting for a place: {why}");
-            waits.send_replace(why);
-        }
-        tokio::select! {
-            () = shutdown.requested() => return,
-            () = sleep(backoff.next_wait()) => {}
-        }
-    }
+/// Brings a node into its cluster.
+pub(super) struct Entry {
+    pub(super) standing: Arc<Standing>,
+    pub(super) admin: Admin,
+    pub(super) upgrades: Upgrades,
+    /// Why it has no place yet, for people.
+    pub(super) waits: watch::Sender<String>,
 }
 
-/// Asks the peers and does what follows from their responses. When the node has to wait, returns the reason.
-async fn take_step(consensus: &Consensus, upgrades: &Upgrades, wish: &AutoJoin, all_up_since: &mut Option<Instant>) -> Option<String> {
-    let responses = consensus.ask_peers().await;
-    let all_up = responses.iter().all(|response| response.membership.is_ok());
-    *all_up_since = all_up.then(|| all_up_since.unwrap_or_else(Instant::now));
-    let waited = all_up_since.map_or(Duration::ZERO, |since| since.elapsed());
-    let was_removed = consensus.status().role == Role::Removed;
-    let outcome = match next_step(wish, &responses, consensus.remembered_cluster().as_deref(), waited) {
-        NextStep::Join(members) => consensus.join_through(&members).await.map(|node_id| {
-            tracing::info!(cluster = wish.cluster_id, node_id, "joined the cluster");
-        }),
-        // This node has the log of its cluster, which only the other members can continue.
-        NextStep::Bootstrap if was_removed => return Some("the node was removed from its cluster, and no peer belongs to it".to_owned()),
-        NextStep::Bootstrap => upgrades.bootstrap(consensus, &wish.cluster_id).await.map(|()| {
-            tracing::info!(cluster = wish.cluster_id, "bootstrapped the cluster");
-        }),
-        NextStep::Wait(why) => return Some(why),
-    };
-    outcome.err().map(|error| error.to_string())
+impl Entry {
+    /// Works until the node has a place, or stops.
+    pub(super) async fn run(self, transition: Option<Transition>, wish: Option<AutoJoin>, shutdown: Shutdown) {
+        let entering = async {
+            let mut backoff = Backoff::new(ASK, fastrand::u64(..));
+            while let Some(transition) = &transition
+                && let Err(why) = self.finish(transition).await
+            {
+                self.wait(Some(why), &mut backoff).await;
+            }
+            let mut all_up_since = None;
+            while let Some(wish) = &wish {
+                let why = match membership(&self.standing.consensus.status()) {
+                    Membership::Member => break,
+                    Membership::Remembered => None,
+                    Membership::None => self.take_step(wish, &mut all_up_since).await,
+                };
+                self.wait(why, &mut backoff).await;
+            }
+            self.waits.send_replace(String::new());
+        };
+        // What is dropped half-way is finished by the next start: the disk says how far it came.
+        tokio::select! {
+            () = shutdown.requested() => {}
+            () = entering => {}
+        }
+    }
+
+    async fn wait(&self, why: Option<String>, backoff: &mut Backoff) {
+        if let Some(why) = why.filter(|why| *why != *self.waits.borrow()) {
+            tracing::info!(cluster = self.standing.configured_id, "waiting for a place: {why}");
+            self.waits.send_replace(why);
+        }
+        sleep(backoff.next_wait()).await;
+    }
+
+    async fn finish(&self, transition: &Transition) -> Result<(), String> {
+        let Standing { consensus, directory, changing, .. } = &*self.standing;
+        match transition {
+            Transition::Recover { cluster_id, actor, reason } => {
+                let _changing = changing.lock().await;
+                self.admin.finish_recovery(cluster_id, actor, reason).await.map_err(|error| error.message)?;
+            }
+            Transition::Rejoin { peers } => consensus.join_through(peers).await.map(drop).map_err(|error| error.to_string())?,
+        }
+        tracing::info!(cluster = consensus.status().cluster_id, "this node belongs to the new cluster");
+        Transition::finish(directory).map_err(|error| error.to_string())
+    }
+
+    /// Asks the peers and does what follows from their responses. When the node has to wait, returns the reason.
+    async fn take_step(&self, wish: &AutoJoin, all_up_since: &mut Option<Instant>) -> Option<String> {
+        let consensus = &self.standing.consensus;
+        let caller = self.standing.learned.lock().member_address.clone();
+        let responses = consensus.ask_peers(caller).await;
+        let wish = &AutoJoin { cluster_id: self.newest_id(&wish.cluster_id, &responses).await, ..*wish };
+        let all_up = responses.iter().all(|response| response.membership.is_ok());
+        *all_up_since = all_up.then(|| all_up_since.unwrap_or_else(Instant::now));
+        let waited = all_up_since.map_or(Duration::ZERO, |since| since.elapsed());
+        let was_removed = consensus.status().role == Role::Removed;
+        let outcome = match next_step(wish, &responses, consensus.remembered_cluster().as_deref(), waited) {
+            NextStep::Join(members) => consensus.join_through(&members).await.map(|node_id| {
+                tracing::info!(cluster = wish.cluster_id, node_id, "joined the cluster");
+            }),
+            // This node has the log of its cluster, which only the other members can continue.
+            NextStep::Bootstrap if was_removed => {
+                return Some("the node was removed from its cluster, and no peer belongs to it".to_owned());
+            }
+            NextStep::Bootstrap => self.upgrades.bootstrap(consensus, &wish.cluster_id).await.map(|()| {
+                tracing::info!(cluster = wish.cluster_id, "bootstrapped the cluster");
+            }),
+            NextStep::Wait(why) => return Some(why),
+        };
+        outcome.err().map(|error| error.to_string())
+    }
+
+    /// The configured cluster, or the last of its successors that a peer belongs to.
+    async fn newest_id(&self, configured: &str, responses: &[PeerResponse]) -> String {
+        let mut newest = configured;
+        for PeerResponse { address, membership } in responses {
+            if let Ok(PeerMembership::Member(other)) = membership
+                && other != newest
+                && (self.standing.describe)(address.clone(), DescribeRequest::default()).await.is_ok_and(|node| answers_to(&node, newest))
+            {
+                newest = other;
+            }
+        }
+        newest.to_owned()
+    }
 }
 
 /// Pods of a new StatefulSet come up within seconds of each other.

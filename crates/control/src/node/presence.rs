@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tidegate_consensus::{Consensus, Role, Status};
+use tidegate_consensus::{Announcement, Consensus, Role, Status};
 use tidegate_proto::v1::GoAway;
 use tidegate_runtime::ops::Condition;
 use tidegate_runtime::{Clock, Shutdown};
@@ -15,15 +15,15 @@ use super::ControlConfig;
 use crate::agreement::Agreement;
 use crate::api::sync::Presence;
 use crate::publisher::Followers;
+use crate::standing::Standing;
 
-pub(super) fn presence(agreement: &Agreement, config: &ControlConfig, build: &str) -> Arc<dyn Fn() -> Option<Presence> + Send + Sync> {
-    let agreement = agreement.clone();
+pub(super) fn presence(standing: Arc<Standing>, config: &ControlConfig, build: &str) -> Arc<dyn Fn() -> Option<Presence> + Send + Sync> {
     let node = config.consensus.name.clone();
     let region = config.consensus.region.clone();
     let build = build.to_owned();
     Arc::new(move || {
-        let status = agreement.status();
-        let cluster_id = if serves_edges(&status) { status.cluster_id } else { String::new() };
+        let status = standing.consensus.status();
+        let cluster_id = if serves_edges(&status) && standing.fence().is_none() { status.cluster_id } else { String::new() };
         let node = node.clone();
         let region = region.clone();
         let build = build.clone();
@@ -54,7 +54,8 @@ pub(super) fn staleness(agreement: &Agreement, clock: Clock) -> crate::api::sync
 /// Ready once the node has caught up with its cluster after its start, so that an update of all nodes, one after the other, never takes away the
 /// quorum. Losing the leader later changes nothing, because the node serves edges with what it has. For the same reason a node that finds no leader
 /// at its start is ready after half a minute. `waits` is what a node that finds its place by itself waits for.
-pub(super) async fn ready(condition: Condition, consensus: Consensus, waits: watch::Receiver<String>, shutdown: Shutdown) {
+pub(super) async fn ready(condition: Condition, standing: Arc<Standing>, waits: watch::Receiver<String>, shutdown: Shutdown) {
+    let consensus = &standing.consensus;
     let mut status = consensus.watch_status();
     let began = Instant::now();
     let mut caught_up = false;
@@ -62,7 +63,8 @@ pub(super) async fn ready(condition: Condition, consensus: Consensus, waits: wat
         status.borrow_and_update();
         // Read again, because the published status is not updated when only time passes.
         let now = consensus.status();
-        caught_up |= now.node_id != 0 && (has_caught_up(&now) || began.elapsed() > CATCH_UP);
+        let lack = lack(&now, consensus.announcement(), began.elapsed());
+        caught_up |= now.node_id != 0 && lack.is_none();
         match (&now.fatal, now.node_id) {
             (Some(why), _) => condition.unmet(format!("stopped: {why}")),
             (None, id) if !waits.borrow().is_empty() && (id == 0 || now.role == Role::Removed) => {
@@ -72,8 +74,10 @@ pub(super) async fn ready(condition: Condition, consensus: Consensus, waits: wat
                 condition.unmet("was removed from its cluster: stop this process, or let it in again with `tidegate control join`");
             }
             (None, 0) => condition.unmet("belongs to no cluster: `tidegate control init` or `join`"),
-            (None, _) if !caught_up => condition.unmet("has not caught up with its cluster since its start"),
-            (None, _) => condition.met(),
+            (None, _) => match standing.fence().or(lack.filter(|_| !caught_up)) {
+                Some(why) => condition.unmet(why),
+                None => condition.met(),
+            },
         }
         // All branches are cancel-safe: two are states that last, and one is a timer.
         tokio::select! {
@@ -82,8 +86,19 @@ pub(super) async fn ready(condition: Condition, consensus: Consensus, waits: wat
                 return;
             }
             changed = status.changed() => if changed.is_err() { return },
-            () = sleep(LOOK), if !caught_up => {}
+            () = sleep(if caught_up { LOOK * 10 } else { LOOK }) => {}
         }
+    }
+}
+
+/// What a member still needs after its start.
+fn lack(status: &Status, announcement: Announcement, waited: Duration) -> Option<String> {
+    match announcement {
+        Announcement::Rejected(why) => Some(why),
+        _ if status.members.is_empty() => Some("has joined, but the leader has not reached it: check its advertised address".to_owned()),
+        _ if waited > CATCH_UP => None,
+        Announcement::Accepted if has_caught_up(status) => None,
+        Announcement::Accepted | Announcement::Pending => Some("has not caught up with its cluster since its start".to_owned()),
     }
 }
 

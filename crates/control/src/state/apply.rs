@@ -10,7 +10,7 @@ use tidegate_proto::v1::{
 use super::draft::{Draft, is_declared, reject};
 use super::requests::Seen;
 use super::resources::BODY_BYTES;
-use super::{Id, State, credentials, feature_level, keys, overrides, people, rollouts};
+use super::{Id, State, cluster, credentials, feature_level, keys, overrides, people, rollouts};
 
 /// Longest name, actor, reason and request id, bytes.
 const TEXT_BYTES: usize = 1024;
@@ -106,6 +106,7 @@ fn action(body: &command::Body) -> &'static str {
         command::Body::RevertRollout(_) => "revert_rollout",
         command::Body::PutMember(_) => "put_member",
         command::Body::RemoveMember(_) => "remove_member",
+        command::Body::EditCluster(_) => "edit_cluster",
         command::Body::Note(_) => "note",
         command::Body::GrantBatch(_) => "grant_batch",
         command::Body::Packed(_) => "packed",
@@ -149,6 +150,7 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
         command::Body::RemoveMember(asked) => {
             draft.state.members.remove(&asked.node_id);
         }
+        command::Body::EditCluster(asked) => cluster::edit(&mut draft, asked),
         command::Body::Note(asked) => draft.note(&asked.action),
         command::Body::SetFeatureLevel(asked) => feature_level::set(&mut draft, asked)?,
         command::Body::PutCredential(PutCredential { credential: None }) => {
@@ -238,6 +240,7 @@ fn rollback(draft: &mut Draft<'_>, asked: &Rollback) -> Result<(), Rejected> {
 fn put_member(draft: &mut Draft<'_>, member: Option<&MemberMeta>) -> Result<(), Rejected> {
     match member {
         Some(member) if member.node_id != 0 => {
+            cluster::has_joined(draft, member);
             draft.state.members.insert(member.node_id, member.clone());
             Ok(())
         }

@@ -92,7 +92,8 @@ impl State {
             sections.push(section(OWNERSHIP, &|| self.managers.to_section().encode_to_vec()));
         }
         if self.feature_level >= FeatureLevel::V3 {
-            let stored = FeatureLevelSection { level: self.feature_level.get(), cluster_uid: self.cluster_uid };
+            let cluster = (self.feature_level >= FeatureLevel::V6).then(|| self.cluster().clone());
+            let stored = FeatureLevelSection { level: self.feature_level.get(), cluster_uid: self.cluster_uid, cluster };
             sections.push(section(FEATURE_LEVEL, &|| stored.encode_to_vec()));
         }
         sections
@@ -143,6 +144,7 @@ impl State {
             leader_time_ms: meta.leader_time_ms,
             feature_level: stored_level,
             cluster_uid: stored.cluster_uid,
+            cluster: Arc::new(stored.cluster.unwrap_or_default()),
             resources,
             managers: Managers::from_section(ownership),
             rollouts: Rollouts::restored(rollouts.rollouts),

@@ -6,7 +6,9 @@
 //!
 //! Below feature level 3 a backup is the snapshot alone, which the previous release can restore.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,42 +19,50 @@ use super::node::{MeshUsage, UsageError};
 /// The parts of a backup.
 pub(crate) struct Backup {
     pub(crate) snapshot: Bytes,
-    pub(crate) usage: Option<Bytes>,
+    pub(crate) usage: Option<BufReader<File>>,
 }
+
+/// Writes a backup file. It blocks.
+pub(crate) type WriteBackup = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// Usage that becomes the store when that is first opened. It is discarded when this is dropped, unless it is kept.
 pub(crate) struct StagedRestore(Option<MeshUsage>);
 
 impl Backup {
     /// Splits a file. One that is neither kind of backup is taken for a snapshot, and consensus rejects it.
-    pub(crate) fn parse(file: Bytes) -> Self {
-        let split = || {
-            let (length, rest) = file.strip_prefix(MAGIC)?.split_first_chunk()?;
-            let (snapshot, usage) = rest.split_at_checked(usize::try_from(u64::from_le_bytes(*length)).ok()?)?;
-            Some(Self { snapshot: file.slice_ref(snapshot), usage: Some(file.slice_ref(usage)) })
-        };
-        split().unwrap_or(Self { snapshot: file, usage: None })
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        let mut file = BufReader::new(File::open(path)?);
+        let length = file.fill_buf()?.strip_prefix(MAGIC).and_then(<[u8]>::first_chunk).map(|length| u64::from_le_bytes(*length));
+        file.consume(length.map_or(0, |_| MAGIC.len() + size_of::<u64>()));
+        let mut snapshot = Vec::new();
+        file.by_ref().take(length.unwrap_or(u64::MAX).min(LARGEST_SNAPSHOT)).read_to_end(&mut snapshot)?;
+        Ok(Self { snapshot: snapshot.into(), usage: length.map(|_| file) })
     }
 }
 
 impl MeshUsage {
-    /// The backup file with this snapshot.
-    pub(crate) async fn backup(&self, snapshot: Bytes) -> Result<Bytes, UsageError> {
+    /// The backup file with this snapshot. Unless it may be `stale`, this node must have had all usage.
+    pub(crate) async fn backup(&self, snapshot: Bytes, stale: bool) -> Result<WriteBackup, UsageError> {
         let began = Instant::now();
-        loop {
-            match self.report(|store| store.dump()).await {
-                Ok(dump) => return Ok([MAGIC, &(snapshot.len() as u64).to_le_bytes()[..], &snapshot, &dump].concat().into()),
-                Err(UsageError::FeatureLevel) => return Ok(snapshot),
-                Err(UsageError::Behind) if began.elapsed() < SEEDED_WITHIN => sleep(SEEDED_WITHIN / 100).await,
-                Err(error) => return Err(error),
+        while let Err(error) = self.require_seeded().await {
+            match error {
+                UsageError::FeatureLevel => return Ok(Box::new(move |out| out.write_all(&snapshot))),
+                UsageError::Behind if stale => break,
+                UsageError::Behind if began.elapsed() < SEEDED_WITHIN => sleep(SEEDED_WITHIN / 100).await,
+                error => return Err(error),
             }
         }
+        let usage = self.clone();
+        Ok(Box::new(move |out| {
+            [MAGIC, &(snapshot.len() as u64).to_le_bytes(), &snapshot].into_iter().try_for_each(|part| out.write_all(part))?;
+            usage.0.store.dump_to(out)
+        }))
     }
 
     /// Checks a dump and puts it in place, before the cluster exists: so no edge sees the new cluster without its usage, even after a crash.
-    pub(crate) async fn stage_restore(&self, dump: Bytes) -> io::Result<StagedRestore> {
+    pub(crate) async fn stage_restore(&self, mut dump: BufReader<File>) -> io::Result<StagedRestore> {
         let usage = self.clone();
-        tidegate_runtime::spawn_blocking(move || usage.0.store.stage(&dump, usage.region())).await.map_err(io::Error::other)??;
+        tidegate_runtime::spawn_blocking(move || usage.0.store.stage(&mut dump, usage.region())).await.map_err(io::Error::other)??;
         Ok(StagedRestore(Some(self.clone())))
     }
 }
@@ -73,5 +83,7 @@ impl Drop for StagedRestore {
 }
 
 const MAGIC: &[u8] = b"TGBACK03";
+/// Enough for a million keys.
+const LARGEST_SNAPSHOT: u64 = 1 << 30;
 /// A node that has just joined catches up within this time, unless the store is large.
 const SEEDED_WITHIN: Duration = Duration::from_secs(10);

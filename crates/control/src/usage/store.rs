@@ -176,13 +176,18 @@ impl Store {
 
     /// The whole store, compressed.
     pub(super) fn dump(&self) -> io::Result<Vec<u8>> {
-        dump::write(&*self.snapshot()?)
+        let mut bytes = Vec::new();
+        self.dump_to(&mut bytes).map(|()| bytes)
+    }
+
+    pub(super) fn dump_to(&self, out: &mut dyn io::Write) -> io::Result<()> {
+        dump::write(&*self.snapshot()?, out)
     }
 
     /// Replaces the store by the dump of another. What is still in this one's log is kept.
-    pub(super) fn replace(&self, dump: &[u8]) -> io::Result<()> {
+    pub(super) fn replace(&self, mut dump: &[u8]) -> io::Result<()> {
         let path = self.directory.join(INCOMING);
-        dump::load(dump, &path)?;
+        dump::load(&mut dump, &path)?;
         let mut incoming = OpenStore::open(&path, self.buffer_bytes)?;
         self.with(|open| {
             let (table, head) = {
@@ -201,7 +206,7 @@ impl Store {
     }
 
     /// Makes a dump the store that the next opening finds, on a node in `region`.
-    pub(super) fn stage(&self, dump: &[u8], region: &str) -> io::Result<()> {
+    pub(super) fn stage(&self, dump: &mut dyn io::BufRead, region: &str) -> io::Result<()> {
         fs::create_dir_all(&self.directory)?;
         let path = self.directory.join(INCOMING);
         dump::load(dump, &path)?;

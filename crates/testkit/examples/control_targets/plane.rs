@@ -35,6 +35,8 @@ pub(crate) async fn node(directory: &Path, place: NodeSetup<'_>) -> (Node, prome
         consensus,
         raft_listen: any_port,
         sync_listen: any_port,
+        admin_socket: None,
+        backup_interval: None,
         admin_listen: any_port,
         operations: None,
         admin_address: any_port.to_string(),

@@ -34,7 +34,7 @@ async fn edge(topology: RedisTopology, directory: &Path) -> Mesh {
     // Test machines stall for longer than a healthy store may take.
     options.call_timeout = Duration::from_millis(250);
     options.connect_timeout = Duration::from_secs(1);
-    options.auth = Some(RedisAuth { username: Some("tidegate".to_owned()), password: "PASSWORD".into() });
+    options.auth = Some(RedisAuth { username: Some("tidegate".to_owned()), password: "PASSWORD".into(), password_file: None });
     let limits =
         vec![Limit::new(Scope::Key, Dimension::Spend(Window::Month), BUDGET), Limit::new(Scope::Key, Dimension::Concurrent, 1_000)];
     let ledger = LedgerConfig { directory: Some(directory.to_owned()), ..LedgerConfig::default() };

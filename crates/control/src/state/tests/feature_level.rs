@@ -61,7 +61,7 @@ fn a_snapshot_of_an_unsupported_level_is_rejected() {
     let mut sections = State::default().to_sections();
     sections.push((
         "feature_level".into(),
-        FeatureLevelSection { level: FeatureLevel::NEWEST.get() + 1, cluster_uid: 1 }.encode_to_vec().into(),
+        FeatureLevelSection { cluster: None, level: FeatureLevel::NEWEST.get() + 1, cluster_uid: 1 }.encode_to_vec().into(),
     ));
     let error = State::from_sections(sections).unwrap_err();
     assert!(matches!(error, SectionError::FeatureLevel(_)) && error.to_string().contains("use a newer version"), "{error}");

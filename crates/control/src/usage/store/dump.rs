@@ -7,8 +7,8 @@ use std::path::Path;
 use super::layout::{self, HEAD, Snapshot, TABLE, Table, failed};
 use super::write::{database, require_format};
 
-pub(super) fn write(table: &Snapshot) -> io::Result<Vec<u8>> {
-    let mut encoder = zstd::Encoder::new(Vec::new(), 1)?;
+pub(super) fn write(table: &Snapshot, out: &mut dyn Write) -> io::Result<()> {
+    let mut encoder = zstd::Encoder::new(out, 1)?;
     encoder.include_checksum(true)?;
     let mut out = BufWriter::new(encoder);
     table.scan(&layout::under(Vec::new()), &mut |key, value| {
@@ -18,11 +18,11 @@ pub(super) fn write(table: &Snapshot) -> io::Result<Vec<u8>> {
         }
         Ok(true)
     })?;
-    out.into_inner()?.finish()
+    out.into_inner()?.finish()?.flush()
 }
 
 /// Makes a new store at `path`. An error of the kind `InvalidData` says that the dump is damaged, or of a newer version.
-pub(super) fn load(dump: &[u8], path: &Path) -> io::Result<()> {
+pub(super) fn load(dump: &mut dyn BufRead, path: &Path) -> io::Result<()> {
     let damaged = |error: io::Error| io::Error::new(io::ErrorKind::InvalidData, format!("the usage totals are damaged: {error}"));
     fs::File::create(path)?;
     let database = database(path)?;

@@ -321,7 +321,7 @@ fn a_restore_takes_over_the_totals_of_a_server_and_leaves_those_of_a_mesh() {
         let edge = Some(UsageEdge { region: before.into(), name: name.into(), until_ms: NOW_MS, ..UsageEdge::default() });
         let rows = vec![in_region(before, "", 1), in_region(before, "ada", 1), in_region(after, "", 2), in_region(after, "ada", 2)];
         old.insert(vec![UsageBatch { edge, ..added(1, 1, rows) }], NOW_MS).unwrap();
-        new.stage(&old.dump().unwrap(), restoring).unwrap();
+        new.stage(&mut &*old.dump().unwrap(), restoring).unwrap();
 
         for series in [Series::Hours, Series::Days, Series::Lifetime, Series::Users] {
             let counts = [None, Some(after.to_owned())].map(|region| requests(&new, series, Filter { region, ..Filter::default() }));

@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 use tidegate_consensus::{Application, Frozen, RestoreError};
+use tidegate_proto::FeatureLevel;
 
 use crate::machine::Machine;
 use crate::state::State;
 
 /// The state as consensus sees it.
-pub(super) struct Applied(pub(super) Machine);
+pub(crate) struct Applied(pub(crate) Machine);
 
 impl Application for Applied {
     fn apply(&mut self, index: u64, term: u64, payload: Bytes) -> Bytes {
@@ -16,6 +17,10 @@ impl Application for Applied {
 
     fn understands(&self, payload: &[u8]) -> Result<(), String> {
         Machine::understands(payload)
+    }
+
+    fn allows_auto_votes(&self) -> bool {
+        self.0.published().load().feature_level() >= FeatureLevel::V6
     }
 
     fn freeze(&self) -> Box<dyn Frozen> {

@@ -1,0 +1,94 @@
+//! Brings back an API key that its holder still has and a restore has lost. It never undoes a revocation or rotation that the cluster knows of.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::Value;
+use tidegate_admin::cluster::{Reinstated, SecretState};
+use tidegate_admin::{AdminError, Json, Path, Result};
+use tidegate_proto::Kind;
+use tidegate_proto::v1::{CreateKey, Key, KeyRole, ResourceId, RotateKey, command};
+use tidegate_runtime::api_key::ApiKey;
+
+use super::Admin;
+use super::keys::{KeyPath, belongs, present};
+use super::request::Write;
+use crate::state::State;
+use crate::usage::UsageError;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Reinstate {
+    /// The API key itself.
+    key: String,
+    /// When this secret was made, in Unix seconds. It replaces only a secret that is older.
+    #[serde(default)]
+    issued_at: u64,
+    /// This and the further fields are for a key that is missing.
+    name: String,
+    #[serde(default, alias = "organization")]
+    organisation: String,
+    #[serde(default)]
+    workspace: String,
+    #[serde(default)]
+    disabled: bool,
+    /// Unix seconds.
+    expires_at: Option<u64>,
+    policy: Option<Value>,
+    /// The reason for the change, for the audit log.
+    #[serde(default, rename = "reason")]
+    _reason: String,
+}
+
+pub(super) async fn reinstate(
+    admin: Admin,
+    Path(KeyPath { id }): Path<KeyPath>,
+    Write(context, body): Write<Reinstate>,
+) -> Result<Json<Reinstated>> {
+    context.needs_reason()?;
+    let text = ApiKey::parse(body.key.trim()).ok().filter(|text| text.public_id() == id);
+    let secret = admin.secret(&text.ok_or_else(|| AdminError::bad_request(format!("`key` is not an API key with the ID `{id}`")))?);
+    let state = admin.read(context.consistency).await?;
+    let is = |state| Ok(Json(Reinstated { state }));
+    let change = match present(&state, &id).map(|(mut key, _)| key.secrets.pop()) {
+        Ok(Some(newest)) if newest.digest == secret.digest => return is(SecretState::Current),
+        Ok(Some(newest)) if newest.created_at < body.issued_at => {
+            command::Body::RotateKey(RotateKey { public_id: id, secret: Some(secret), previous_until: 0 })
+        }
+        Ok(_) => return is(SecretState::Rotated),
+        Err(_) if admin.may_have_revoked(&state, &id).await? => return is(SecretState::Revoked),
+        Err(_) => {
+            belongs(&state, &body.organisation, &body.workspace)?;
+            let key = Key {
+                public_id: id,
+                name: body.name,
+                organisation: body.organisation,
+                workspace: body.workspace,
+                disabled: body.disabled,
+                expires_at: body.expires_at.unwrap_or_default(),
+                secrets: vec![secret],
+                role: KeyRole::Inference.into(),
+                policy: admin.policy(body.policy).await?,
+                ..Key::default()
+            };
+            command::Body::CreateKey(CreateKey { key: Some(key), expected_revision: None })
+        }
+    };
+    admin.write(&context, change).await?;
+    is(SecretState::Reinstated)
+}
+
+impl Admin {
+    async fn may_have_revoked(&self, state: &State, id: &str) -> Result<bool> {
+        let (audit, key) = (state.audit(), Some(ResourceId { kind: Kind::Key.as_str().to_owned(), name: id.to_owned() }));
+        let is_audited = audit.entries().flat_map(|entry| &entry.changes).any(|change| change.id == key);
+        // Without a recent restore, nothing but a revocation explains a missing key.
+        if is_audited || (audit.dropped() > 0 && audit.restores().next().is_none()) {
+            return Ok(true);
+        }
+        let (Some(usage), id) = (&self.parts.usage, id.to_owned()) else { return Ok(false) };
+        match usage.report(move |store| store.names_of([&*id].into_iter())).await {
+            Err(UsageError::FeatureLevel) => Ok(false),
+            names => Ok(!names?.is_empty()),
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Recovery from a survivor without a quorum, and the return of the other nodes.
+
+use std::fs::File;
+use std::io;
+
+use http::StatusCode;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tidegate_admin::cluster::{Recovery, Rejoined, RejoiningNode};
+use tidegate_admin::{AdminError, Json, Permission, Result, Role};
+use tidegate_proto::FeatureLevel;
+use tidegate_proto::v1::EditCluster;
+
+use super::Admin;
+use super::backup::{of_storage, time_of};
+use super::request::{Write, WriteContext};
+use crate::standing::{Kinship, Survey, answers_to};
+use crate::transition::Transition;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Recover {
+    /// The name of the new cluster.
+    cluster_id: String,
+    /// Without it, the response only says what would happen.
+    #[serde(default)]
+    confirm: bool,
+    /// The reason for the change, for the audit log.
+    #[serde(default, rename = "reason")]
+    _reason: String,
+}
+
+pub(super) async fn recover(admin: Admin, Write(context, body): Write<Recover>) -> Result<Json<Recovery>> {
+    // It can bring back revoked keys and replaced secrets.
+    context.principal.may(Permission::Needs(Role::SecretAdmin))?;
+    context.principal.may(Permission::Needs(Role::KeyAdmin))?;
+    context.needs_reason()?;
+    let standing = admin.standing()?;
+    // Taken before the others are asked, so that of two recoveries at once at least one sees the other.
+    let changing = standing.changing.try_lock().ok().filter(|_| !standing.restart.is_requested());
+    let _changing = changing.ok_or_else(|| refused("this node is being recovered already".to_owned()))?;
+    let survey = standing.survey().await;
+    obstacle(&survey, &body.cluster_id).map_or(Ok(()), |why| Err(refused(why)))?;
+    let (status, state) = (standing.consensus.status(), admin.parts.published.load());
+    let heard_ms = status.millis_since_leader.map_or(0, |age| admin.parts.clock.unix_millis().saturating_sub(age));
+    let write = admin.backup(true).await?;
+    if body.confirm {
+        let path = Transition::backup_path(&standing.directory);
+        let save = move || File::create(path).and_then(|mut file| write(&mut file).and_then(|()| file.sync_all()));
+        tidegate_runtime::spawn_blocking(save).await.map_err(io::Error::other).flatten().map_err(of_storage)?;
+        let transition = Transition::Recover { cluster_id: body.cluster_id, actor: context.principal.name, reason: context.reason };
+        standing.begin(transition).await.map_err(of_storage)?;
+    }
+    Ok(Json(Recovery {
+        predecessor: status.cluster_id,
+        unreachable_nodes: survey.members.iter().filter(|member| !survey.responds(member)).map(|member| member.name.clone()).collect(),
+        revision: state.revision(),
+        known_until_ms: time_of(&state).max(heard_ms),
+        edges_follow: state.feature_level() >= FeatureLevel::V6,
+    }))
+}
+
+fn obstacle(survey: &Survey, new_id: &str) -> Option<String> {
+    let mut others = survey.responses.iter().filter_map(|(_, node)| node.as_ref()).filter(|node| node.name != survey.own.name);
+    if survey.members.is_empty() {
+        Some("this node has no data: send the command to a survivor, or use `tidegate control restore`".to_owned())
+    } else if let Some((_, node, _)) = survey.outsiders().into_iter().find(|(.., kinship)| *kinship == Kinship::Successor) {
+        Some(format!("the cluster was recovered already, on control node `{}`: run `tidegate control rejoin` against that node", node.name))
+    } else if survey.tolerance().is_some() {
+        Some("the cluster has a quorum, so it needs no recovery: remove what is lost with `tidegate control remove-region`".to_owned())
+    } else if let Some(node) = others.find(|node| node.is_recovering) {
+        Some(format!("a recovery is running on control node `{}`", node.name))
+    } else {
+        (new_id.trim().is_empty() || answers_to(&survey.own, new_id))
+            .then(|| "the new cluster needs an ID that no earlier one had".to_owned())
+    }
+}
+
+impl Admin {
+    /// After the restart that has emptied the node.
+    pub(crate) async fn finish_recovery(&self, cluster_id: &str, actor: &str, reason: &str) -> Result<()> {
+        let path = Transition::backup_path(&self.standing()?.directory);
+        self.restore_file(&WriteContext::resumed(actor, reason), cluster_id.to_owned(), path).await.map(drop)
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Rejoin {
+    /// Without it, the response only says what would happen.
+    #[serde(default)]
+    confirm: bool,
+    /// Also takes the nodes of another recovery of the same cluster. The changes that were made there are lost.
+    #[serde(default)]
+    discard_other_recovery: bool,
+    /// The reason for the change, for the audit log.
+    #[serde(default, rename = "reason")]
+    _reason: String,
+}
+
+pub(super) async fn rejoin(admin: Admin, Write(context, body): Write<Rejoin>) -> Result<Json<Rejoined>> {
+    context.needs_reason()?;
+    let standing = admin.standing()?;
+    let survey = standing.wide_survey().await;
+    let state = admin.read(context.consistency).await?;
+    let outsiders = survey.outsiders();
+    let rivals = outsiders.iter().filter(|(.., kinship)| *kinship == Kinship::Rival);
+    let discarded: Vec<_> = rivals.clone().filter_map(|(_, node, _)| node.cluster.clone()).collect();
+    if let Some((_, node, _)) = rivals.clone().next().filter(|_| !body.discard_other_recovery) {
+        return Err(refused(rivalry(&node.name)));
+    }
+    if body.confirm && !discarded.is_empty() {
+        admin.edit_cluster(&context, EditCluster { discarded, ..EditCluster::default() }).await?;
+    }
+    let mut nodes = Vec::new();
+    for (address, node, _) in outsiders {
+        let error = if body.confirm { admin.parts.peers.rejoin(address, standing.own()).await.err() } else { None };
+        let cluster_id = node.cluster.clone().unwrap_or_default().id;
+        nodes.push(RejoiningNode { name: node.name.clone(), cluster_id, error: error.map(|status| status.message().to_owned()) });
+    }
+    if body.confirm && !nodes.is_empty() {
+        admin.note(&context, format!("rejoin {} nodes", nodes.len())).await;
+    }
+    let mut absent: Vec<String> = state.cluster().former_members.iter().map(|former| former.name.clone()).collect();
+    absent.retain(|name| nodes.iter().all(|node| node.name != *name) && survey.members.iter().all(|member| member.name != *name));
+    Ok(Json(Rejoined { nodes, absent }))
+}
+
+pub(super) fn rivalry(node: &str) -> String {
+    format!(
+        "control node `{node}` belongs to another recovery of this mesh: choose one of the two, and run \
+         `tidegate control rejoin --discard-other-recovery` against it"
+    )
+}
+
+pub(super) fn refused(why: String) -> AdminError {
+    AdminError::new(StatusCode::CONFLICT, "refused", why)
+}

@@ -1,0 +1,86 @@
+//! Asks the other nodes at intervals: exports what may still fail, and sends edges away when the cluster was replaced.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus::{GaugeVec, Registry};
+use tidegate_metrics::opts;
+use tidegate_proto::FeatureLevel;
+use tidegate_proto::v1::GoAway;
+use tidegate_runtime::{Clock, Shutdown};
+
+use crate::publisher::Followers;
+use crate::standing::{Standing, Survey};
+use crate::state::State;
+
+pub(super) struct Monitor {
+    tolerated: GaugeVec,
+    member_up: GaugeVec,
+    backup_age: GaugeVec,
+    backup_interval: GaugeVec,
+    interval: Option<Duration>,
+    clock: Clock,
+    started_ms: u64,
+}
+
+impl Monitor {
+    pub(super) fn register(registry: &Registry, interval: Option<Duration>, clock: Clock) -> prometheus::Result<Self> {
+        let gauge = |name, labels: &[&str]| {
+            let gauge = GaugeVec::new(opts(name), labels)?;
+            registry.register(Box::new(gauge.clone())).map(|()| gauge)
+        };
+        Ok(Self {
+            tolerated: gauge("tidegate_raft_tolerated_failures", &["kind"])?,
+            member_up: gauge("tidegate_raft_member_up", &["member", "member_region"])?,
+            backup_age: gauge("tidegate_backup_age_seconds", &[])?,
+            backup_interval: gauge("tidegate_backup_interval_seconds", &[])?,
+            interval,
+            clock,
+            started_ms: clock.unix_millis(),
+        })
+    }
+
+    pub(super) async fn run(self, standing: Arc<Standing>, followers: Followers, shutdown: Shutdown) {
+        let watching = async {
+            let _ = standing.consensus.watch_status().wait_for(|status| !status.members.is_empty()).await;
+            let mut logged = None;
+            loop {
+                let survey = standing.survey().await;
+                self.export(&survey, &standing.published.load());
+                if let Some(reason) = standing.fence() {
+                    if logged.replace(reason.clone()).as_ref() != Some(&reason) {
+                        tracing::error!(reason, "this node serves no edges");
+                    }
+                    followers.send_away(&GoAway { reason, ..GoAway::default() });
+                }
+                tokio::time::sleep(EVERY).await;
+            }
+        };
+        // Neither branch has anything to finish.
+        tokio::select! {
+            () = shutdown.requested() => {}
+            () = watching => {}
+        }
+    }
+
+    fn export(&self, survey: &Survey, state: &State) {
+        let (nodes, regions) = survey.tolerance().map_or((-1.0, -1.0), |left| (left.nodes as f64, left.regions as f64));
+        self.tolerated.with_label_values(&["nodes"]).set(nodes);
+        self.tolerated.with_label_values(&["regions"]).set(regions);
+        self.member_up.reset();
+        for former in survey.of_missing_regions(state.cluster()) {
+            self.member_up.with_label_values(&[&former.name, &former.region]).set(0.0);
+        }
+        for member in &survey.members {
+            self.member_up.with_label_values(&[&member.name, &member.region]).set(survey.responds(member).into());
+        }
+        if let Some(interval) = self.interval.filter(|_| state.feature_level() >= FeatureLevel::V6) {
+            let newest = Some(state.cluster().last_backup_ms).filter(|time| *time != 0).unwrap_or(self.started_ms);
+            self.backup_age.with_label_values::<&str>(&[]).set(self.clock.unix_millis().saturating_sub(newest) as f64 / 1e3);
+            self.backup_interval.with_label_values::<&str>(&[]).set(interval.as_secs_f64());
+        }
+    }
+}
+
+/// Twice within [`super::BOOTSTRAP_DELAY`], so that a founder who has lost its volume hears of its cluster in time.
+const EVERY: Duration = Duration::from_secs(4);

@@ -1,0 +1,44 @@
+//! The cluster's record of its predecessors, their members, and its backups. It is empty below feature level 6.
+
+use std::sync::Arc;
+
+use tidegate_proto::v1::{ClusterIdentity, ClusterRecord, EditCluster, FormerMember, MemberMeta, RemovedRegion};
+
+use super::State;
+use super::draft::Draft;
+
+impl State {
+    /// What the cluster knows of its own past.
+    pub fn cluster(&self) -> &ClusterRecord {
+        &self.cluster
+    }
+
+    /// Makes the state of the cluster `old_id` that of its successor, which expects `members` to join it.
+    pub(crate) fn succeed(&mut self, old_id: String, members: Vec<FormerMember>, new_uid: u64) {
+        let record = Arc::make_mut(&mut self.cluster);
+        record.predecessors.push(ClusterIdentity { id: old_id, uid: std::mem::replace(&mut self.cluster_uid, new_uid) });
+        record.former_members = members;
+        self.members.clear();
+    }
+}
+
+pub(super) fn edit(draft: &mut Draft<'_>, EditCluster { discarded, removed_region, backed_up }: &EditCluster) {
+    let record = Arc::make_mut(&mut draft.state.cluster);
+    for cluster in discarded {
+        if !record.predecessors.contains(cluster) {
+            record.predecessors.push(cluster.clone());
+        }
+    }
+    if !removed_region.is_empty() {
+        record.former_members.retain(|member| member.region != *removed_region);
+        record.removed_regions.retain(|removed| removed.region != *removed_region);
+        record.removed_regions.push(RemovedRegion { region: removed_region.clone(), time_ms: draft.now_ms });
+    }
+    if *backed_up {
+        record.last_backup_ms = draft.now_ms;
+    }
+}
+
+pub(super) fn has_joined(draft: &mut Draft<'_>, member: &MemberMeta) {
+    Arc::make_mut(&mut draft.state.cluster).former_members.retain(|former| former.name != member.name);
+}
