@@ -25,6 +25,8 @@ pub struct ControlLinkConfig {
     /// Fallback control nodes by region, used when none of `endpoints` is reachable. The edge disconnects from a node that is not in the region it is
     /// listed under.
     pub elsewhere: Named<Vec<String>>,
+    /// Follow only this cluster, or one that was recovered or restored from it. Default: the first cluster that responds.
+    pub cluster_id: Option<String>,
     /// Name of this edge, unique in the mesh. Default: the name in its certificate, else the host's name.
     pub name: Option<String>,
     /// Certificate of this edge in the mesh. Needed for `https://` endpoints.

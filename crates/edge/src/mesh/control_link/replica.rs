@@ -196,6 +196,14 @@ impl Replica {
         self.position = None;
     }
 
+    /// For the change to another cluster, whose log is another one.
+    pub(crate) fn forget_indices(&mut self) {
+        self.distrust();
+        (self.floor, self.newest_revocation) = (0, 0);
+        self.revoked.clear();
+        self.disabled.clear();
+    }
+
     /// What was kept over a restart.
     pub(crate) fn restore(&mut self, kept: Restored) {
         let Restored { position, floor, mesh, keys, newest_revocation } = kept;

@@ -18,6 +18,7 @@ use tidegate_proto::v1::SealedCredential;
 use tidegate_proto::{Kind, Problem, ResourceMap};
 use tidegate_runtime::mesh::{Dial, Identity, MeshMetrics, MtlsDialer, MtlsOptions, PlainDialer};
 use tidegate_runtime::sealing::{Binding, KekStore, Sealed};
+use tidegate_runtime::tls::TlsError;
 use tidegate_runtime::{Clock, Tasks};
 use tidegate_spec::process::ControlFiles;
 use tidegate_spec::replicated::{CompileOptions, EdgeOptions, key_policy};
@@ -63,7 +64,12 @@ type Dialing = (Arc<dyn Dial>, Option<Arc<Identity>>);
 fn dial(files: &ControlFiles, services: &Services, tasks: &Tasks) -> anyhow::Result<Dialing> {
     let Some(identity) = &files.identity else { return Ok((Arc::new(PlainDialer::default()), None)) };
     let clock = Clock::start();
-    let identity = Identity::load(identity.clone(), Identity::DEFAULT_OVERLAP, clock.unix_seconds());
+    let load = |now| Identity::load(identity.clone(), Identity::DEFAULT_OVERLAP, now);
+    let identity = load(clock.unix_seconds()).or_else(|error| {
+        let TlsError::Expired { not_after, .. } = error else { return Err(error) };
+        tracing::error!(%error, "control nodes reject this edge until its certificate is renewed; it serves with its saved state");
+        load(not_after.saturating_sub(1))
+    });
     let identity = identity.context("read the certificate of this edge in the mesh")?;
     identity.start(LOOK_EVERY, clock, tasks);
     let metrics = MeshMetrics::register(&services.registry).context("register metrics")?;

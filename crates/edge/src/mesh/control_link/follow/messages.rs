@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidegate_identity::PersonId;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{ControlMessage, EdgeQuery, ResourceId, Revoke, control_message, edge_message};
+use tidegate_proto::v1::{ControlMessage, EdgeQuery, ResourceId, Revoke, Welcome, control_message, edge_message};
 
 use super::super::replica::Taken;
 use super::super::validation::{Rejection, Stage};
@@ -17,10 +17,11 @@ impl Link {
         let mut stale_ms = 0;
         let taken = match message.body {
             Some(control_message::Body::Welcome(welcome)) => {
-                let other_name = !self.cluster_id.is_empty() && self.cluster_id != welcome.cluster_id;
-                // Control nodes before 0.2.0 do not check the UID, and send none.
-                if other_name || (self.cluster_uid != 0 && self.cluster_uid != welcome.cluster_uid) {
+                if !self.may_follow(&welcome) {
                     return Err(Ended::OtherCluster(welcome.cluster_id));
+                }
+                if self.is_replaced_by(&welcome) {
+                    self.leave_predecessor(&welcome.cluster_id);
                 }
                 self.cluster_id = welcome.cluster_id;
                 self.learn_cluster_uid(welcome.cluster_uid);
@@ -89,6 +90,29 @@ impl Link {
         self.heard_micros = now;
         self.took(taken, stale_ms);
         Ok(())
+    }
+
+    fn may_follow(&self, welcome: &Welcome) -> bool {
+        let answers_to = |id: &String| welcome.cluster_id == *id || welcome.predecessors.iter().any(|earlier| earlier.id == *id);
+        // Control nodes before 0.2.0 do not check the UID, and send none.
+        let is_same =
+            (self.cluster_id.is_empty() || self.cluster_id == welcome.cluster_id) && [0, welcome.cluster_uid].contains(&self.cluster_uid);
+        (is_same || self.is_replaced_by(welcome)) && self.config.cluster_id.as_ref().is_none_or(answers_to)
+    }
+
+    fn is_replaced_by(&self, welcome: &Welcome) -> bool {
+        welcome.predecessors.iter().any(|earlier| earlier.id == self.cluster_id && earlier.uid == self.cluster_uid)
+    }
+
+    /// The edge serves with what it has until the successor's snapshot is complete.
+    fn leave_predecessor(&mut self, successor: &str) {
+        tracing::warn!(predecessor = self.cluster_id, successor, "following the cluster that has replaced this edge's");
+        self.replica.forget_indices();
+        self.routed.index = 0;
+        self.cluster_uid = 0;
+        self.kept.is_urgent = true;
+        // Two recoveries can have the same name, and usage is sent again when the name changes.
+        self.shared().mesh_totals.iter().for_each(|totals| totals.follow(""));
     }
 
     fn learn_cluster_uid(&mut self, uid: u64) {
