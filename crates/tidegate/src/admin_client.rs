@@ -11,12 +11,13 @@ use clap::{Args, ValueHint};
 use http::{Method, Request, StatusCode, header};
 use prometheus::Registry;
 use secrecy::{ExposeSecret, SecretString};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tidegate_runtime::Clock;
 use tidegate_runtime::http_client::{ClientLimits, Transport};
 use tidegate_runtime::mesh::{Dial, Expect, Identity, IdentityFiles, MeshMetrics, MtlsDialer, MtlsOptions, PlainDialer, Role};
 
-use crate::blocking_client::{BlockingClient, is_connect_error};
+use crate::blocking_client::{BlockingClient, Chunks, is_connect_error};
 use crate::data_dir::{DataDir, LocalServer, Secret, ServerState};
 
 /// Where the control node is, and who calls.
@@ -113,7 +114,7 @@ impl Reason {
 const DEFAULT_CONTROL: &str = "http://127.0.0.1:7203";
 /// The operations port of an edge on this machine.
 pub(crate) const LOCAL_EDGE: &str = "http://127.0.0.1:9090";
-/// A joining node may have to catch up before it responds. The size allows for a backup of a million keys.
+/// A joining node may have to catch up before it responds.
 const LIMITS: ClientLimits = ClientLimits { timeout: Duration::from_secs(90), max_response_bytes: 1 << 30 };
 /// In seconds.
 const DEFAULT_TIMEOUT: u64 = 10;
@@ -142,6 +143,7 @@ struct NotYet(String);
 #[error("{message}")]
 pub(crate) struct Rejected {
     message: String,
+    status: StatusCode,
     /// Each problem of an invalid configuration.
     pub(crate) problems: Vec<Value>,
 }
@@ -194,9 +196,16 @@ impl AdminClient {
         parse(&self.send(Method::GET, path, Bytes::new())?)
     }
 
-    /// Reads a file.
-    pub(crate) fn download(&self, path: &str) -> anyhow::Result<Bytes> {
-        self.send(Method::GET, path, Bytes::new())
+    /// Reads a file of any size.
+    pub(crate) fn download(&self, path: &str) -> anyhow::Result<Chunks<'_>> {
+        self.with_retries(|| self.exchange_streams(Method::GET, path, Box::new(std::iter::empty())))
+    }
+
+    /// Sends a file of any size.
+    pub(crate) fn upload(&self, path: &str, file: Chunks<'static>) -> anyhow::Result<Value> {
+        // The file can be read only once, so this waits for the node instead.
+        self.get("/status")?;
+        parse(&self.exchange_streams(Method::POST, path, file)?.collect::<Result<Vec<_>, _>>()?.concat())
     }
 
     /// Sends JSON.
@@ -206,33 +215,44 @@ impl AdminClient {
 
     /// Sends a body of any kind.
     pub(crate) fn send(&self, method: Method, path: &str, body: Bytes) -> anyhow::Result<Bytes> {
+        self.with_retries(|| {
+            let response = self.client.send(self.request(method.clone()), path, body.clone()).map_err(|error| self.explain(error))?;
+            if response.status().is_success() { Ok(response.into_body()) } else { Err(self.rejection(response.status(), response.body())) }
+        })
+    }
+
+    fn exchange_streams(&self, method: Method, path: &str, body: Chunks<'static>) -> anyhow::Result<Chunks<'_>> {
+        let (head, body) = self.client.stream(self.request(method), path, body).map_err(|error| self.explain(error))?.into_parts();
+        if head.status.is_success() { Ok(body) } else { Err(self.rejection(head.status, &body.collect::<Result<Vec<_>, _>>()?.concat())) }
+    }
+
+    fn with_retries<T>(&self, attempt: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
         let since = Instant::now();
         loop {
-            match self.exchange(method.clone(), path, body.clone()) {
+            match attempt() {
                 Err(error) if is_unavailable(&error) && since.elapsed() < self.retry_for => std::thread::sleep(AGAIN),
                 outcome => return outcome,
             }
         }
     }
 
-    fn exchange(&self, method: Method, path: &str, body: Bytes) -> anyhow::Result<Bytes> {
-        let mut request = Request::builder().method(method);
-        if let Some(token) = &self.token {
-            request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.expose_secret()));
+    fn request(&self, method: Method) -> http::request::Builder {
+        let request = Request::builder().method(method);
+        match &self.token {
+            Some(token) => request.header(header::AUTHORIZATION, format!("Bearer {}", token.expose_secret())),
+            None => request,
         }
-        let response = match self.client.send(request, path, body) {
-            Err(error) if is_connect_error(&error) => {
-                let hint = format!("reach the control node at {}: does it run, and is this its admin address?", self.url);
-                return Err(error.context(NotYet(hint)));
-            }
-            other => other?,
-        };
-        let status = response.status();
-        let body = response.into_body();
-        if status.is_success() {
-            return Ok(body);
+    }
+
+    fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        if !is_connect_error(&error) {
+            return error;
         }
-        let reply: Value = serde_json::from_slice(&body).unwrap_or_default();
+        error.context(NotYet(format!("reach the control node at {}: does it run, and is this its admin address?", self.url)))
+    }
+
+    fn rejection(&self, status: StatusCode, body: &[u8]) -> anyhow::Error {
+        let reply: Value = serde_json::from_slice(body).unwrap_or_default();
         let error = &reply["error"];
         let mut message = error["message"].as_str().map_or_else(|| format!("the control node returned {status}"), str::to_owned);
         let problems = error["problems"].as_array().map(Vec::as_slice).unwrap_or_default();
@@ -246,15 +266,27 @@ impl AdminClient {
         }
         // These codes say that the control node did nothing.
         if matches!(error["code"].as_str(), Some("no_leader" | "not_running")) {
-            return Err(NotYet(message).into());
+            return NotYet(message).into();
         }
-        Err(Rejected { message, problems: problems.to_vec() }.into())
+        Rejected { message, status, problems: problems.to_vec() }.into()
     }
 }
 
 /// Whether the control node did nothing because it is unreachable or has no leader.
 pub(crate) fn is_unavailable(error: &anyhow::Error) -> bool {
     error.is::<NotYet>()
+}
+
+/// Turns a 404 into `None`.
+pub(crate) fn if_found(response: anyhow::Result<Value>) -> anyhow::Result<Option<Value>> {
+    match response {
+        Err(error) if matches!(error.downcast_ref(), Some(Rejected { status: StatusCode::NOT_FOUND, .. })) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+pub(crate) fn typed<T: DeserializeOwned>(response: &Value) -> anyhow::Result<T> {
+    T::deserialize(response).context("read the response of the control node")
 }
 
 pub(crate) fn problem_line(problem: &Value) -> String {

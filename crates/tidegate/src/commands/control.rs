@@ -4,8 +4,9 @@ mod audit;
 pub(super) mod backup;
 mod cluster;
 pub(super) mod finalize;
+mod recovery;
 
-use std::num::NonZeroUsize;
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -75,7 +76,9 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Show the target node and the members of its cluster.
+    /// Show the target node, the members of its cluster, and how many may still fail.
+    ///
+    /// Exits with 1 without a quorum, and on other problems.
     Status {
         #[command(flatten)]
         plane: ControlPlane,
@@ -92,7 +95,7 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Promote a learner to a voter.
+    /// Promote a learner to a voter, until its next start.
     Promote {
         /// Node id.
         id: u64,
@@ -105,6 +108,15 @@ pub(crate) enum ControlCommand {
     Remove {
         /// Node id.
         id: u64,
+        #[command(flatten)]
+        reason: Reason,
+        #[command(flatten)]
+        plane: ControlPlane,
+    },
+    /// Remove all control nodes of a region, whether they run or are lost. Uninstall the region afterwards.
+    RemoveRegion {
+        /// Name of the region.
+        region: String,
         #[command(flatten)]
         reason: Reason,
         #[command(flatten)]
@@ -134,30 +146,16 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Back up configuration, API keys and usage totals to a file. It omits the sealing key, and provider credentials stay encrypted.
-    Backup {
-        /// Output file.
-        #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
-        output: PathBuf,
-        /// Number of backups to keep. The oldest files with the same suffix in the output directory are deleted.
-        #[arg(long, value_name = "NUMBER")]
-        keep: Option<NonZeroUsize>,
-        #[command(flatten)]
-        plane: ControlPlane,
-    },
+    /// Back up configuration, API keys and usage totals to a file or a bucket. It omits the sealing key, and provider credentials stay encrypted.
+    Backup(backup::BackupArgs),
+    /// Copy a backup from a bucket or a directory.
+    FetchBackup(backup::FetchArgs),
     /// Bootstrap a new cluster from a backup. The target node must be empty.
-    Restore {
-        /// Backup file.
-        #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
-        file: PathBuf,
-        /// Name of the new cluster.
-        #[arg(long, value_name = "NAME")]
-        cluster_id: String,
-        #[command(flatten)]
-        reason: Reason,
-        #[command(flatten)]
-        plane: ControlPlane,
-    },
+    Restore(backup::RestoreArgs),
+    /// Bootstrap a new cluster from a node that has survived without a quorum.
+    Recover(recovery::RecoverArgs),
+    /// Move the nodes of the old cluster into the one that was recovered or restored from it.
+    Rejoin(recovery::RejoinArgs),
 }
 
 /// Threads in addition to the two of consensus.
@@ -173,23 +171,41 @@ pub(super) fn run(args: &ControlArgs, global: &Global, output: &mut Output) -> a
         return cluster::run(command, output);
     }
     let Some(path) = &args.config else { bail!("give a configuration: `tidegate control --config control.yaml`") };
-    // The watch begins before the file is read, so that a change in between is noticed.
-    let watch = Watch::new(path);
-    let (control, report) = crate::config_file::load_control(path, &Environment::of_process(), Secrets::Required);
-    show_problems(&report, output);
-    let Some(control) = control else { return Ok(ExitCode::from(BAD_CONFIG)) };
-    let _log = logging::init(&edge::log_config(&control.log, global)).context("start logging")?;
-    crate::open_files::raise(crate::open_files::FOR_CONTROL_NODE);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(THREADS)
-        .thread_name("tidegate")
-        .enable_all()
-        .build()
-        .context("start the runtime")?;
-    runtime.block_on(serve(control, watch))
+    let (mut log, mut admin_socket) = (None, None);
+    loop {
+        // The watch begins before the file is read, so that a change in between is noticed.
+        let watch = Watch::new(path);
+        let (control, report) = crate::config_file::load_control(path, &Environment::of_process(), Secrets::Required);
+        show_problems(&report, output);
+        let Some(mut control) = control else { return Ok(ExitCode::from(BAD_CONFIG)) };
+        if log.is_none() {
+            log = Some(logging::init(&edge::log_config(&control.log, global)).context("start logging")?);
+            crate::open_files::raise(crate::open_files::FOR_CONTROL_NODE);
+        }
+        control.node.admin_socket = admin_socket;
+        // A new one each time: its end drops every task that could still hold the node's files.
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(THREADS)
+            .thread_name("tidegate")
+            .enable_all()
+            .build()
+            .context("start the runtime")?;
+        match runtime.block_on(serve(control, watch))? {
+            End::Stopped => return Ok(ExitCode::SUCCESS),
+            End::Failed => return Ok(ExitCode::FAILURE),
+            End::Restart(socket) => admin_socket = socket,
+        }
+    }
 }
 
-async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCode> {
+enum End {
+    Stopped,
+    Failed,
+    /// To move to another cluster, with the admin socket.
+    Restart(Option<Arc<TcpListener>>),
+}
+
+async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<End> {
     let mut stops = StopSignals::install().context("listen for stop signals")?;
     let registry = Registry::new();
     register_process_metrics(&registry).context("register metrics")?;
@@ -216,12 +232,12 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
     let mut hangups = reload_signals().context("listen for SIGHUP")?;
     let mut ticks = tokio::time::interval(POLL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
-    let failed = loop {
+    let end = loop {
         // Losing a branch is safe: signals stay pending, a lost tick comes again, and a node that failed stays failed.
         tokio::select! {
             signal = stops.next() => {
                 tracing::info!(signal, "stopping: leadership is handed over, edges go elsewhere");
-                break false;
+                break End::Stopped;
             }
             Some(()) = hangups.next() => node.refresh_files(),
             _ = ticks.tick() => {
@@ -231,11 +247,15 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
             }
             why = node.failed() => {
                 tracing::error!(why, "stopping: this node can no longer be trusted");
-                break true;
+                break End::Failed;
+            }
+            socket = node.restart_requested() => {
+                tracing::info!("restarting: this node moves to a new cluster");
+                break End::Restart(socket);
             }
         }
     };
-    if !failed && tidegate_runtime::spawn_blocking(stops_for_good).await.unwrap_or(false) {
+    if matches!(end, End::Stopped) && tidegate_runtime::spawn_blocking(stops_for_good).await.unwrap_or(false) {
         node.leave(LEAVE).await;
     }
     node.shutdown(STOP).await;
@@ -244,7 +264,7 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
         console.shutdown().await;
     }
     tracing::info!("stopped");
-    Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(end)
 }
 
 /// The rules of resources, which the control node does not know itself.

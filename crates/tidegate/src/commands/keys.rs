@@ -245,7 +245,7 @@ fn list(workspace: Option<&str>, limit: u32, plane: &ControlPlane, output: &mut 
 /// Prints what was `done`, and the edges that have not confirmed it. Those make it a failure.
 pub(super) fn report_revocation(done: &str, response: &Value, plane: &ControlPlane, output: &mut Output) -> ExitCode {
     let empty = |key: &str| response[key].as_array().is_none_or(Vec::is_empty);
-    let all = empty("missing") && empty("lost") && empty("unreachable_nodes");
+    let all = empty("missing") && empty("lost") && empty("unreachable_nodes") && empty("unconfirmed_regions");
     if plane.json {
         output.line(response);
     } else if !response["confirmed"].is_null() {
@@ -265,6 +265,11 @@ pub(super) fn report_revocation(done: &str, response: &Value, plane: &ControlPla
         }
         for node in response["unreachable_nodes"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             output.note(format_args!("control node {node} did not report its edges"));
+        }
+        for region in response["unconfirmed_regions"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            output.note(format_args!(
+                "no edge of region {region} has confirmed. If it is gone, run `tidegate control remove-region {region}`"
+            ));
         }
     } else {
         output.line(format_args!("{done} (revision {})", response["revision"]));

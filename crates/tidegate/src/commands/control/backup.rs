@@ -1,98 +1,124 @@
-//! Writes backups atomically, and deletes the oldest ones.
+//! `tidegate control backup`, `fetch-backup` and `restore`.
 
-use std::fs::{self, Permissions};
-use std::io::Write;
+mod bucket;
+pub(in crate::commands) mod files;
+
 use std::num::NonZeroUsize;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
-use anyhow::{Context, bail};
-use tidegate_compact::CompactSort;
+use anyhow::{Context, ensure};
+use clap::{Args, ValueHint};
+use http::Method;
+use serde_json::json;
 
-/// Writes a backup that only its owner can read. An older file of the same name stays until the new one is on the disk.
-pub(in crate::commands) fn write(path: &Path, backup: &[u8]) -> anyhow::Result<()> {
-    if fs::symlink_metadata(path).is_ok_and(|there| !there.is_file()) {
-        // A link or a device, such as `/dev/stdout`, takes the bytes and must not be replaced.
-        return fs::write(path, backup).with_context(|| format!("write {}", path.display()));
+use self::bucket::Location;
+use super::cluster::done;
+use crate::admin_client::{AdminClient, ControlPlane, Reason, encode, if_found};
+use crate::output::Output;
+
+/// `tidegate control backup`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+A bucket needs AWS_REGION, and either AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or the IAM role of a pod. AWS_ENDPOINT_URL names a store
+other than Amazon's.
+
+Examples:
+  tidegate control backup --output mesh.backup
+  tidegate control backup --output s3://backups/tidegate/monday.backup --keep 14")]
+pub(crate) struct BackupArgs {
+    /// Output file, or `s3://BUCKET/NAME`.
+    #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    output: PathBuf,
+    /// Number of backups to keep. The oldest files with the same suffix in the output directory are deleted.
+    #[arg(long, value_name = "NUMBER")]
+    keep: Option<NonZeroUsize>,
+    /// Take what the target node knows, without a quorum. The newest changes may be missing.
+    #[arg(long)]
+    stale: bool,
+    #[command(flatten)]
+    plane: ControlPlane,
+}
+
+pub(super) fn create(BackupArgs { output: path, keep, stale, plane }: &BackupArgs, output: &mut Output) -> anyhow::Result<()> {
+    let keep = keep.map(|most| files::ending(path).map(|ending| (ending, most))).transpose()?;
+    let bucket = Location::parse(path)?;
+    let client = AdminClient::new(plane)?;
+    let backup = client.download(if *stale { "/cluster/backup?stale=true" } else { "/cluster/backup" })?;
+    let (bytes, deleted) = match &bucket {
+        Some(bucket) => (bucket.write(backup)?, keep.map(|(ending, most)| bucket.keep(ending, most))),
+        None => (files::write(path, backup)?, keep.map(|(_, most)| files::keep(path, most))),
+    };
+    // Nodes before 0.5.0 lack the route.
+    if !stale
+        && let Err(error) = if_found(client.send_json(Method::POST, "/cluster/backed-up", &json!({ "reason": "tidegate control backup" })))
+    {
+        output.note(format_args!("warning: the cluster has not recorded the time of this backup: {error:#}"));
     }
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mut file = tempfile::Builder::new()
-        .prefix(".unfinished-")
-        .permissions(Permissions::from_mode(0o600))
-        .tempfile_in(folder)
-        .with_context(|| format!("write to {}", folder.display()))?;
-    file.write_all(backup).and_then(|()| file.as_file().sync_all()).with_context(|| format!("write {}", path.display()))?;
-    file.persist(path).with_context(|| format!("write {}", path.display()))?;
+    let response = json!({ "file": path, "bytes": bytes, "deleted": deleted.transpose().context("delete older backups")?.unwrap_or(0) });
+    if path != Path::new("/dev/stdout") {
+        done(output, plane, &response, |_| format!("{bytes} bytes in {}", path.display()));
+    }
+    output.note(SEALING_KEY_OMITTED);
     Ok(())
 }
 
-/// Deletes the oldest files that lie beside `path` and end like it, until `most` are left. Returns how many it has deleted.
-pub(super) fn keep(path: &Path, most: NonZeroUsize) -> anyhow::Result<usize> {
-    let ending = ending(path)?;
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mut others: Vec<(SystemTime, PathBuf)> = Vec::new();
-    for entry in fs::read_dir(folder).with_context(|| format!("look into {}", folder.display()))? {
-        let entry = entry.with_context(|| format!("look into {}", folder.display()))?;
-        let about = entry.metadata().with_context(|| format!("look at {}", entry.path().display()))?;
-        if about.is_file() && entry.path().extension() == Some(ending) && Some(entry.file_name().as_os_str()) != path.file_name() {
-            others.push((about.modified().context("ask for the age of a file")?, entry.path()));
-        }
-    }
-    others.compact_sort();
-    let old = (others.len() + 1).saturating_sub(most.get());
-    for (_, path) in &others[..old] {
-        fs::remove_file(path).with_context(|| format!("delete {}", path.display()))?;
-    }
-    Ok(old)
+/// `tidegate control fetch-backup`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+A bucket takes the same variables as for `tidegate control backup`.
+
+Example:
+  tidegate control fetch-backup s3://backups/tidegate --output mesh.backup")]
+pub(crate) struct FetchArgs {
+    /// A file or `s3://BUCKET/NAME`. Of a directory or a prefix, the newest `*.backup` is taken.
+    #[arg(value_name = "SOURCE", env = "TIDEGATE_BACKUPS", value_hint = ValueHint::AnyPath)]
+    source: PathBuf,
+    /// Output file, or `/dev/stdout`.
+    #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    output: PathBuf,
 }
 
-/// The extension that distinguishes backups from other files.
-pub(super) fn ending(path: &Path) -> anyhow::Result<&std::ffi::OsStr> {
-    match path.extension() {
-        Some(ending) => Ok(ending),
-        None => bail!("`--keep` deletes files that end like `{}`: give it an ending, such as `.backup`", path.display()),
-    }
+pub(super) fn fetch(FetchArgs { source, output: path }: &FetchArgs, output: &mut Output) -> anyhow::Result<()> {
+    let bucket = Location::parse(source)?;
+    let (name, backup) = if let Some(bucket) = &bucket {
+        bucket.read()?
+    } else {
+        let file = if source.is_dir() { files::list(source, EXTENSION)?.pop() } else { Some(source.clone()) };
+        let file = file.with_context(|| format!("{} has no `*.{EXTENSION}`", source.display()))?;
+        (file.display().to_string(), files::read(&file)?)
+    };
+    let bytes = files::write(path, backup)?;
+    output.note(format_args!("fetched {name}: {bytes} bytes"));
+    Ok(())
 }
 
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    #[test]
-    fn the_oldest_backups_go_and_nothing_else() {
-        let folder = tempfile::tempdir().unwrap();
-        let place = |name: &str| folder.path().join(name);
-        for (age, name) in ["notes.txt", "b.backup", "a.backup", "c.backup", "new.backup"].iter().enumerate() {
-            write(&place(name), name.as_bytes()).unwrap();
-            // Sorted by name, the files have another order than by age.
-            let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000 + age as u64);
-            fs::File::options().write(true).open(place(name)).unwrap().set_modified(time).unwrap();
-        }
-        assert_eq!(keep(&place("new.backup"), NonZeroUsize::new(2).unwrap()).unwrap(), 2);
-        let mut left: Vec<_> =
-            fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
-        left.sort();
-        assert_eq!(left, ["c.backup", "new.backup", "notes.txt"]);
-        assert_eq!(keep(&place("new.backup"), NonZeroUsize::new(9).unwrap()).unwrap(), 0);
-        assert!(keep(&place("new"), NonZeroUsize::MIN).unwrap_err().to_string().contains("give it an ending"));
-    }
-
-    #[test]
-    fn a_backup_that_cannot_be_written_leaves_the_one_before() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("mesh.backup");
-        write(&path, b"one").unwrap();
-        write(&path, b"two").unwrap();
-        assert_eq!(fs::read(&path).unwrap(), b"two");
-        let link = folder.path().join("link");
-        std::os::unix::fs::symlink("missing-yet", &link).unwrap();
-        write(&link, b"three").unwrap();
-        assert!(fs::symlink_metadata(&link).unwrap().is_symlink(), "what is no file is written to, not replaced");
-        assert_eq!(fs::read(folder.path().join("missing-yet")).unwrap(), b"three");
-        assert!(write(&folder.path().join("nowhere/mesh.backup"), b"four").unwrap_err().to_string().contains("nowhere"));
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 3, "nothing unfinished is left");
-    }
+/// `tidegate control restore`.
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// Backup file.
+    #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
+    file: PathBuf,
+    /// Name of the new cluster.
+    #[arg(long, value_name = "NAME")]
+    cluster_id: String,
+    #[command(flatten)]
+    reason: Reason,
+    #[command(flatten)]
+    plane: ControlPlane,
 }
+
+pub(super) fn restore(RestoreArgs { file, cluster_id, reason, plane }: &RestoreArgs, output: &mut Output) -> anyhow::Result<()> {
+    ensure!(!file.starts_with("s3:") && !file.is_dir(), "{} is not a file: use `tidegate control fetch-backup` first", file.display());
+    let backup = files::read(file)?;
+    let path = format!("/cluster/restore?cluster_id={}&reason={}", encode(cluster_id), encode(&reason.or("tidegate control restore")));
+    let response = AdminClient::new(plane)?.upload(&path, backup)?;
+    done(output, plane, &response, |response| match response["restored"].as_bool() {
+        Some(false) => format!("node {} belongs to cluster {cluster_id} already: nothing was restored", response["node_id"]),
+        _ => format!("cluster {cluster_id} has node {} as its first voter", response["node_id"]),
+    });
+    Ok(())
+}
+
+const EXTENSION: &str = "backup";
+const SEALING_KEY_OMITTED: &str = "The backup omits the sealing key, without which its provider credentials cannot be decrypted. Keep a copy of \
+                                   that elsewhere: `secrets/sealing-key` in the data directory of `tidegate serve`, or the edges' `kek`.";

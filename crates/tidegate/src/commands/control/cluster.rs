@@ -2,13 +2,12 @@
 
 use std::process::ExitCode;
 
-use anyhow::Context;
-use bytes::Bytes;
 use http::Method;
 use serde_json::{Value, json};
+use tidegate_admin::cluster::{ClusterCheck, MayFail, RegionRemoved};
 
-use super::{ControlCommand, backup, finalize};
-use crate::admin_client::{AdminClient, ControlPlane, encode};
+use super::{ControlCommand, backup, finalize, recovery};
+use crate::admin_client::{AdminClient, ControlPlane, typed};
 use crate::output::{Output, table};
 
 pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Result<ExitCode> {
@@ -44,28 +43,17 @@ pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Resu
             done(output, plane, &response, |_| format!("node {new} votes in the place of node {old}; stop the process of {old}"));
         }
         ControlCommand::Audit { limit, since, plane } => return super::audit::run(*limit, since.as_deref(), plane, output),
-        ControlCommand::Backup { output: path, keep, plane } => {
-            if keep.is_some() {
-                backup::ending(path)?;
-            }
-            let backup = AdminClient::new(plane)?.download("/cluster/backup")?;
-            backup::write(path, &backup)?;
-            let deleted = keep.map(|most| backup::keep(path, most)).transpose()?.unwrap_or(0);
-            let response = json!({ "file": path, "bytes": backup.len(), "deleted": deleted });
-            done(output, plane, &response, |_| format!("{} bytes in {}", backup.len(), path.display()));
-            output.note(SEALING_KEY_OMITTED);
+        ControlCommand::RemoveRegion { region, reason, plane } => {
+            let response =
+                post(plane, "remove-region", &json!({ "region": region, "reason": reason.or("tidegate control remove-region") }))?;
+            let RegionRemoved { nodes } = typed(&response)?;
+            done(output, plane, &response, |_| format!("removed region {region} and its {} control nodes; uninstall it now", nodes.len()));
         }
-        ControlCommand::Restore { file, cluster_id, reason, plane } => {
-            let backup = std::fs::read(file).with_context(|| format!("read {}", file.display()))?;
-            let reason = encode(&reason.or("tidegate control restore"));
-            let path = format!("/cluster/restore?cluster_id={}&reason={reason}", encode(cluster_id));
-            let response = AdminClient::new(plane)?.send(Method::POST, &path, Bytes::from(backup))?;
-            let response: Value = serde_json::from_slice(&response).context("the response is not JSON")?;
-            done(output, plane, &response, |response| match response["restored"].as_bool() {
-                Some(false) => format!("node {} belongs to cluster {cluster_id} already: nothing was restored", response["node_id"]),
-                _ => format!("cluster {cluster_id} has node {} as its first voter", response["node_id"]),
-            });
-        }
+        ControlCommand::Backup(args) => backup::create(args, output)?,
+        ControlCommand::FetchBackup(args) => backup::fetch(args, output)?,
+        ControlCommand::Restore(args) => backup::restore(args, output)?,
+        ControlCommand::Recover(args) => recovery::recover(args, output)?,
+        ControlCommand::Rejoin(args) => return recovery::rejoin(args, output),
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -74,7 +62,7 @@ fn post(plane: &ControlPlane, what: &str, body: &Value) -> anyhow::Result<Value>
     AdminClient::new(plane)?.send_json(Method::POST, &format!("/cluster/{what}"), body)
 }
 
-fn done(output: &mut Output, plane: &ControlPlane, response: &Value, text: impl Fn(&Value) -> String) {
+pub(super) fn done(output: &mut Output, plane: &ControlPlane, response: &Value, text: impl Fn(&Value) -> String) {
     if plane.json {
         output.line(response);
     } else {
@@ -85,13 +73,19 @@ fn done(output: &mut Output, plane: &ControlPlane, response: &Value, text: impl 
 fn status(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
     let client = AdminClient::new(plane)?;
     let node = client.get("/status")?;
-    let cluster = client.get("/cluster?disks=true")?;
-    let problems = problems(&node, &cluster);
+    let cluster = client.get("/cluster?disks=true&check=true")?;
+    let check = typed::<Option<ClusterCheck>>(&cluster["check"])?.unwrap_or_default();
+    let problems = [problems(&node, &cluster), check.problems].concat();
     if plane.json {
         output.line(json!({ "node": node, "cluster": cluster, "problems": problems }));
     } else {
         print_status(&node, &cluster, output);
+        if let Some(MayFail { nodes, regions }) = check.may_fail {
+            let plural = |count| if count == 1 { "" } else { "s" };
+            output.line(format_args!("may still fail: {nodes} control node{}, or {regions} region{}", plural(nodes), plural(regions)));
+        }
         problems.iter().for_each(|problem| output.note(problem));
+        check.warnings.iter().for_each(|warning| output.note(format_args!("warning: {warning}")));
         let silent = cluster["members"].as_array().into_iter().flatten().filter(|member| member["responds"] == false);
         for name in silent.filter_map(|member| member["name"].as_str()) {
             output.note(format!("warning: control node `{name}` does not respond. Check its process and its disk"));
@@ -157,9 +151,6 @@ fn print_status(node: &Value, cluster: &Value, output: &mut Output) {
         output.line(reminder);
     }
 }
-
-const SEALING_KEY_OMITTED: &str = "The backup omits the sealing key, without which its provider credentials cannot be decrypted. Keep a copy of \
-                                   that elsewhere: `secrets/sealing-key` in the data directory of `tidegate serve`, or the edges' `kek`.";
 
 #[cfg(test)]
 mod tests {

@@ -15,8 +15,10 @@ use tidegate_ledger::UnixMillis;
 use tidegate_metrics::opts;
 use tidegate_runtime::Clock;
 use tidegate_spec::process::BackupsConfig;
+use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
+use crate::blocking_client::next_chunk;
 use crate::commands::control::backup;
 use crate::data_dir::DataDir;
 
@@ -93,12 +95,12 @@ pub(super) fn newest(directory: &Path) -> Option<PathBuf> {
 async fn make(admin: InProcess, directory: PathBuf, keep: usize) -> anyhow::Result<PathBuf> {
     let request = http::Request::get(format!("{PREFIX}/cluster/backup")).body(Bytes::new())?;
     let principal = Principal { name: "system/backup".to_owned(), roles: [Role::Operator].into() };
-    let bytes = admin.call(principal, request).await.map_err(|error| anyhow!("{}", error.message))?;
+    let mut body = admin.stream(principal, request).await.map_err(|error| anyhow!("{}", error.message))?;
     let time = UnixMillis(Clock::start().unix_millis()).to_string();
     let path = directory.join(format!("{NAME_START}{}Z{NAME_END}", time.split('.').next().unwrap_or_default().replace(':', "")));
     let write = move || {
         DirBuilder::new().recursive(true).mode(0o700).create(&directory).with_context(|| format!("create {}", directory.display()))?;
-        backup::write(&path, &bytes)?;
+        backup::files::write(&path, Box::new(std::iter::from_fn(|| Handle::current().block_on(next_chunk(&mut body)))))?;
         // The new one stays also if the clock was set back.
         let others = list(&directory).with_context(|| format!("look into {}", directory.display()))?;
         for old in others.iter().rev().filter(|other| **other != path).skip(keep - 1) {
