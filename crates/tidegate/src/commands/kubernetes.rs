@@ -1,8 +1,9 @@
 //! `tidegate kubernetes …`: creates what a Kubernetes release needs and neither Helm nor kubectl can create.
 //!
-//! The chart runs these commands in its pods. They are idempotent: whatever is already valid is left unchanged.
+//! The chart runs these commands in its pods, except for `invite`. They are idempotent: whatever is already valid is left unchanged.
 
 mod api;
+mod invite;
 mod keys;
 mod pod_dialer;
 mod reconcile;
@@ -13,6 +14,7 @@ mod wait;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand, ValueHint};
+use tidegate_runtime::signals::StopSignals;
 
 use crate::output::Output;
 
@@ -24,12 +26,16 @@ pub(crate) use scale::stops_for_good;
 pub(crate) enum KubernetesCommand {
     /// Create a release's certificates and key-encryption key, and renew certificates that expire soon.
     Secrets(secrets::SecretsArgs),
-    /// Create API keys, each in its own Secret.
+    /// Hand a running region's Secrets and values to a new region, which joins the mesh with them.
+    Invite(invite::InviteArgs),
+    /// Create and update API keys, each in its own Secret.
     Keys(keys::KeysArgs),
     /// Apply a configuration and create API keys, and do so again whenever the files or their Secrets change.
     Reconcile(reconcile::ReconcileArgs),
     /// Wait until `reconcile` has applied its configuration, or show why it cannot.
     Wait(wait::WaitArgs),
+    /// Do nothing until stopped. It keeps a pod running for `kubectl exec`.
+    Idle,
 }
 
 /// Where objects are made.
@@ -53,5 +59,10 @@ pub(super) fn run(command: &KubernetesCommand, output: &mut Output) -> anyhow::R
         KubernetesCommand::Keys(args) => keys::run(args, output),
         KubernetesCommand::Reconcile(args) => reconcile::run(args, output),
         KubernetesCommand::Wait(args) => wait::run(args, output),
+        KubernetesCommand::Invite(args) => invite::run(args, output),
+        KubernetesCommand::Idle => tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+            StopSignals::install()?.next().await;
+            Ok(ExitCode::SUCCESS)
+        }),
     }
 }

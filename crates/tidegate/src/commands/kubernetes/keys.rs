@@ -1,4 +1,9 @@
 //! `tidegate kubernetes keys`: API keys that are configured by name, each stored in its own Secret.
+//!
+//! Only the keys in these Secrets are ever changed. The Secret `NAME-applied-keys` has a record of each.
+
+mod settings;
+mod stored;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,19 +12,20 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{Args, ValueHint};
 use http::Method;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use tidegate_runtime::api_key::ApiKey;
 
+use self::settings::{KeySpec, Settings};
+use self::stored::{KeyRecord, ManagedKey};
 use super::Cluster;
 use super::api::{ApiServer, CALL, Content};
-use crate::admin_client::{AdminClient, ControlPlane, Reason};
+use crate::admin_client::{AdminClient, ControlPlane, Reason, is_unavailable, typed};
 use crate::output::Output;
 
 /// `tidegate kubernetes keys`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The JSON file maps key names to bodies of `POST /admin/v1/keys`: `organisation`, `workspace`, `policy`. A key whose Secret exists is
-skipped. To replace a key, revoke it and delete its Secret.
+updated. To replace a key, revoke it and delete its Secret.
 
 Example:
   echo '{\"search\": {\"workspace\": \"search\"}}' > keys.json
@@ -36,70 +42,144 @@ pub(crate) struct KeysArgs {
     plane: ControlPlane,
 }
 
-/// A key as it is declared.
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct KeySpec {
-    #[serde(alias = "organization")]
-    organisation: String,
-    workspace: String,
-    policy: Option<Value>,
-}
-
 pub(super) fn run(args: &KeysArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let server = ApiServer::of(&args.cluster, CALL)?;
     let control = AdminClient::new(&args.plane)?;
-    KeyIssuer::new(&args.cluster, &args.reason).issue_missing(&args.file, &server, &control, output)?;
+    let pass = KeyPass { cluster: &args.cluster, reason: &args.reason, server: &server, control: &control, prune: false, force: false };
+    for warning in pass.run(&args.file, &mut Unstored::new(), output)?.warnings {
+        output.note(format_args!("warning: {warning}"));
+    }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Creates keys and stores them in Secrets.
-pub(super) struct KeyIssuer<'a> {
-    cluster: &'a Cluster,
-    reason: &'a Reason,
-    /// Keys whose Secret could not be written, by the name of that Secret. A retry stores them instead of creating more.
-    unstored: BTreeMap<String, Content>,
+/// Keys whose Secret could not be written, by name. A retry stores them instead of creating more.
+pub(super) type Unstored = BTreeMap<String, Content>;
+
+/// One comparison of the declared keys with the cluster.
+pub(super) struct KeyPass<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) reason: &'a Reason,
+    pub(super) server: &'a ApiServer,
+    pub(super) control: &'a AdminClient,
+    /// Revokes the keys that are no longer declared.
+    pub(super) prune: bool,
+    /// Overwrites what operators have edited.
+    pub(super) force: bool,
 }
 
-impl<'a> KeyIssuer<'a> {
-    pub(super) fn new(cluster: &'a Cluster, reason: &'a Reason) -> Self {
-        Self { cluster, reason, unstored: BTreeMap::new() }
-    }
+#[derive(Default)]
+pub(super) struct KeyOutcome {
+    pub(super) has_changed_keys: bool,
+    pub(super) warnings: Vec<String>,
+}
 
-    /// Creates each key of the file that has no Secret.
-    pub(super) fn issue_missing(
-        &mut self,
-        file: &Path,
-        server: &ApiServer,
-        control: &AdminClient,
-        output: &mut Output,
-    ) -> anyhow::Result<()> {
+impl KeyPass<'_> {
+    /// A key that is rejected does not hold up the others.
+    pub(super) fn run(&self, file: &Path, unstored: &mut Unstored, output: &mut Output) -> anyhow::Result<KeyOutcome> {
         let text = std::fs::read_to_string(file).with_context(|| format!("read {}", file.display()))?;
-        let keys: BTreeMap<String, Option<KeySpec>> =
+        let mut declared: BTreeMap<String, Option<KeySpec>> =
             serde_json::from_str(&text).with_context(|| format!("{} is not a file of keys", file.display()))?;
-        for (name, spec) in keys {
-            let secret = format!("{}-key-{name}", self.cluster.name);
-            if server.secret(&secret)?.is_some() {
-                continue;
-            }
-            let content = match self.unstored.remove(&secret) {
-                Some(content) => content,
-                None => self.create(control, &name, spec.unwrap_or_default()).with_context(|| format!("create the key `{name}`"))?,
-            };
-            if let Err(error) = server.put(&secret, None, &content) {
-                self.unstored.insert(secret, content);
-                return Err(error);
-            }
-            output.line(format_args!("{secret}  key {}", content["id"]));
+        let cluster = cluster_id(self.control)?;
+        let record_name = format!("{}-applied-keys", self.cluster.name);
+        let before = self.server.secret(&record_name)?;
+        let recorded = before.as_ref().and_then(|secret| secret.content.get("keys")).map_or("{}", String::as_str);
+        let mut records: BTreeMap<String, KeyRecord> = serde_json::from_str(recorded).with_context(|| format!("read `{record_name}`"))?;
+        for name in declared.keys() {
+            records.entry(name.clone()).or_default();
         }
-        Ok(())
+        let (mut outcome, mut failure) = (KeyOutcome::default(), None);
+        for (name, record) in &mut records {
+            let reason = self.reason.or(format!("tidegate kubernetes keys: {name}"));
+            let mut key = ManagedKey { control: self.control, name, reason, record, changes: Vec::new() };
+            let warning = match declared.remove(name) {
+                Some(spec) => self.declare(&mut key, spec.unwrap_or_default().into(), &cluster, unstored),
+                None => self.retire(&mut key, &cluster),
+            };
+            outcome.has_changed_keys |= !key.changes.is_empty();
+            key.changes.iter().for_each(|change| output.line(format_args!("{}  key {} {change}", self.secret_name(name), key.record.id)));
+            match warning.with_context(|| format!("apply the key `{name}`")) {
+                Ok(warning) => outcome.warnings.extend(warning.map(|warning| format!("the key `{name}` {warning}"))),
+                Err(error) => failure = Some(error),
+            }
+            if failure.as_ref().is_some_and(is_unavailable) {
+                break;
+            }
+        }
+        records.retain(|_, record| !record.id.is_empty());
+        let after = serde_json::to_string(&records)?;
+        if after != recorded {
+            self.server.put(&record_name, before.as_ref(), &Content::from([("keys".to_owned(), after)]))?;
+        }
+        failure.map_or(Ok(outcome), Err)
     }
 
-    fn create(&self, control: &AdminClient, name: &str, KeySpec { organisation, workspace, policy }: KeySpec) -> anyhow::Result<Content> {
-        let reason = self.reason.or(format!("tidegate kubernetes keys: {name}"));
-        let body = json!({ "name": name, "organisation": organisation, "workspace": workspace, "policy": policy, "reason": reason });
-        let response = control.send_json(Method::POST, "/keys", &body)?;
+    fn declare(
+        &self,
+        key: &mut ManagedKey<'_>,
+        settings: Settings,
+        cluster: &str,
+        unstored: &mut Unstored,
+    ) -> anyhow::Result<Option<String>> {
+        let name = self.secret_name(key.name);
+        let content = match self.server.secret(&name)? {
+            Some(secret) if !(key.record.pruned && id_in(&secret.content).as_ref() == Some(&key.record.id)) => secret.content,
+            before => {
+                let content = unstored.remove(key.name).map_or_else(|| self.create(key, &settings), Ok)?;
+                if let Err(error) = self.server.put(&name, before.as_ref(), &content) {
+                    unstored.insert(key.name.to_owned(), content);
+                    return Err(error);
+                }
+                key.changes.push("created".to_owned());
+                content
+            }
+        };
+        let id = id_in(&content).with_context(|| format!("the Secret `{name}` has no API key: delete it, or add the key's `id` to it"))?;
+        if id != key.record.id {
+            *key.record = KeyRecord::new(id);
+        }
+        key.update(key_in(&content).as_ref().map(ApiKey::expose), settings, cluster, self.force)
+    }
+
+    fn retire(&self, key: &mut ManagedKey<'_>, cluster: &str) -> anyhow::Result<Option<String>> {
+        if key.record.revoked && key.record.cluster == cluster {
+            return Ok(None);
+        }
+        if !key.record.revoked && key.exists()? {
+            if !self.prune {
+                let id = &key.record.id;
+                return Ok(Some(format!(
+                    "is no longer declared, but still works: set `declare.prune`, or run `tidegate keys revoke {id}`"
+                )));
+            }
+            key.record.pruned = true;
+        }
+        key.revoke()?;
+        cluster.clone_into(&mut key.record.cluster);
+        Ok(None)
+    }
+
+    fn create(&self, key: &ManagedKey<'_>, settings: &Settings) -> anyhow::Result<Content> {
+        let mut body = settings.to_body();
+        body["name"] = key.name.into();
+        body["reason"] = key.reason.as_str().into();
+        let response = self.control.send_json(Method::POST, "/keys", &body)?;
         let key = response["key"].as_str().context("the response contains no key")?;
         Ok(Content::from([("key".to_owned(), key.to_owned()), ("id".to_owned(), response["id"].as_str().unwrap_or_default().to_owned())]))
     }
+
+    fn secret_name(&self, key: &str) -> String {
+        format!("{}-key-{key}", self.cluster.name)
+    }
+}
+
+pub(super) fn cluster_id(control: &AdminClient) -> anyhow::Result<String> {
+    typed(&control.get("/status")?["cluster_id"])
+}
+
+fn key_in(secret: &Content) -> Option<ApiKey> {
+    ApiKey::parse(secret.get("key")?.trim()).ok()
+}
+
+fn id_in(secret: &Content) -> Option<String> {
+    key_in(secret).map(|key| key.public_id().to_owned()).or_else(|| secret.get("id").cloned())
 }

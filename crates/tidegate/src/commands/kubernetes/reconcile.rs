@@ -23,7 +23,7 @@ use tidegate_runtime::signals::StopSignals;
 
 use super::Cluster;
 use super::api::ApiServer;
-use super::keys::KeyIssuer;
+use super::keys::{KeyOutcome, KeyPass, Unstored, cluster_id};
 use crate::admin_client::{AdminClient, ControlPlane, Reason, is_unavailable};
 use crate::output::Output;
 use secret_env::SecretEnv;
@@ -40,11 +40,11 @@ pub(crate) struct ReconcileArgs {
     /// The configuration, as `tidegate apply` takes it.
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: Option<PathBuf>,
-    /// Delete resources that are not in the configuration.
-    #[arg(long, requires = "file")]
+    /// Delete resources that are not in the configuration, and revoke the API keys that were removed from `--keys`.
+    #[arg(long)]
     prune: bool,
     /// Take over the fields that the console or the API has set to other values.
-    #[arg(long, requires = "file")]
+    #[arg(long)]
     force_conflicts: bool,
     /// Name of the configuration's field manager. Default: `file`.
     #[arg(long, value_name = "NAME", requires = "file")]
@@ -93,7 +93,8 @@ pub(super) fn run(args: &ReconcileArgs, output: &mut Output) -> anyhow::Result<E
 struct Reconciler<'a> {
     args: &'a ReconcileArgs,
     server: ApiServer,
-    keys: KeyIssuer<'a>,
+    unstored: Unstored,
+    readiness: Readiness,
     /// The digest of the inputs that were tried last, and what came of it.
     last: Option<(blake3::Hash, ReconcileOutcome)>,
     /// The last problem that was logged.
@@ -103,11 +104,19 @@ struct Reconciler<'a> {
 }
 
 enum ReconcileOutcome {
-    Applied,
+    Applied(Applied),
     /// The cause may be outside of the inputs, such as a feature level or a permission, so they are tried again.
     Rejected {
         retry_at: Instant,
     },
+}
+
+#[derive(Clone)]
+struct Applied {
+    cluster: String,
+    /// About the configuration.
+    warning: Option<String>,
+    check_at: Instant,
 }
 
 impl<'a> Reconciler<'a> {
@@ -116,7 +125,16 @@ impl<'a> Reconciler<'a> {
         let accepted = readiness.condition(REJECTED);
         accepted.met();
         let server = ApiServer::of(&args.cluster, API_TIMEOUT)?;
-        Ok(Self { args, server, keys: KeyIssuer::new(&args.cluster, &args.reason), last: None, logged: String::new(), applied, accepted })
+        Ok(Self {
+            args,
+            server,
+            unstored: Unstored::new(),
+            readiness: readiness.clone(),
+            last: None,
+            logged: String::new(),
+            applied,
+            accepted,
+        })
     }
 
     /// Reads the inputs, and applies them if that is due.
@@ -126,22 +144,32 @@ impl<'a> Reconciler<'a> {
             Err(error) => {
                 // What is applied stays so while the API server is away.
                 let reason = self.log(&error, output);
-                if !matches!(self.last, Some((_, ReconcileOutcome::Applied))) {
+                if !matches!(self.last, Some((_, ReconcileOutcome::Applied(_)))) {
                     self.applied.unmet(reason);
                 }
                 return;
             }
         };
-        match &self.last {
-            Some((tried, ReconcileOutcome::Applied)) if *tried == digest => return,
+        match &mut self.last {
+            Some((tried, ReconcileOutcome::Applied(applied))) if *tried == digest => {
+                if Instant::now() < applied.check_at {
+                    return;
+                }
+                applied.check_at = Instant::now() + RETRY;
+                let applied = applied.clone();
+                // It also stays so while the control plane is away.
+                if self.still_holds(applied, output).map_err(|error| self.log(&error, output)) != Ok(false) {
+                    return;
+                }
+            }
             Some((tried, ReconcileOutcome::Rejected { retry_at })) if *tried == digest && Instant::now() < *retry_at => return,
             Some(_) | None => {}
         }
         match self.apply(&environment, output) {
-            Ok(()) => {
+            Ok(applied) => {
                 output.line("the configuration is applied");
                 self.logged.clear();
-                self.last = Some((digest, ReconcileOutcome::Applied));
+                self.last = Some((digest, ReconcileOutcome::Applied(applied)));
                 self.applied.met();
                 self.accepted.met();
             }
@@ -175,16 +203,42 @@ impl<'a> Reconciler<'a> {
         Ok((environment, digest.finalize()))
     }
 
-    fn apply(&mut self, environment: &Environment, output: &mut Output) -> anyhow::Result<()> {
+    fn apply(&mut self, environment: &Environment, output: &mut Output) -> anyhow::Result<Applied> {
         // A new client each time, because certificates are renewed while this process runs.
         let control = AdminClient::new(&self.args.plane)?;
-        if let Some(path) = &self.args.file {
-            mesh::Source { path, environment, args: self.args }.apply(&self.server, &control, output)?;
+        let cluster = cluster_id(&control)?;
+        let source = mesh::Source { environment, args: self.args, is_repeated: false };
+        let mesh = source.apply(&self.server, &control, output)?;
+        let keys = self.apply_keys(&control, self.args.force_conflicts, output)?;
+        // A prune leaves the workspaces and organizations that still have keys.
+        if self.args.prune && mesh.is_new && keys.has_changed_keys {
+            mesh::Source { is_repeated: true, ..source }.apply(&self.server, &control, output)?;
         }
-        match &self.args.keys {
-            Some(path) => self.keys.issue_missing(path, &self.server, &control, output),
-            None => Ok(()),
+        self.warn(mesh.warning.clone(), keys, output);
+        Ok(Applied { cluster, warning: mesh.warning, check_at: Instant::now() + RETRY })
+    }
+
+    /// False after a recovery or a restore. Until then, it records what becomes of the keys.
+    fn still_holds(&mut self, applied: Applied, output: &mut Output) -> anyhow::Result<bool> {
+        let control = AdminClient::new(&ControlPlane { timeout: 0, ..self.args.plane.clone() })?;
+        if cluster_id(&control)? != applied.cluster {
+            return Ok(false);
         }
+        let keys = self.apply_keys(&control, false, output)?;
+        self.warn(applied.warning, keys, output);
+        Ok(true)
+    }
+
+    fn apply_keys(&mut self, control: &AdminClient, force: bool, output: &mut Output) -> anyhow::Result<KeyOutcome> {
+        let ReconcileArgs { keys: Some(path), cluster, reason, prune, .. } = self.args else { return Ok(KeyOutcome::default()) };
+        KeyPass { cluster, reason, server: &self.server, control, prune: *prune, force }.run(path, &mut self.unstored, output)
+    }
+
+    fn warn(&self, about_mesh: Option<String>, KeyOutcome { mut warnings, .. }: KeyOutcome, output: &mut Output) {
+        warnings.extend(about_mesh);
+        let known = self.readiness.warnings();
+        warnings.iter().filter(|warning| !known.contains(warning)).for_each(|warning| output.note(format_args!("warning: {warning}")));
+        self.readiness.set_warnings(warnings);
     }
 
     /// Logs a problem unless it is the last one again, and returns its text.
@@ -202,7 +256,7 @@ impl<'a> Reconciler<'a> {
 pub(super) const REJECTED: &str = "rejected";
 /// Each poll is one request to the API server per Secret.
 const POLL: Duration = Duration::from_secs(3);
-/// A plan makes a control node compile the whole configuration, so rejected inputs are not tried at every poll.
+/// A plan makes a control node compile the whole configuration, so rejected inputs are not tried at every poll. Nor are the keys.
 const RETRY: Duration = Duration::from_secs(15);
 /// Well within a pod's grace period.
 const API_TIMEOUT: Duration = Duration::from_secs(10);

@@ -14,15 +14,15 @@ use tidegate_runtime::sealing::{Kek, Keyring};
 use tidegate_runtime::tls::{CertificateDescription, describe};
 
 use super::Cluster;
-use super::api::{ApiServer, CALL, Content, Secret};
+use super::api::{ApiServer, CALL, Content};
 use crate::output::Output;
 
 /// `tidegate kubernetes secrets`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Creates NAME-authority, NAME-control-identity, NAME-edge-identity, NAME-admin-identity and NAME-sealing. Certificates are valid for 90
-days and are renewed when 30 remain. Running processes reload them. The CA and the key-encryption key are never replaced. For a
-multi-region mesh, first copy NAME-authority and NAME-sealing to every region.
+days and are renewed when 30 remain. Running processes reload them. The CA and the key-encryption key are never replaced. No CA is
+removed from a `ca.crt`, so that a rotation can take its time.
 
 Example:
   kubectl proxy &
@@ -40,6 +40,12 @@ pub(crate) struct SecretsArgs {
     /// Also create NAME-console, with the console's session key.
     #[arg(long)]
     console: bool,
+    /// Take the CA from this Secret, and never create one.
+    #[arg(long, value_name = "SECRET")]
+    authority: Option<String>,
+    /// Do not create NAME-sealing.
+    #[arg(long)]
+    no_sealing: bool,
     #[command(flatten)]
     cluster: Cluster,
 }
@@ -50,25 +56,34 @@ pub(super) fn run(args: &SecretsArgs, output: &mut Output) -> anyhow::Result<Exi
     // Certificates are made as files, in a folder that nobody else can read and that is deleted when the command ends.
     let folder = tempfile::tempdir().context("create a directory for certificates")?;
     let ca = ensure_ca(&server, args, folder.path(), now, output)?;
+    let trusted = read(&folder.path().join("ca.crt"))?;
     for (role, hosts) in [(Role::Control, &[][..]), (Role::Edge, &args.edge_host), (Role::Admin, &[])] {
         let member = format!("{}-{role}", args.cluster.name);
         let name = MeshName::new(ca.trust(), &args.region, role, &member)?;
         let secret = format!("{member}-identity");
         let before = server.secret(&secret)?;
-        if before.as_ref().is_some_and(|before| is_good(before, &name, hosts, folder.path(), now)) {
+        let old = before.as_ref().map(|before| before.content.clone()).unwrap_or_default();
+        let mut content = old.clone();
+        content.insert("ca.crt".to_owned(), union(old.get("ca.crt").map_or("", String::as_str), &trusted));
+        content.insert("issuer".to_owned(), fingerprint(&trusted));
+        // Before 0.5.0, `ca.crt` was a copy of the issuer's.
+        let issuer = old.get("issuer").cloned().or_else(|| old.get("ca.crt").map(|bundle| fingerprint(bundle)));
+        if issuer.as_ref() != content.get("issuer") || !is_good(&old, &name, hosts, folder.path(), now) {
+            let options = LeafOptions { dns: hosts.to_vec(), ips: Vec::new(), life: LIFE };
+            let issued = ca.issue(&folder.path().join(&member), &name, &options, now)?;
+            for (key, path) in [("tls.crt", &issued.files.pair.cert), ("tls.key", &issued.files.pair.key)] {
+                content.insert(key.to_owned(), read(path)?);
+            }
+        }
+        if content == old {
             continue;
         }
-        let options = LeafOptions { dns: hosts.to_vec(), ips: Vec::new(), life: LIFE };
-        let issued = ca.issue(&folder.path().join(&member), &name, &options, now)?;
-        let mut content = Content::new();
-        for (key, path) in [("tls.crt", &issued.files.pair.cert), ("tls.key", &issued.files.pair.key)] {
-            content.insert(key.to_owned(), read(path)?);
-        }
-        content.insert("ca.crt".to_owned(), read(&folder.path().join("ca.crt"))?);
         server.put(&secret, before.as_ref(), &content)?;
         output.line(format_args!("{secret}  {name}"));
     }
-    sealing(&server, &format!("{}-sealing", args.cluster.name), folder.path(), output)?;
+    if !args.no_sealing {
+        sealing(&server, &format!("{}-sealing", args.cluster.name), folder.path(), output)?;
+    }
     if args.console {
         session_key(&server, &format!("{}-console", args.cluster.name), output)?;
     }
@@ -77,7 +92,7 @@ pub(super) fn run(args: &SecretsArgs, output: &mut Output) -> anyhow::Result<Exi
 
 /// The authority of the mesh: that of the Secret, or a new one.
 fn ensure_ca(server: &ApiServer, args: &SecretsArgs, folder: &Path, now: u64, output: &mut Output) -> anyhow::Result<MeshCa> {
-    let secret = format!("{}-authority", args.cluster.name);
+    let secret = args.authority.clone().unwrap_or_else(|| format!("{}-authority", args.cluster.name));
     if let Some(kept) = server.secret(&secret)? {
         for key in ["ca.crt", "ca.key"] {
             let text = kept.content.get(key).with_context(|| format!("the Secret `{secret}` has no `{key}`"))?;
@@ -88,6 +103,11 @@ fn ensure_ca(server: &ApiServer, args: &SecretsArgs, folder: &Path, now: u64, ou
             bail!("the CA in the Secret `{secret}` is of {}, not of {}: give `--trust {}`", ca.trust(), args.trust, ca.trust());
         }
         return Ok(ca);
+    }
+    if args.authority.is_some() {
+        bail!(
+            "the Secret `{secret}` with the CA of the mesh does not exist: apply the output of `tidegate kubernetes invite` in this namespace"
+        );
     }
     let ca = MeshCa::create(folder, &args.trust, true, now)?;
     let mut content = Content::new();
@@ -122,19 +142,32 @@ fn session_key(server: &ApiServer, secret: &str, output: &mut Output) -> anyhow:
 }
 
 /// Whether the certificate of a Secret can stay. One that cannot be read is replaced.
-fn is_good(secret: &Secret, name: &MeshName, hosts: &[String], folder: &Path, now: u64) -> bool {
+fn is_good(secret: &Content, name: &MeshName, hosts: &[String], folder: &Path, now: u64) -> bool {
     let path = folder.join("before.crt");
-    let (Some(chain), Ok(ca)) = (secret.content.get("tls.crt"), read(&folder.join("ca.crt"))) else { return false };
-    let described = std::fs::write(&path, chain).ok().and_then(|()| describe(&path).ok());
-    let same_ca = secret.content.get("ca.crt") == Some(&ca);
-    same_ca && described.is_some_and(|chain| chain.first().is_some_and(|leaf| lasts(leaf, name, hosts, now)))
+    let described = secret.get("tls.crt").and_then(|chain| std::fs::write(&path, chain).ok()).and_then(|()| describe(&path).ok());
+    described.is_some_and(|chain| chain.first().is_some_and(|leaf| lasts(leaf, name, hosts, now)))
+}
+
+fn certificates(pem: &str) -> impl Iterator<Item = &str> {
+    pem.split_inclusive("-----END CERTIFICATE-----").filter_map(|part| Some(&part[part.find("-----BEGIN CERTIFICATE-----")?..]))
+}
+
+/// Of the first certificate, whatever its line ends.
+fn fingerprint(pem: &str) -> String {
+    blake3::hash(certificates(pem).next().unwrap_or_default().split_whitespace().collect::<String>().as_bytes()).to_string()
+}
+
+fn union(bundle: &str, more: &str) -> String {
+    let new = certificates(more).filter(|new| certificates(bundle).all(|old| fingerprint(old) != fingerprint(new)));
+    certificates(bundle).chain(new).flat_map(|certificate| [certificate, "\n"]).collect()
 }
 
 /// Whether the leaf has this name, is for these hosts, and has a third of its life left.
 fn lasts(leaf: &CertificateDescription, name: &MeshName, hosts: &[String], now: u64) -> bool {
     let now = i64::try_from(now).unwrap_or(i64::MAX);
     let life = leaf.not_after - leaf.not_before;
-    leaf.uris == [name.to_string()] && hosts.iter().all(|host| leaf.dns.contains(host)) && leaf.not_after - now > life / 3
+    let has_hosts = hosts.iter().all(|host| leaf.dns.contains(host)) && leaf.dns.iter().all(|host| hosts.contains(host));
+    leaf.uris == [name.to_string()] && has_hosts && leaf.not_after - now > life / 3
 }
 
 fn read(path: &Path) -> anyhow::Result<String> {
@@ -167,11 +200,11 @@ mod tests {
         let host = |host: &str| vec![host.to_owned()];
         let table = [
             ("young", lasts(&leaf, &name, &host("llm.example.org"), 10), true),
-            ("no host is asked for", lasts(&leaf, &name, &[], 10), true),
-            ("in its last third", lasts(&leaf, &name, &[], 61), false),
-            ("over", lasts(&leaf, &name, &[], 1_000), false),
+            ("a host was removed", lasts(&leaf, &name, &[], 10), false),
+            ("in its last third", lasts(&leaf, &name, &host("llm.example.org"), 61), false),
+            ("over", lasts(&leaf, &name, &host("llm.example.org"), 1_000), false),
             ("a new host", lasts(&leaf, &name, &host("api.example.org"), 10), false),
-            ("another region", lasts(&leaf, &other, &[], 10), false),
+            ("another region", lasts(&leaf, &other, &host("llm.example.org"), 10), false),
         ];
         for (what, is, should) in table {
             assert_eq!(is, should, "{what}");

@@ -31,8 +31,9 @@ pub(super) fn run(args: &WaitArgs, output: &mut Output) -> anyhow::Result<ExitCo
     let mut rejected_since = None;
     loop {
         let reason = match operations::get(&args.url, "/readyz") {
-            Ok((status, _)) if status.is_success() => {
+            Ok((status, text)) if status.is_success() => {
                 output.line("the configuration is applied");
+                text.lines().skip(1).for_each(|warning| output.note(warning));
                 return Ok(ExitCode::SUCCESS);
             }
             Ok((_, text)) => text.trim_start_matches("not ready").trim().to_owned(),

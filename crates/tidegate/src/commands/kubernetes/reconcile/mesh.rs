@@ -2,11 +2,13 @@
 //!
 //! A Secret records what was applied last. So a restarted reconciler does not undo a rollback or an operator's change.
 
-use std::path::Path;
+use std::collections::BTreeSet;
 
 use anyhow::bail;
 use http::Method;
 use serde_json::Value;
+use tidegate_admin::words::list;
+use tidegate_compact::CompactCollect;
 use tidegate_config::{Environment, resources};
 
 use super::ReconcileArgs;
@@ -18,14 +20,32 @@ use crate::output::Output;
 
 /// A configuration file, and how it is applied.
 pub(super) struct Source<'a> {
-    pub(super) path: &'a Path,
     pub(super) environment: &'a Environment,
     pub(super) args: &'a ReconcileArgs,
+    /// Applies it although it was applied before.
+    pub(super) is_repeated: bool,
+}
+
+pub(super) struct MeshOutcome {
+    /// It was not applied before.
+    pub(super) is_new: bool,
+    pub(super) warning: Option<String>,
 }
 
 impl Source<'_> {
-    pub(super) fn apply(&self, server: &ApiServer, control: &AdminClient, output: &mut Output) -> anyhow::Result<()> {
-        let (file, report) = resources::load(self.path, self.environment, tidegate_edge::check);
+    pub(super) fn apply(&self, server: &ApiServer, control: &AdminClient, output: &mut Output) -> anyhow::Result<MeshOutcome> {
+        let record_name = format!("{}-applied", self.args.cluster.name);
+        let record = server.secret(&record_name)?;
+        let Some(path) = &self.args.file else {
+            // Empty values are more often a forgotten file than the wish to delete everything.
+            let warning =
+                record.map(|_| format!("`mesh` is empty, but its resources stay. If that is meant, delete the Secret `{record_name}`"));
+            return match warning {
+                Some(warning) if self.args.prune => bail!(warning),
+                warning => Ok(MeshOutcome { is_new: false, warning }),
+            };
+        };
+        let (file, report) = resources::load(path, self.environment, tidegate_edge::check);
         let Some(mut file) = file else { bail!("the configuration is invalid\n{}", report.render(false).trim_end()) };
         let mut body = apply::change_request(&mut file, control, output)?;
         body["prune"] = self.args.prune.into();
@@ -39,6 +59,7 @@ impl Source<'_> {
         let query = format!("?source={}", encode(&format!("Helm values of {}", self.args.cluster.name)));
         let plan = control.send_json(Method::POST, &format!("/plan{query}"), &body)?;
         show_problems(&report, output);
+        let warning = if self.args.prune { None } else { leftovers(control, body.clone(), &plan) };
 
         let cluster_id = control.get("/status")?["cluster_id"].take();
         // Without what depends on the feature level, so that finalizing an upgrade does not undo a rollback.
@@ -50,16 +71,14 @@ impl Source<'_> {
             .filter_map(Value::as_object_mut)
             .for_each(|upsert| drop(upsert.remove("from_catalog")));
         let digest = blake3::hash(format!("{cluster_id} {} {upserts}", body["prune"]).as_bytes()).to_string();
-        let record_name = format!("{}-applied", self.args.cluster.name);
-        let record = server.secret(&record_name)?;
         let is_known = record.as_ref().is_some_and(|record| was_applied(&record.content, &digest, &plan));
         // The same values take ownership of what they applied before the upgrade was finalized.
         let only_takes_ownership = apply::nothing(&plan) && apply::ownership::changes(&plan);
-        if is_known && !rotates_a_secret(&plan) && !only_takes_ownership {
+        if is_known && !self.is_repeated && !rotates_a_secret(&plan) && !only_takes_ownership {
             if !apply::nothing(&plan) {
                 output.line("this configuration was applied before; changes that were made since then stay");
             }
-            return Ok(());
+            return Ok(MeshOutcome { is_new: false, warning });
         }
         apply::show(&plan, apply::LONGEST, output);
         if apply::ownership::has_conflicts(&plan) && !self.args.force_conflicts {
@@ -74,9 +93,24 @@ impl Source<'_> {
             output.line(format_args!("revision {revision}"));
         }
         let content = Content::from([("digest".to_owned(), digest), ("revision".to_owned(), revision.to_string())]);
-        server.put(&record_name, record.as_ref(), &content)
+        server.put(&record_name, record.as_ref(), &content)?;
+        Ok(MeshOutcome { is_new: true, warning })
     }
 }
+
+/// Names what only a prune would delete. A prune that would be rejected is no reason to fail.
+fn leftovers(control: &AdminClient, mut body: Value, plan: &Value) -> Option<String> {
+    let deleted = |plan: &Value| -> BTreeSet<String> {
+        let deletions = items(&plan["changes"]).filter(|change| change["action"] == "delete");
+        deletions.filter_map(|change| Some(format!("{} `{}`", change["kind"].as_str()?, change["name"].as_str()?))).compact_collect()
+    };
+    body["prune"] = true.into();
+    let pruning = control.send_json(Method::POST, "/plan", &body).ok()?;
+    let left: Vec<String> = deleted(&pruning).difference(&deleted(plan)).cloned().collect();
+    (!left.is_empty()).then(|| format!("not in `mesh`, but still in use without `declare.prune`: {}", list(&left, MOST_NAMES)))
+}
+
+const MOST_NAMES: usize = 10;
 
 /// Whether the record is of this configuration and this cluster. A new cluster of the same name has not reached the recorded revision.
 fn was_applied(record: &Content, digest: &str, plan: &Value) -> bool {

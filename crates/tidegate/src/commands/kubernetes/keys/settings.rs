@@ -1,0 +1,82 @@
+//! The settings of a declared API key, and how a changed declaration is merged into a key that operators may have edited. Pure.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+/// A key as it is declared.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct KeySpec {
+    #[serde(alias = "organization")]
+    pub(super) organisation: Option<String>,
+    pub(super) workspace: Option<String>,
+    pub(super) policy: Option<Map<String, Value>>,
+}
+
+/// By field: `organisation`, `workspace` and `policy.NAME`. Null is the same as absent.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Settings(Map<String, Value>);
+
+impl From<KeySpec> for Settings {
+    fn from(spec: KeySpec) -> Self {
+        let owners = [("organisation", spec.organisation), ("workspace", spec.workspace)].into_iter();
+        let owners = owners.filter_map(|(field, name)| Some((field.to_owned(), name.filter(|name| !name.is_empty())?.into())));
+        Self(owners.chain(spec.policy.into_iter().flatten().map(|(field, value)| (format!("{POLICY}{field}"), value))).collect())
+    }
+}
+
+impl Settings {
+    /// The body of a request to the admin API.
+    pub(super) fn to_body(&self) -> Value {
+        let mut body = json!({ "organisation": "", "workspace": "", "policy": {} });
+        for (field, value) in self.0.iter().filter(|(_, value)| !value.is_null()) {
+            match field.strip_prefix(POLICY) {
+                Some(name) => body["policy"][name] = value.clone(),
+                None => body[field] = value.clone(),
+            }
+        }
+        body
+    }
+
+    /// With null for the fields that only `earlier` has. A restore can bring them back, so they are remembered.
+    pub(super) fn after(mut self, earlier: &Self) -> Self {
+        for field in earlier.0.keys() {
+            self.0.entry(field).or_insert(Value::Null);
+        }
+        self
+    }
+
+    /// Takes the fields of `declared` that have changed since `applied`; without that, all of them.
+    pub(super) fn merged(&self, declared: &Self, applied: Option<&Self>) -> Self {
+        let changed = declared.0.iter().filter(|(field, value)| applied.is_none_or(|applied| applied.get(field) != *value));
+        Self(self.0.iter().chain(changed).map(|(field, value)| (field.clone(), value.clone())).collect())
+    }
+
+    pub(super) fn differences<'a>(&'a self, other: &'a Self) -> Vec<&'a str> {
+        let fields = self.0.keys().chain(other.0.keys().filter(|field| !self.0.contains_key(*field)));
+        fields.map(String::as_str).filter(|field| self.get(field) != other.get(field)).collect()
+    }
+
+    fn get(&self, field: &str) -> &Value {
+        self.0.get(field).unwrap_or(&Value::Null)
+    }
+}
+
+const POLICY: &str = "policy.";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_and_removed_fields_are_applied_and_an_operators_edits_stay() {
+        let of = |policy| Settings::from(serde_json::from_value::<KeySpec>(json!({ "policy": policy })).unwrap());
+        let applied = of(json!({ "changed": 1, "removed": 1, "edited": 1 }));
+        let stored = of(json!({ "changed": 1, "removed": 1, "edited": 9, "added": 9 }));
+        let declared = of(json!({ "changed": 2, "edited": 1 })).after(&applied);
+        let merged = stored.merged(&declared, Some(&applied));
+        assert_eq!(merged.to_body()["policy"], json!({ "changed": 2, "edited": 9, "added": 9 }));
+        assert_eq!(merged.differences(&declared).len(), 2);
+        assert_eq!(stored.merged(&declared, None).to_body()["policy"], json!({ "changed": 2, "edited": 1, "added": 9 }));
+    }
+}
