@@ -61,7 +61,7 @@ groups:
               and tidegate:failed_requests:ratio_rate30m > 6 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:count6h >= 10
           ))
-            * on (region) group_left (after_outage) (label_replace(max by (region) (max_over_time(ALERTS{alertname="TidegateModelUnavailable", alertstate="firing"}[40m])), "after_outage", "true", "", "") > bool 0)
+            * on (region) group_left (after_outage) (label_replace(max by (region) (max_over_time(ALERTS{alertname="TidegateModelUnavailable", alertstate="firing"}[40m])) unless on (region) (tidegate:failed_requests:rate5m * 300 >= 10 unless on (region) max by (region) (max_over_time(ALERTS{alertname="TidegateModelUnavailable", alertstate="firing"}[6m]))), "after_outage", "true", "", "") > bool 0)
             or on (region) ((
             tidegate:failed_requests:ratio_rate1h > 14.4 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:ratio_rate5m > 14.4 * (1 - scalar(tidegate:availability:objective))
@@ -83,7 +83,7 @@ groups:
               and tidegate:failed_requests:ratio_rate6h > 1 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:count3d >= 10
           ))
-            * on (region) group_left (after_outage) (label_replace(max by (region) (max_over_time(ALERTS{alertname="TidegateModelUnavailable", alertstate="firing"}[7h])), "after_outage", "true", "", "") > bool 0)
+            * on (region) group_left (after_outage) (label_replace(max by (region) (max_over_time(ALERTS{alertname="TidegateModelUnavailable", alertstate="firing"}[7h])) unless on (region) (tidegate:failed_requests:rate5m * 300 >= 10 unless on (region) max by (region) (max_over_time(ALERTS{alertname="TidegateModelUnavailable", alertstate="firing"}[6m]))), "after_outage", "true", "", "") > bool 0)
             or on (region) ((
             tidegate:failed_requests:ratio_rate3d > 1 * (1 - scalar(tidegate:availability:objective))
               and tidegate:failed_requests:ratio_rate6h > 1 * (1 - scalar(tidegate:availability:objective))
@@ -252,6 +252,14 @@ groups:
         annotations:
           summary: "The control nodes of {{ $labels.region }} have had no leader for {{ $value | humanizeDuration }}: the configuration cannot be changed."
           runbook: docs/operate/alerts.md#tidegatenoleader
+      - alert: TidegateControlNodesAbsent
+        expr: |-
+          count by (member_region) (min by (member, member_region) (tidegate_raft_member_up) == 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} control nodes of {{ $labels.member_region }} do not respond. {{ with query `min(tidegate_raft_tolerated_failures{kind='nodes'}) >= 0` }}{{ . | first | value }} more nodes{{ end }}{{ with query `min(tidegate_raft_tolerated_failures{kind='regions'}) >= 0` }} or {{ . | first | value }} regions may fail{{ else }}There is no quorum{{ end }}."
+          runbook: docs/operate/alerts.md#tidegatecontrolnodesabsent
       - alert: TidegateEdgeAlone
         expr: |-
           tidegate_edge_control_connected == 0
@@ -288,7 +296,9 @@ groups:
           runbook: docs/operate/alerts.md#tidegateedgesuspect
       - alert: TidegateCertificateEnds
         expr: |-
-          min by (region, instance, certificate) (tidegate_cert_expiry_seconds) < 7 * 86400
+          min by (region, instance, certificate) (
+            tidegate_cert_expiry_seconds < 7 * 86400 unless tidegate_cert_expiry_seconds > tidegate_cert_lifetime_seconds / 4
+          )
         for: 5m
         labels: { severity: warning }
         annotations:

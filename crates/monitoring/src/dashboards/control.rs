@@ -22,7 +22,9 @@ fn consensus() -> Row {
             Panel::new(View::Names, Unit::Count, "Raft leader")
                 .about("In one region only. None, while all regions are chosen: an election, or no quorum.")
                 .ask("{{instance}} in {{region}}", r#"tidegate_raft_is_leader{region=~"$region"} == 1"#),
-            Panel::new(View::Figures, Unit::Count, "Voters").ask("voters", r#"max(tidegate_raft_voters{region=~"$region"})"#),
+            Panel::new(View::Figures, Unit::Count, "Voters, and what may still fail")
+.about("-1 means that there is no quorum.").ask("voters", r#"max(tidegate_raft_voters{region=~"$region"})"#)
+.ask("{{kind}} may fail", r#"min by (kind) (tidegate_raft_tolerated_failures{region=~"$region"})"#),
             Panel::new(View::Figures, Unit::Count, "Nodes rejecting writes")
                 .about("Their disk is nearly full.")
                 .should_be_low(1.0, 1.0)

@@ -86,9 +86,12 @@ fn requests_fail(burns: &[(&str, &str, &str)], outlasts: &str, severity: Severit
             |window: &str| format!("tidegate:failed_requests:ratio_rate{window} > {times} * (1 - scalar(tidegate:availability:objective))");
         format!("(\n  {}\n    and {}\n    and tidegate:failed_requests:count{long} >= {LEAST_FAILURES}\n)", over(long), over(short))
     });
-    let outage =
-        format!(r#"max by (region) (max_over_time(ALERTS{{alertname="TidegateModelUnavailable", alertstate="firing"}}[{outlasts}]))"#);
-    let outage = format!(r#"label_replace({outage}, "after_outage", "true", "", "")"#);
+    let outage = |window: &str| {
+        format!(r#"max by (region) (max_over_time(ALERTS{{alertname="TidegateModelUnavailable", alertstate="firing"}}[{window}]))"#)
+    };
+    // Failures that go on after the outage have another cause.
+    let go_on = format!("tidegate:failed_requests:rate5m * 300 >= {LEAST_FAILURES} unless on (region) {}", outage("6m"));
+    let outage = format!(r#"label_replace({} unless on (region) ({go_on}), "after_outage", "true", "", "")"#, outage(outlasts));
     Alert {
         name: "TidegateRequestsFail",
         severity,
@@ -212,6 +215,13 @@ fn control() -> Vec<Alert> {
             summary: "The control nodes of {{ $labels.region }} have had no leader for {{ $value | humanizeDuration }}: the configuration cannot be changed.",
         },
         Alert {
+            name: "TidegateControlNodesAbsent",
+            severity: Severity::Warning,
+            expression: "count by (member_region) (min by (member, member_region) (tidegate_raft_member_up) == 0)".to_owned(),
+            hold: "5m",
+            summary: "{{ $value }} control nodes of {{ $labels.member_region }} do not respond. {{ with query `min(tidegate_raft_tolerated_failures{kind='nodes'}) >= 0` }}{{ . | first | value }} more nodes{{ end }}{{ with query `min(tidegate_raft_tolerated_failures{kind='regions'}) >= 0` }} or {{ . | first | value }} regions may fail{{ else }}There is no quorum{{ end }}.",
+        },
+        Alert {
             name: "TidegateEdgeAlone",
             severity: Severity::Warning,
             expression: "\
@@ -248,7 +258,11 @@ sum by (region) (increase(tidegate_edge_refused_revisions_total[10m])) > 0
         Alert {
             name: "TidegateCertificateEnds",
             severity: Severity::Warning,
-            expression: "min by (region, instance, certificate) (tidegate_cert_expiry_seconds) < 7 * 86400".to_owned(),
+            expression: "\
+min by (region, instance, certificate) (
+  tidegate_cert_expiry_seconds < 7 * 86400 unless tidegate_cert_expiry_seconds > tidegate_cert_lifetime_seconds / 4
+)"
+            .to_owned(),
             hold: "5m",
             summary: "The certificate {{ $labels.certificate }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.",
         },

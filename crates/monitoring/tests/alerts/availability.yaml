@@ -22,7 +22,7 @@ tests:
           - exp_labels: { severity: warning, region: eu }
             exp_annotations: *fail
 
-  - name: an outage that has its own alert is named
+  - name: an outage that has its own alert is named, but hides no later failures
     interval: 30s
     input_series:
       - { series: 'tidegate_edge_slo_requests_total{region="eu", instance="a"}', values: 0+3000x360 }
@@ -34,6 +34,13 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
+            exp_annotations: *fail
+          - exp_labels: { severity: warning, region: eu }
+            exp_annotations: *fail
+      - alertname: TidegateRequestsFail
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, region: eu, after_outage: "true" }
             exp_annotations: *fail
           - exp_labels: { severity: warning, region: eu, after_outage: "true" }
             exp_annotations: *fail

@@ -84,6 +84,10 @@ tests:
     input_series:
       - { series: 'tidegate_cert_expiry_seconds{certificate="/certs/tls.crt", region="eu", instance="a"}', values: 604860-60x60 }
       - { series: 'tidegate_cert_expiry_seconds{certificate="/certs/tls.crt", region="us", instance="b"}', values: 7776000-60x60 }
+      # One of a day, which is renewed 8 hours before its end.
+      - { series: 'tidegate_cert_expiry_seconds{certificate="/certs/tls.crt", region="ap", instance="c"}', values: 29400-60x60 }
+      - { series: 'tidegate_cert_lifetime_seconds{certificate="/certs/tls.crt", region="ap", instance="c"}', values: 86400x60 }
+      - { series: 'tidegate_cert_lifetime_seconds{certificate="/certs/tls.crt", region="eu", instance="a"}', values: 7776000x60 }
     alert_rule_test:
       - { alertname: TidegateCertificateEnds, eval_time: 3m, exp_alerts: [] }
       - alertname: TidegateCertificateEnds
@@ -93,3 +97,20 @@ tests:
             exp_annotations:
               summary: The certificate /certs/tls.crt on a expires in 6d 23h 50m 0s.
               runbook: docs/operate/alerts.md#tidegatecertificateends
+
+  - name: a control node stays away, and another one only restarts
+    interval: 1m
+    input_series:
+      - { series: 'tidegate_raft_member_up{member="ap-0", member_region="ap", region="eu", instance="a"}', values: 1 0x10 }
+      - { series: 'tidegate_raft_member_up{member="us-0", member_region="us", region="eu", instance="a"}', values: 1x4 0x2 1x3 }
+      - { series: 'tidegate_raft_tolerated_failures{kind="nodes", region="eu", instance="a"}', values: 1x11 }
+      - { series: 'tidegate_raft_tolerated_failures{kind="regions", region="eu", instance="a"}', values: 0x11 }
+    alert_rule_test:
+      - { alertname: TidegateControlNodesAbsent, eval_time: 4m, exp_alerts: [] }
+      - alertname: TidegateControlNodesAbsent
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, member_region: ap }
+            exp_annotations:
+              summary: 1 control nodes of ap do not respond. 1 more nodes or 0 regions may fail.
+              runbook: docs/operate/alerts.md#tidegatecontrolnodesabsent
