@@ -30,6 +30,7 @@ QUICK = {
     "external-secrets",
     "monitoring",
     "one-region",
+    "invited",
     "three-regions-eu",
 }
 
@@ -70,7 +71,7 @@ def cases(chart: Path = CHART) -> Iterator[Case]:
     declared = chart / "examples" / "mesh.yaml"
     for path in sorted(set((chart / "examples").glob("*.yaml")) - {declared}):
         cluster = read(path).get("control", {}).get("cluster")
-        if cluster is None:
+        if cluster is None or "voters" not in cluster:
             yield Case(path.stem, read(path) if "mesh" in read(path) else read(path, declared))
             continue
         for region in [*cluster["voters"], "further"]:

@@ -138,6 +138,8 @@ def schema_of(value: Value) -> dict[str, Any]:
         "map of integer": {"type": "object", "additionalProperties": {"type": "integer", "minimum": 1}},
         "map of object": {"type": "object", "additionalProperties": {"type": ["object", "null"]}},
         "keys": KEYS,
+        "pod": {"$ref": "#/properties/pods"},
+        "boolean or null": {"type": ["boolean", "null"]},
         "integer": {"type": "integer", "minimum": 0},
         "positive integer": {"type": "integer", "minimum": 1},
         "integer or null": {"type": ["integer", "null"], "minimum": 1},

@@ -5,6 +5,8 @@
 
 # -- Region of this release. It labels every metric, and data policies and limits are evaluated against it.
 region: local
+# -- For the `condition` of a parent chart.
+enabled: true
 
 # == Image ==
 image:
@@ -38,12 +40,59 @@ namespaceOverride: ""
 listen: "0.0.0.0"
 # -- DNS domain of the cluster.
 clusterDomain: cluster.local
-# -- Labels of every object.
+# -- Labels of every object. They do not replace the labels that selectors and Helm depend on.
 # @type map of string
 commonLabels: {}
 # -- Annotations of every object.
 # @type map of string
 commonAnnotations: {}
+
+# == All pods ==
+# -- Leave user and group IDs to the cluster, as OpenShift requires. `null`: if the cluster has OpenShift's API.
+# @type boolean or null
+openshift: null
+# The same values under `edge`, `control`, `jobs` and each `pod` come after these. They replace the placement, and add to the rest.
+pods:
+  # -- Labels of every pod.
+  # @type map of string
+  podLabels: {}
+  # -- Annotations of every pod.
+  # @type map of string
+  podAnnotations: {}
+  # -- Requests and limits. Those of `edge.resources` and `control.resources` win.
+  # @type object
+  resources: {}
+  # -- Additional environment variables, such as `HTTPS_PROXY`.
+  # @type list of object
+  extraEnv: []
+  # -- Secrets and ConfigMaps to load as environment variables.
+  # @type list of object
+  extraEnvFrom: []
+  # -- Additional volumes, such as one with your CAs.
+  # @type list of object
+  extraVolumes: []
+  # -- Additional volume mounts of the main container.
+  # @type list of object
+  extraVolumeMounts: []
+  # -- Init containers. With `restartPolicy: Always`, they are sidecars that let Jobs end.
+  # @type list of object
+  initContainers: []
+  # -- Node selector.
+  # @type map of string
+  nodeSelector: {}
+  # -- Tolerations.
+  # @type list of object
+  tolerations: []
+  # -- Priority class.
+  priorityClassName: ""
+  # -- Runtime class.
+  runtimeClassName: ""
+  # -- Merged over the pod's spec, for fields without a dedicated value. Lists are replaced.
+  # @type object
+  podPatch: {}
+  # -- Merged over the main container, such as its probes or its security context.
+  # @type object
+  containerPatch: {}
 
 # == Edges ==
 edge:
@@ -213,6 +262,9 @@ edge:
   # -- Merged over the pod's spec, for fields without a dedicated value. Lists are replaced.
   # @type object
   podPatch: {}
+  # -- Merged over the main container, such as its probes or its security context.
+  # @type object
+  containerPatch: {}
 
 # == Control nodes ==
 control:
@@ -231,13 +283,15 @@ control:
 
   # The Raft cluster that spans all regions. A single region needs none of these values.
   cluster:
-    # -- Cluster name. Never reuse it for another cluster.
+    # -- Cluster name. Never reuse it for another cluster. Change it only for a restore; after a recovery, the earlier name still works.
     id: tidegate
     # -- Region whose first control node bootstraps the cluster, and whose release has `mesh` and `keys`. Empty: this region.
     founder: ""
     # -- Do not bootstrap a cluster. Control nodes wait until `tidegate control restore` loads a backup into the first one.
     fromBackup: false
-    # -- Voters of each region, the same in every release: `{eu: 2, us: 2, ap: 1}`. Empty: this region's `control.replicas` vote.
+    # -- Join the running mesh of `peers`, and never bootstrap a cluster. `tidegate kubernetes invite` sets it.
+    join: false
+    # -- Voters of each region, the same in every release: `{eu: 2, us: 2, ap: 1}`. Empty: the leader places the votes.
     # @type map of integer
     voters: {}
     # -- Host name under which other regions reach a pod, such as `$(POD_NAME).$(REGION).mesh.example.org`. Empty: its name within Kubernetes.
@@ -247,7 +301,7 @@ control:
     # Example: `{us: {raft: ["control-0.us.example.org:7201"], sync: ["https://control.us.example.org:7202"]}}`
     # @type map of object
     peers: {}
-    # -- Raft timing profile: `local` (one region), `continental` or `global`. Empty: `local` for one region, else `continental`.
+    # -- Raft timing profile: `local` (one region), `continental` or `global`. Empty: `continental` with `advertise` or several regions, else `local`.
     # @enum "", local, continental, global
     timing: ""
 
@@ -296,11 +350,19 @@ control:
     enabled: false
     # -- Backup schedule, in cron syntax.
     schedule: "17 3 * * *"
-    # -- PersistentVolumeClaim for the backups. A CSI driver can back it with a bucket.
+    # -- Bucket for the backups, as `s3://BUCKET/PREFIX`.
+    url: ""
+    # -- PersistentVolumeClaim for the backups, instead of a bucket.
     claimName: ""
     # -- Number of backups to keep.
     # @type positive integer
     keep: 14
+    # -- Annotations of the ServiceAccount, for an IAM role.
+    # @type map of string
+    serviceAccountAnnotations: {}
+    # -- The values of `pods`, for this pod: such as `extraEnvFrom` with `AWS_REGION` and the keys of the bucket.
+    # @type pod
+    pod: {}
 
   # -- Additional environment variables, as a container's `env`.
   # @type list of object
@@ -348,6 +410,9 @@ control:
   # -- Merged over the pod's spec, for fields without a dedicated value. Lists are replaced.
   # @type object
   podPatch: {}
+  # -- Merged over the main container, such as its probes or its security context.
+  # @type object
+  containerPatch: {}
 
 # == Console ==
 # The web console, served by control nodes: docs/guides/console.md.
@@ -396,6 +461,8 @@ identity:
   issuerRef: {}
   # -- Secret with the key-encryption key: `kek` for edges, `kek.pub` for control nodes. Empty: `<fullname>-sealing`, which only `generated` creates.
   sealingSecretName: ""
+  # -- Existing Secret with the CA for `generated`: `ca.crt` and `ca.key`. Empty: `<fullname>-authority`, which is created.
+  authoritySecretName: ""
 
 # == Mesh configuration ==
 # -- Providers, models, organizations, guardrails and the other sections, as `tidegate apply` takes them. In exactly one release of a mesh:
@@ -404,9 +471,10 @@ identity:
 mesh: {}
 # How `mesh` is applied: by the Deployment `<fullname>-declare`, which is ready only while the current values and Secrets are applied.
 declare:
-  # -- Also delete resources that are no longer in `mesh`. What was made in the console or through the API stays.
+  # -- Also delete resources that are no longer in `mesh`, and revoke keys that are no longer in `keys`. What was made in the console or through the API stays.
   prune: false
-  # -- Take over fields that the console or the API has set to other values than `mesh` has. Otherwise such a conflict fails the release.
+  # -- Take over fields that the console or the API has set to other values than `mesh` or `keys` have. Otherwise a conflict in `mesh` fails
+  # the release.
   forceConflicts: false
   # -- Field manager of `mesh`. Empty: `file`. After a move from `tidegate serve`, `serve` continues to manage the resources of its file.
   manager: ""
@@ -416,25 +484,17 @@ declare:
   # -- Single variables, as `env` of a container. Those with a `secretKeyRef` follow their Secret too.
   # @type list of object
   extraEnv: []
-# -- API keys to create, by name. Each is stored in the Secret `<fullname>-key-<name>`. Example: `{search: {workspace: search}}`
+  # -- The values of `pods`, for this pod: such as a volume for `file:` references.
+  # @type pod
+  pod: {}
+# -- API keys, by name. Each is stored in the Secret `<fullname>-key-<name>`. Example: `{search: {workspace: search}}`
 # @type keys
 keys: {}
 
 # == Jobs ==
-# Auxiliary pods that create certificates and keys, apply `mesh`, take backups and run tests.
-jobs:
-  # -- Labels of the pods, such as one that disables service mesh sidecar injection.
-  # @type map of string
-  podLabels: {}
-  # -- Annotations of the pods.
-  # @type map of string
-  podAnnotations: {}
-  # -- Node selector of the pods.
-  # @type map of string
-  nodeSelector: {}
-  # -- Tolerations of the pods.
-  # @type list of object
-  tolerations: []
+# -- The values of `pods`, for the auxiliary pods that create certificates and keys, apply `mesh`, take backups and run tests.
+# @type pod
+jobs: {}
 
 # == Redis ==
 redis:
@@ -445,11 +505,14 @@ redis:
   # -- Apply changes to the pod of the trial Redis, which restarts it empty. Otherwise an upgrade keeps the running pod, and its notes name the
   # changes that wait. Set it when `tidegate status` says that Redis may be replaced.
   allowRestart: false
+  # -- The values of `pods`, for the trial Redis and that of `storage.bundled`.
+  # @type pod
+  pod: {}
   # -- Your Redis or Valkey, as `quota.redis` of the configuration: `{address: "redis:6379"}`, `{sentinels: [...], primary: mymaster}` or
   # `{cluster: [...]}`, with `tls: {}` where it is encrypted. Switches `trial` off.
   # @type redis
   external: {}
-  # -- Secret with the Redis `password`, and optionally the ACL user under `username`.
+  # -- Secret with the Redis `password`, and optionally the ACL user under `username`. A new password needs no restart.
   secretName: ""
   # -- Secret with the CA of the Redis certificate under `ca.crt`. Its other files are mounted too, for `tls: {cert: /etc/tidegate/redis/tls.crt, key:
   # /etc/tidegate/redis/tls.key}`.
@@ -514,6 +577,9 @@ networkPolicy:
   # -- Additional `egress` rules for edges, such as for providers on ports other than 443. Redis and the trace collector are already allowed.
   # @type list of object
   edgeEgress: []
+  # -- Ports of a Redis Cluster's shards, beside 6379 and those of its seeds. The defaults are those of Azure Managed Redis and Memorystore.
+  # @type list of object
+  redisShardPorts: [{ port: 8500, endPort: 8599 }, { port: 11000, endPort: 13047 }]
 
 # == Extra objects ==
 # -- Additional Kubernetes objects. Strings in them are rendered as templates.

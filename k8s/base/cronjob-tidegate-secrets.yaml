@@ -4,11 +4,11 @@ metadata:
   name: tidegate-secrets
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: secrets
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 spec:
   schedule: 41 4 * * *
   concurrencyPolicy: Forbid
@@ -17,29 +17,15 @@ spec:
       template:
         metadata:
           labels:
-            app.kubernetes.io/name: tidegate
-            app.kubernetes.io/instance: tidegate
             app.kubernetes.io/component: secrets
-            app.kubernetes.io/version: 0.5.0
+            app.kubernetes.io/instance: tidegate
+            app.kubernetes.io/name: tidegate
             app.kubernetes.io/part-of: tidegate
+            app.kubernetes.io/version: 0.5.0
         spec:
-          restartPolicy: OnFailure
-          serviceAccountName: tidegate-secrets
           automountServiceAccountToken: true
-          enableServiceLinks: false
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
-            fsGroup: 65532
-            fsGroupChangePolicy: OnRootMismatch
-            seccompProfile:
-              type: RuntimeDefault
           containers:
-          - name: secrets
-            image: tidegate:0.5.0
-            imagePullPolicy: IfNotPresent
-            args:
+          - args:
             - kubernetes
             - secrets
             - --namespace=tidegate
@@ -50,24 +36,38 @@ spec:
             - --edge-host=tidegate-edge.tidegate
             - --edge-host=tidegate-edge
             - --edge-host=localhost
-            terminationMessagePolicy: FallbackToLogsOnError
-            securityContext:
-              allowPrivilegeEscalation: false
-              readOnlyRootFilesystem: true
-              capabilities:
-                drop:
-                - ALL
+            image: tidegate:0.5.0
+            imagePullPolicy: IfNotPresent
+            name: secrets
             resources:
+              limits:
+                memory: 128Mi
               requests:
                 cpu: 50m
                 memory: 64Mi
-              limits:
-                memory: 128Mi
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
+            terminationMessagePolicy: FallbackToLogsOnError
             volumeMounts:
-            - name: scratch
-              mountPath: /tmp
+            - mountPath: /tmp
+              name: scratch
+          enableServiceLinks: false
+          restartPolicy: OnFailure
+          securityContext:
+            fsGroup: 65532
+            fsGroupChangePolicy: OnRootMismatch
+            runAsGroup: 65532
+            runAsNonRoot: true
+            runAsUser: 65532
+            seccompProfile:
+              type: RuntimeDefault
+          serviceAccountName: tidegate-secrets
           volumes:
-          - name: scratch
-            emptyDir:
+          - emptyDir:
               medium: Memory
               sizeLimit: 16Mi
+            name: scratch

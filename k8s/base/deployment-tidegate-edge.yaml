@@ -4,11 +4,11 @@ metadata:
   name: tidegate-edge
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: edge
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -26,11 +26,11 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: tidegate
-        app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: edge
-        app.kubernetes.io/version: 0.5.0
+        app.kubernetes.io/instance: tidegate
+        app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
+        app.kubernetes.io/version: 0.5.0
       annotations:
         checksum/config: c33b5c0f22350a0571d1a7c40092bd4f46460ed024dab59ee64231a653292030
     spec:
@@ -45,6 +45,8 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: TIDEGATE__CONTROL__CLUSTER_ID
+          value: tidegate
         image: tidegate:0.5.0
         imagePullPolicy: IfNotPresent
         livenessProbe:

@@ -4,11 +4,11 @@ metadata:
   name: tidegate-redis
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: redis
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 spec:
   replicas: 1
   strategy:
@@ -28,19 +28,8 @@ spec:
         app.kubernetes.io/version: 0.2.0
     spec:
       automountServiceAccountToken: false
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
       containers:
-      - name: redis
-        image: docker.io/valkey/valkey:8.1-alpine
-        args:
+      - args:
         - valkey-server
         - --save
         - ''
@@ -50,32 +39,43 @@ spec:
         - noeviction
         - --protected-mode
         - 'no'
-        ports:
-        - name: redis
-          containerPort: 6379
-        readinessProbe:
-          tcpSocket:
-            port: redis
-          periodSeconds: 2
+        image: docker.io/valkey/valkey:8.1-alpine
         livenessProbe:
+          periodSeconds: 10
           tcpSocket:
             port: redis
-          periodSeconds: 10
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop:
-            - ALL
+        name: redis
+        ports:
+        - containerPort: 6379
+          name: redis
+        readinessProbe:
+          periodSeconds: 2
+          tcpSocket:
+            port: redis
         resources:
+          limits:
+            memory: 256Mi
           requests:
             cpu: 50m
             memory: 64Mi
-          limits:
-            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
-        - name: data
-          mountPath: /data
+        - mountPath: /data
+          name: data
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       volumes:
-      - name: data
-        emptyDir: {}
+      - emptyDir: {}
+        name: data

@@ -4,11 +4,11 @@ metadata:
   name: tidegate-control
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: control
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 spec:
   replicas: 3
   serviceName: tidegate-control-peers
@@ -36,13 +36,13 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: tidegate
-        app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: control
-        app.kubernetes.io/version: 0.5.0
+        app.kubernetes.io/instance: tidegate
+        app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
+        app.kubernetes.io/version: 0.5.0
       annotations:
-        checksum/config: 9d63cbc27667fb9cf31afe0469c13a602be284e1b2acf9bfd15cb068161509e4
+        checksum/config: e93aa3d65a6b35c93269ec2f66183a5848460db2b14594a4fee7fa24e3740c78
     spec:
       affinity:
         podAntiAffinity:

@@ -5,6 +5,9 @@
 #   done
 #
 # A region that is not named under `voters` can join with the same file: its two control nodes follow and do not vote.
+#
+# It fixes the voters; regions.yaml is simpler. Each cluster needs what that file lists, cert-manager with the ClusterIssuer `mesh`, the Secret
+# `tidegate-sealing`, and KEDA.
 control:
   cluster:
     id: mesh
@@ -15,7 +18,14 @@ control:
     advertise: "$(POD_NAME).$(REGION).mesh.example.org"
   podServices:
     enabled: true
-    annotations: { external-dns.alpha.kubernetes.io/hostname: "$(POD_NAME).$(REGION).mesh.example.org" }
+    annotations:
+      external-dns.alpha.kubernetes.io/hostname: "$(POD_NAME).$(REGION).mesh.example.org"
+      # The Raft and admin ports stay off the internet. Keep the lines of your cloud.
+      service.beta.kubernetes.io/aws-load-balancer-internal: "true"
+      service.beta.kubernetes.io/aws-load-balancer-scheme: internal
+      service.beta.kubernetes.io/azure-load-balancer-internal: "true"
+      networking.gke.io/load-balancer-type: Internal
+      networking.gke.io/internal-load-balancer-allow-global-access: "true"
   podAntiAffinity: hard
 # One authority for all regions, and one sealing key: the Secret `tidegate-sealing` is the same everywhere.
 identity: { source: cert-manager, trustDomain: mesh.example.org, issuerRef: { kind: ClusterIssuer, name: mesh } }

@@ -3,6 +3,9 @@
 #
 #   kubectl create secret generic provider-keys --from-literal=OPENAI_API_KEY=…
 #   helm install tidegate helm/tidegate -f one-region.yaml -f mesh.yaml
+#
+# It needs the ClusterIssuers `public` and `mesh`, the storage class `fast`, the claim `tidegate-backups`, the Secrets `tidegate-sealing` and
+# `tidegate-redis`, and the Prometheus Operator. For the edges' balancer, take your cloud's annotation from regions.yaml.
 region: eu
 edge:
   replicas: 3

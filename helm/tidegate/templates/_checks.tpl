@@ -12,6 +12,23 @@
 {{- if and (not .Values.edge.enabled) (not $control.enabled) -}}
 {{- fail "edge.enabled and control.enabled are both false: nothing would run" -}}
 {{- end -}}
+{{- if eq (toString .Values.enabled) "false" -}}
+{{- fail "enabled is false, but the chart is rendered: give the dependency a `condition` that names this value" -}}
+{{- end -}}
+{{- if and $control.cluster.join (not $peers) -}}
+{{- fail "control.cluster.join: the mesh's control nodes are unknown; use the values that `tidegate kubernetes invite` writes" -}}
+{{- end -}}
+{{- if and $control.enabled (or $control.cluster.join (gt (len $voters) 1)) $peers (not (include "tidegate.control.isReachable" .)) -}}
+{{- fail "control.cluster.advertise is empty: other regions cannot reach pods by their names within Kubernetes; set a host name such as `$(POD_NAME).$(REGION).mesh.example.org`" -}}
+{{- end -}}
+{{- with and (eq .Values.identity.source "generated") (lookup "v1" "Secret" (include "tidegate.namespace" .) (include "tidegate.authoritySecret" .)) -}}
+  {{- /* In a certificate, a URI follows its length. */ -}}
+  {{- $uri := printf "spiffe://%s" $.Values.identity.trustDomain -}}
+  {{- $certificate := dig "data" "ca.crt" "" . | b64dec | nospace | regexFind "[A-Za-z0-9+/=]{200,}" | b64dec -}}
+  {{- if not (contains (printf "%c%s" (len $uri) $uri) $certificate) -}}
+  {{- fail (printf "identity.trustDomain is %s, but the CA in the Secret %s has another one, and a mesh cannot change it: set the earlier value" $.Values.identity.trustDomain .metadata.name) -}}
+  {{- end -}}
+{{- end -}}
 {{- $sum := 0 -}}
 {{- $most := 0 -}}
 {{- $largest := "" -}}
@@ -40,10 +57,7 @@
     {{- fail (printf "the addresses of the control nodes of %s are unknown: set control.cluster.advertise to a host name with $(REGION) in it, or name them in control.cluster.peers.%s.raft as `host:port`" $region $region) -}}
     {{- end -}}
   {{- end -}}
-  {{- if and $control.enabled (gt (len $voters) 1) (not $control.cluster.advertise) (eq .Values.clusterDomain "cluster.local") -}}
-  {{- fail "control.cluster.advertise is empty: other regions cannot reach pods by their names within Kubernetes; set a host name such as `$(POD_NAME).$(REGION).mesh.example.org`" -}}
-  {{- end -}}
-{{- else if and $control.enabled (eq (mod $replicas 2) 0) -}}
+{{- else if and $control.enabled (eq (mod $replicas 2) 0) (not $control.cluster.advertise) (not $control.cluster.join) -}}
 {{- fail (printf "control.replicas is %d: an even number of voters tolerates no more failures than one voter fewer; set 1, 3 or 5" $replicas) -}}
 {{- end -}}
 {{- if and $control.enabled $control.ephemeral (gt $replicas 1) -}}
@@ -73,8 +87,11 @@
 {{- if and (eq .Values.edge.service.ipFamilyPolicy "RequireDualStack") (eq .Values.listen "0.0.0.0") -}}
 {{- fail "edge.service.ipFamilyPolicy is RequireDualStack, and pods listen on IPv4 only: set listen to `[::]`" -}}
 {{- end -}}
-{{- if and $control.backup.enabled (not $control.backup.claimName) -}}
-{{- fail "control.backup.enabled: name the PersistentVolumeClaim for the backups in control.backup.claimName" -}}
+{{- if and $control.backup.enabled (eq (empty $control.backup.claimName) (empty $control.backup.url)) -}}
+{{- fail "control.backup.enabled: name either a bucket in control.backup.url or a PersistentVolumeClaim in control.backup.claimName" -}}
+{{- end -}}
+{{- if and $control.backup.url (not (hasPrefix "s3://" $control.backup.url)) -}}
+{{- fail "control.backup.url: write it as s3://BUCKET/PREFIX, with AWS_ENDPOINT_URL in control.backup.pod.extraEnv for a store other than Amazon's" -}}
 {{- end -}}
 {{- if and (ne .Values.edge.gateway.route "none") (not .Values.edge.gateway.parentRefs) -}}
 {{- fail "edge.gateway.route: name the gateway in edge.gateway.parentRefs" -}}

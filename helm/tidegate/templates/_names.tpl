@@ -1,7 +1,7 @@
 {{/* What objects are called. */}}
 
 {{- define "tidegate.name" -}}
-{{- default .Chart.Name .Values.nameOverride | trunc 40 | trimSuffix "-" -}}
+{{- default (.Chart.Name | lower | replace "_" "-") .Values.nameOverride | trunc 40 | trimSuffix "-" -}}
 {{- end -}}
 
 {{/* The beginning of every name. Short enough for what is added: a StatefulSet adds a number, a Job a hash. */}}
@@ -32,10 +32,14 @@
 {{- default (printf "%s-sealing" (include "tidegate.fullname" .)) .Values.identity.sealingSecretName -}}
 {{- end -}}
 
+{{- define "tidegate.authoritySecret" -}}
+{{- default (printf "%s-authority" (include "tidegate.fullname" .)) .Values.identity.authoritySecretName -}}
+{{- end -}}
+
 {{/* The control node that founds the cluster. No node has the name `backup`, so with it none does. */}}
 {{- define "tidegate.founder" -}}
 {{- $region := default .Values.region .Values.control.cluster.founder -}}
-{{- ternary "backup" (printf "%s-%s-control-0" $region (include "tidegate.fullname" .)) .Values.control.cluster.fromBackup -}}
+{{- ternary "backup" (printf "%s-%s-control-0" $region (include "tidegate.fullname" .)) (any .Values.control.cluster.fromBackup .Values.control.cluster.join) -}}
 {{- end -}}
 
 {{/* Port of the Service for plain HTTP; 0 for none. */}}

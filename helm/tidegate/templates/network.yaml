@@ -33,14 +33,19 @@ spec:
     - ports: [{ port: 7202 }]
     {{- end }}
     {{- range $redis := compact (list .Values.redis.external .Values.storage.external) }}
-    {{- /* Sentinels name a primary, which has the usual port as a rule. */}}
-    {{- $ports := ternary (list "6379") list (hasKey $redis "sentinels") }}
+    {{- /* Sentinels and clusters name further servers, which have the usual port as a rule. */}}
+    {{- $ports := ternary (list "6379") list (any $redis.sentinels $redis.cluster) }}
     {{- range concat (list (default "" $redis.address)) (default list $redis.sentinels) (default list $redis.cluster) }}
     {{- with regexFind "[0-9]+$" . }}{{- $ports = append $ports . }}{{- end }}
     {{- end }}
     - ports:
         {{- range uniq $ports }}
         - { port: {{ . }} }
+        {{- end }}
+        {{- if $redis.cluster }}
+        {{- with $.Values.networkPolicy.redisShardPorts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- end }}
     {{- end }}
     {{- with include "tidegate.redis.bundled" . | fromYaml | keys | sortAlpha }}
@@ -72,7 +77,7 @@ spec:
       {{- include "tidegate.selector" (dict "root" . "component" "control") | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
-    {{- if $peers }}
+    {{- if or $peers .Values.control.cluster.advertise }}
     # Every connection shows a certificate of the mesh.
     - ports: [{ port: raft }, { port: sync }, { port: admin }]
     {{- else }}

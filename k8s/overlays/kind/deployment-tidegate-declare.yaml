@@ -4,11 +4,11 @@ metadata:
   name: tidegate-declare
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 spec:
   replicas: 1
   revisionHistoryLimit: 2
@@ -22,29 +22,16 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: tidegate
-        app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: declare
-        app.kubernetes.io/version: 0.5.0
+        app.kubernetes.io/instance: tidegate
+        app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
-        checksum/declared: f13187a084824d0d
+        app.kubernetes.io/version: 0.5.0
+        checksum/declared: bd166afe705ea649
     spec:
-      serviceAccountName: tidegate-declare
       automountServiceAccountToken: true
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
       containers:
-      - name: declare
-        image: tidegate:0.5.0
-        imagePullPolicy: IfNotPresent
-        args:
+      - args:
         - kubernetes
         - reconcile
         - --namespace=tidegate
@@ -61,47 +48,60 @@ spec:
           value: /etc/tidegate/identity
         - name: SIMULATED_KEY
           value: simulated-provider-key
+        image: tidegate:0.5.0
+        imagePullPolicy: IfNotPresent
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /livez
+            port: operations
+          periodSeconds: 10
+        name: declare
         ports:
-        - name: operations
-          containerPort: 9090
+        - containerPort: 9090
+          name: operations
         readinessProbe:
+          failureThreshold: 2
           httpGet:
             path: /readyz
             port: operations
           periodSeconds: 2
           timeoutSeconds: 5
-          failureThreshold: 2
-        livenessProbe:
-          httpGet:
-            path: /livez
-            port: operations
-          periodSeconds: 10
-          failureThreshold: 6
-        terminationMessagePolicy: FallbackToLogsOnError
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop:
-            - ALL
         resources:
+          limits:
+            memory: 256Mi
           requests:
             cpu: 50m
             memory: 64Mi
-          limits:
-            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
-        - name: declared
-          mountPath: /etc/tidegate/declared
+        - mountPath: /etc/tidegate/declared
+          name: declared
           readOnly: true
-        - name: identity
-          mountPath: /etc/tidegate/identity
+        - mountPath: /etc/tidegate/identity
+          name: identity
           readOnly: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tidegate-declare
       volumes:
-      - name: declared
-        configMap:
+      - configMap:
           name: tidegate-declare
+        name: declared
       - name: identity
         secret:
-          secretName: tidegate-admin-identity
           defaultMode: 288
+          secretName: tidegate-admin-identity

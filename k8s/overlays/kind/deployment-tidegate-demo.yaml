@@ -4,11 +4,11 @@ metadata:
   name: tidegate-demo
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: demo
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 spec:
   replicas: 1
   selector:
@@ -19,59 +19,59 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: tidegate
-        app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: demo
-        app.kubernetes.io/version: 0.5.0
+        app.kubernetes.io/instance: tidegate
+        app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
+        app.kubernetes.io/version: 0.5.0
     spec:
       automountServiceAccountToken: false
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
       containers:
-      - name: providers
-        image: tidegate:0.5.0
-        imagePullPolicy: IfNotPresent
-        args:
+      - args:
         - dev
         - providers
         - --address
         - 0.0.0.0:7400
-        ports:
-        - name: control
-          containerPort: 7400
-        - name: brightwater
-          containerPort: 7410
-        - name: kelpforge
-          containerPort: 7411
-        - name: saltmarsh
-          containerPort: 7412
-        readinessProbe:
-          httpGet:
-            path: /readyz
-            port: control
-          periodSeconds: 2
+        image: tidegate:0.5.0
+        imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:
             path: /livez
             port: control
           periodSeconds: 10
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop:
-            - ALL
+        name: providers
+        ports:
+        - containerPort: 7400
+          name: control
+        - containerPort: 7410
+          name: brightwater
+        - containerPort: 7411
+          name: kelpforge
+        - containerPort: 7412
+          name: saltmarsh
+        readinessProbe:
+          httpGet:
+            path: /readyz
+            port: control
+          periodSeconds: 2
         resources:
+          limits:
+            memory: 256Mi
           requests:
             cpu: 50m
             memory: 64Mi
-          limits:
-            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault

@@ -27,13 +27,13 @@
     template:
       metadata:
         labels:
-          app.kubernetes.io/name: tidegate
-          app.kubernetes.io/instance: tidegate
           app.kubernetes.io/component: control
-          app.kubernetes.io/version: 0.5.0
+          app.kubernetes.io/instance: tidegate
+          app.kubernetes.io/name: tidegate
           app.kubernetes.io/part-of: tidegate
+          app.kubernetes.io/version: 0.5.0
         annotations:
-          checksum/config: 4a88feb34ab2ed124d535ac50b6beadd16267876127729ea45d640a39854a603
+          checksum/config: d351a1a31a93e8f803a7965159f47565e3a11eca63520e7873c331435957c831
       spec:
         affinity:
           podAntiAffinity:

@@ -4,11 +4,11 @@ metadata:
   name: tidegate-declare
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 rules:
 - apiGroups:
   - ''
@@ -25,11 +25,5 @@ rules:
   - update
   resourceNames:
   - tidegate-applied
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  verbs:
-  - get
-  resourceNames:
+  - tidegate-applied-keys
   - tidegate-key-demo

@@ -4,11 +4,11 @@ metadata:
   name: tidegate-backup
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: backup
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 spec:
   schedule: 17 3 * * *
   concurrencyPolicy: Forbid
@@ -18,29 +18,15 @@ spec:
       template:
         metadata:
           labels:
-            app.kubernetes.io/name: tidegate
-            app.kubernetes.io/instance: tidegate
             app.kubernetes.io/component: backup
-            app.kubernetes.io/version: 0.5.0
+            app.kubernetes.io/instance: tidegate
+            app.kubernetes.io/name: tidegate
             app.kubernetes.io/part-of: tidegate
+            app.kubernetes.io/version: 0.5.0
         spec:
-          restartPolicy: OnFailure
-          serviceAccountName: default
           automountServiceAccountToken: false
-          enableServiceLinks: false
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
-            fsGroup: 65532
-            fsGroupChangePolicy: OnRootMismatch
-            seccompProfile:
-              type: RuntimeDefault
           containers:
-          - name: backup
-            image: tidegate:0.5.0
-            imagePullPolicy: IfNotPresent
-            args:
+          - args:
             - control
             - backup
             - --output
@@ -48,44 +34,58 @@ spec:
             - --keep
             - '14'
             env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
             - name: TIDEGATE_CONTROL
               value: https://tidegate-control.tidegate.svc.cluster.local:7203
             - name: TIDEGATE_IDENTITY
               value: /etc/tidegate/identity
-            terminationMessagePolicy: FallbackToLogsOnError
-            securityContext:
-              allowPrivilegeEscalation: false
-              readOnlyRootFilesystem: true
-              capabilities:
-                drop:
-                - ALL
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            image: tidegate:0.5.0
+            imagePullPolicy: IfNotPresent
+            name: backup
             resources:
+              limits:
+                memory: 128Mi
               requests:
                 cpu: 50m
                 memory: 64Mi
-              limits:
-                memory: 128Mi
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
+            terminationMessagePolicy: FallbackToLogsOnError
             volumeMounts:
-            - name: scratch
-              mountPath: /tmp
-            - mountPath: /backup
-              name: backup
+            - mountPath: /tmp
+              name: scratch
             - mountPath: /etc/tidegate/identity
               name: identity
               readOnly: true
+            - mountPath: /backup
+              name: backup
+          enableServiceLinks: false
+          restartPolicy: OnFailure
+          securityContext:
+            fsGroup: 65532
+            fsGroupChangePolicy: OnRootMismatch
+            runAsGroup: 65532
+            runAsNonRoot: true
+            runAsUser: 65532
+            seccompProfile:
+              type: RuntimeDefault
+          serviceAccountName: tidegate-backup
           volumes:
-          - name: scratch
-            emptyDir:
+          - emptyDir:
               medium: Memory
               sizeLimit: 16Mi
-          - name: backup
-            persistentVolumeClaim:
-              claimName: tidegate-backups
+            name: scratch
           - name: identity
             secret:
               defaultMode: 288
               secretName: tidegate-admin-identity
+          - name: backup
+            persistentVolumeClaim:
+              claimName: tidegate-backups

@@ -9,6 +9,7 @@ resources:
 - certificate-tidegate-edge-tls.yaml
 - configmap-tidegate-declare.yaml
 - cronjob-tidegate-backup.yaml
+- deployment-tidegate-backup-reader.yaml
 - deployment-tidegate-declare.yaml
 - networkpolicy-tidegate-control.yaml
 - networkpolicy-tidegate-edge.yaml
@@ -16,13 +17,14 @@ resources:
 - role-tidegate-declare.yaml
 - rolebinding-tidegate-declare.yaml
 - service-tidegate-declare.yaml
+- serviceaccount-tidegate-backup.yaml
 - serviceaccount-tidegate-declare.yaml
 - statefulset-tidegate-edge.yaml
 patches:
 - path: remove-cronjob-tidegate-secrets.yaml
 - path: remove-deployment-tidegate-edge.yaml
 - path: remove-deployment-tidegate-redis.yaml
-- path: remove-job-tidegate-secrets-9da72a09.yaml
+- path: remove-job-tidegate-secrets-b080778a.yaml
 - path: remove-role-tidegate-secrets.yaml
 - path: remove-rolebinding-tidegate-secrets.yaml
 - path: remove-service-tidegate-redis.yaml

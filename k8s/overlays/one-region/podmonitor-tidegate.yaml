@@ -4,11 +4,11 @@ metadata:
   name: tidegate
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: monitoring
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
     release: prometheus
 spec:
   selector:
@@ -24,3 +24,7 @@ spec:
   podMetricsEndpoints:
   - port: operations
     interval: 15s
+    honorLabels: true
+    relabelings:
+    - action: labeldrop
+      regex: endpoint

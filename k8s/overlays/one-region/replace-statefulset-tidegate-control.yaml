@@ -27,13 +27,13 @@
     template:
       metadata:
         labels:
-          app.kubernetes.io/name: tidegate
-          app.kubernetes.io/instance: tidegate
           app.kubernetes.io/component: control
-          app.kubernetes.io/version: 0.5.0
+          app.kubernetes.io/instance: tidegate
+          app.kubernetes.io/name: tidegate
           app.kubernetes.io/part-of: tidegate
+          app.kubernetes.io/version: 0.5.0
         annotations:
-          checksum/config: bcb30b302b495cc93b1a642b3f06aaab484bc2caafa4055c39fdcf7e1ae5dc06
+          checksum/config: 9ea29874345aa114acd2461852014bdbe846db69321aa4e1b38f7152f5207162
       spec:
         affinity:
           podAntiAffinity:
@@ -63,6 +63,8 @@
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7201
           - name: TIDEGATE__SYNC__ADVERTISE
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
+          - name: TIDEGATE__BACKUP_INTERVAL
+            value: 24h
           image: tidegate:0.5.0
           imagePullPolicy: IfNotPresent
           lifecycle:

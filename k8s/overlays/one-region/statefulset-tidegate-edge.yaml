@@ -4,11 +4,11 @@ metadata:
   name: tidegate-edge
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: edge
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 spec:
   replicas: 3
   revisionHistoryLimit: 5
@@ -36,11 +36,11 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: tidegate
-        app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: edge
-        app.kubernetes.io/version: 0.5.0
+        app.kubernetes.io/instance: tidegate
+        app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
+        app.kubernetes.io/version: 0.5.0
       annotations:
         checksum/config: e0dfadc1774bc50bb766e8de64012b41f431ef8fc35db109d2cb2040d5e3d002
     spec:
@@ -55,6 +55,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: TIDEGATE__CONTROL__CLUSTER_ID
+          value: tidegate
+        - name: TIDEGATE__QUOTA__REDIS__PASSWORD
+          value: file:/etc/tidegate/quota-password/password
         - name: REDIS_PASSWORD
           valueFrom:
             secretKeyRef:
@@ -122,6 +126,9 @@ spec:
         - mountPath: /etc/tidegate/tls
           name: tls
           readOnly: true
+        - mountPath: /etc/tidegate/quota-password
+          name: quota-password
+          readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 65532
@@ -155,6 +162,13 @@ spec:
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
       volumes:
+      - name: quota-password
+        secret:
+          defaultMode: 288
+          items:
+          - key: password
+            path: password
+          secretName: tidegate-redis
       - configMap:
           name: tidegate-edge
         name: config

@@ -35,3 +35,28 @@
 {{- end -}}
 {{- toYaml (omit (mergeOverwrite $peers (deepCopy $cluster.peers)) .Values.region) -}}
 {{- end -}}
+
+{{/* Whether other regions can reach the control nodes of this one. */}}
+{{- define "tidegate.control.isReachable" -}}
+{{- if or .Values.control.cluster.advertise (ne .Values.clusterDomain "cluster.local") -}}true{{- end -}}
+{{- end -}}
+
+{{/* The host name of a control node, with `$(POD_NAME)` in it. */}}
+{{- define "tidegate.control.host" -}}
+{{- $inner := include "tidegate.host" (dict "root" . "name" (printf "$(POD_NAME).%s-control-peers" (include "tidegate.fullname" .))) -}}
+{{- default $inner .Values.control.cluster.advertise | replace "$(REGION)" .Values.region -}}
+{{- end -}}
+
+{{/* The longest time between two backups, from the coarsest field of the schedule that is set. */}}
+{{- define "tidegate.control.backupInterval" -}}
+{{- $macros := dict "@hourly" "0 * * * *" "@weekly" "0 0 * * 0" "@monthly" "0 0 1 * *" "@yearly" "0 0 1 1 *" "@annually" "0 0 1 1 *" -}}
+{{- $schedule := trim .Values.control.backup.schedule | replace "?" "*" -}}
+{{- $fields := regexSplit " +" (default $schedule (get $macros $schedule)) -1 -}}
+{{- if ne (len $fields) 5 -}}24h
+{{- else if ne (index $fields 3) "*" -}}8784h
+{{- else if ne (index $fields 2) "*" -}}744h
+{{- else if ne (index $fields 4) "*" -}}168h
+{{- else if regexMatch "^[*](/[0-9]+)?$" (index $fields 1) -}}{{ index $fields 1 | trimAll "*/" | default "1" }}h
+{{- else -}}24h
+{{- end -}}
+{{- end -}}

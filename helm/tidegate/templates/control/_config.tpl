@@ -10,21 +10,22 @@
 {{- range $region, $others := include "tidegate.control.peers" . | fromYaml -}}
 {{- $peers = concat $peers (default list $others.raft) -}}
 {{- end -}}
-{{- $votes := or (empty $control.cluster.voters) (hasKey $control.cluster.voters .Values.region) -}}
-{{- $timing := default (ternary "continental" "local" (gt (len $control.cluster.voters) 1)) $control.cluster.timing -}}
+{{- $spansRegions := or (gt (len $control.cluster.voters) 1) $control.cluster.advertise $control.cluster.join -}}
+{{- $timing := default (ternary "local" "continental" (empty $spansRegions)) $control.cluster.timing -}}
 {{- $config := dict
   "name" $name
   "region" .Values.region
   "data_dir" "/var/lib/tidegate"
   "identity" "/etc/tidegate/identity"
   "cluster" (dict "id" $control.cluster.id "founder" (include "tidegate.founder" .))
-  "raft" (dict "listen" (printf "%s:7201" .Values.listen) "peers" $peers "timing" $timing "voter" $votes)
+  "raft" (dict "listen" (printf "%s:7201" .Values.listen) "peers" $peers "timing" $timing)
   "sync" (dict "listen" (printf "%s:7202" .Values.listen))
   "admin" (dict "listen" (printf "%s:7203" .Values.listen))
   "sealing" (dict "key_file" "/etc/tidegate/sealing/kek.pub")
   "operations" (dict "address" (printf "%s:9090" .Values.listen))
   "log" (dict "format" "json")
 -}}
+{{- with $control.cluster.voters -}}{{- $_ := set $config.raft "voter" (hasKey . $.Values.region) -}}{{- end -}}
 {{- /* Only when it is set: the previous version does not know the key. */ -}}
 {{- with $control.finalizeFeatureLevel -}}{{- $_ := set $config "finalize_feature_level" (int .) -}}{{- end -}}
 {{- if include "tidegate.console.enabled" . -}}{{- $_ := set $config "console" (include "tidegate.console.config" . | fromYaml) -}}{{- end -}}

@@ -3,21 +3,13 @@
 {{- define "tidegate.control.pod" -}}
 {{- $root := .root -}}
 {{- $control := $root.Values.control -}}
-{{- $host := printf "$(POD_NAME).%s-peers.%s.svc.%s" .name (include "tidegate.namespace" $root) $root.Values.clusterDomain -}}
-{{- $reached := default $host (include "tidegate.control.named" (dict "text" $control.cluster.advertise "region" $root.Values.region "pod" "")) -}}
+{{- $reached := include "tidegate.control.host" $root -}}
 {{- $console := include "tidegate.console.enabled" $root -}}
 serviceAccountName: {{ .name }}
 automountServiceAccountToken: {{ $control.leavesWhenScaledDown }}
-enableServiceLinks: false
 # Leadership is handed over first, which takes less than a second where a voter answers. One that does not come back leaves the cluster.
 terminationGracePeriodSeconds: {{ add (int $control.unreadySeconds) 60 }}
-securityContext:
-  {{- include "tidegate.podSecurity" . | nindent 2 }}
-{{- include "tidegate.placement" (dict "root" $root "role" $control) }}
 affinity:
-  {{- if $control.affinity }}
-  {{- toYaml $control.affinity | nindent 2 }}
-  {{- else }}
   # Two control nodes on one host are lost together.
   podAntiAffinity:
     {{- if eq $control.podAntiAffinity "hard" }}
@@ -35,25 +27,15 @@ affinity:
             matchLabels:
               {{- include "tidegate.selector" (dict "root" $root "component" "control") | nindent 14 }}
     {{- end }}
-  {{- end }}
 topologySpreadConstraints:
-  {{- if $control.topologySpreadConstraints }}
-  {{- toYaml $control.topologySpreadConstraints | nindent 2 }}
-  {{- else }}
   - topologyKey: topology.kubernetes.io/zone
     maxSkew: 1
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
       matchLabels:
         {{- include "tidegate.selector" (dict "root" $root "component" "control") | nindent 8 }}
-  {{- end }}
-{{- with $control.initContainers }}
-initContainers: {{- toYaml . | nindent 2 }}
-{{- end }}
 containers:
   - name: control
-    image: {{ include "tidegate.image" $root }}
-    imagePullPolicy: {{ $root.Values.image.pullPolicy }}
     args: [control, --config, /etc/tidegate/config/control.yaml]
     env:
       - name: POD_NAME
@@ -62,16 +44,13 @@ containers:
       {{- range $listener, $port := dict "RAFT" 7201 "SYNC" 7202 "ADMIN" 7203 }}
       - { name: TIDEGATE__{{ $listener }}__ADVERTISE, value: "{{ $reached }}:{{ $port }}" }
       {{- end }}
+      {{- if and $control.backup.enabled (not $control.config.backup_interval) }}
+      - { name: TIDEGATE__BACKUP_INTERVAL, value: {{ include "tidegate.control.backupInterval" $root }} }
+      {{- end }}
       {{- if $console }}
       # For `tidegate console link`.
       - { name: TIDEGATE_CONTROL_CONFIG, value: /etc/tidegate/config/control.yaml }
       {{- end }}
-      {{- with $control.extraEnv }}
-      {{- toYaml . | nindent 6 }}
-      {{- end }}
-    {{- with $control.extraEnvFrom }}
-    envFrom: {{- toYaml . | nindent 6 }}
-    {{- end }}
     ports:
       - { name: raft, containerPort: 7201 }
       - { name: sync, containerPort: 7202 }
@@ -100,9 +79,6 @@ containers:
       httpGet: { path: /livez, port: operations }
       periodSeconds: 10
       failureThreshold: 6
-    securityContext:
-      {{- include "tidegate.containerSecurity" . | nindent 6 }}
-    resources: {{- include "tidegate.resources" (dict "root" $root "role" $control "defaultCpu" "200m") | nindent 6 }}
     volumeMounts:
       - { name: config, mountPath: /etc/tidegate/config, readOnly: true }
       - { name: identity, mountPath: /etc/tidegate/identity, readOnly: true }
@@ -111,12 +87,6 @@ containers:
       {{- if $console }}
       - { name: console, mountPath: /etc/tidegate/console, readOnly: true }
       {{- end }}
-      {{- with $control.extraVolumeMounts }}
-      {{- toYaml . | nindent 6 }}
-      {{- end }}
-  {{- with $control.extraContainers }}
-  {{- toYaml . | nindent 2 }}
-  {{- end }}
 volumes:
   - name: config
     configMap: { name: {{ .name }} }
@@ -134,8 +104,5 @@ volumes:
   {{- if $control.ephemeral }}
   - name: data
     emptyDir: {}
-  {{- end }}
-  {{- with $control.extraVolumes }}
-  {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- end -}}

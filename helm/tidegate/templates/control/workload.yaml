@@ -34,11 +34,10 @@ spec:
         resources: { requests: { storage: {{ $control.storageSize }} } }
   {{- end }}
   template:
-    metadata:
-      {{- include "tidegate.podMetadata" (dict "root" . "role" $control "component" "control" "annotations" (dict "checksum/config" (toJson $fixed | sha256sum))) | nindent 6 }}
-    spec:
-      {{- $spec := include "tidegate.control.pod" (dict "root" . "name" $name) }}
-      {{- include "tidegate.patched" (dict "spec" $spec "patch" (deepCopy $control.podPatch)) | nindent 6 }}
+    {{- $spec := include "tidegate.control.pod" (dict "root" . "name" $name) }}
+    {{- $demo := include "tidegate.demoResources" (dict "root" . "role" $control "defaultCpu" "200m") | fromYaml }}
+    {{- $checksum := dict "checksum/config" (toJson $fixed | sha256sum) }}
+    {{- include "tidegate.pod" (dict "root" . "component" "control" "spec" $spec "own" (list $control $demo) "annotations" $checksum) | nindent 4 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

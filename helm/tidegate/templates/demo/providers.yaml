@@ -11,33 +11,9 @@ spec:
     matchLabels:
       {{- include "tidegate.selector" $context | nindent 6 }}
   template:
-    metadata:
-      labels:
-        {{- include "tidegate.podLabels" $context | nindent 8 }}
-    spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      securityContext:
-        {{- include "tidegate.podSecurity" . | nindent 8 }}
-      {{- /* Beside the edges, on the same hosts. */}}
-      {{- include "tidegate.placement" (dict "root" . "role" (pick .Values.edge "nodeSelector" "tolerations")) | nindent 6 }}
-      containers:
-        - name: providers
-          image: {{ include "tidegate.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [dev, providers, --address, "{{ .Values.listen }}:7400"]
-          ports:
-            - { name: control, containerPort: 7400 }
-            - { name: brightwater, containerPort: 7410 }
-            - { name: kelpforge, containerPort: 7411 }
-            - { name: saltmarsh, containerPort: 7412 }
-          readinessProbe: { httpGet: { path: /readyz, port: control }, periodSeconds: 2 }
-          livenessProbe: { httpGet: { path: /livez, port: control }, periodSeconds: 10 }
-          securityContext:
-            {{- include "tidegate.containerSecurity" . | nindent 12 }}
-          resources:
-            requests: { cpu: 50m, memory: 64Mi }
-            limits: { memory: 256Mi }
+    {{- /* Beside the edges, on the same hosts. */}}
+    {{- $own := list (pick .Values.edge "nodeSelector" "tolerations") }}
+    {{- include "tidegate.pod" (dict "root" . "component" "demo" "spec" (include "tidegate.demo.pod" .) "own" $own) | nindent 4 }}
 ---
 apiVersion: v1
 kind: Service

@@ -34,7 +34,7 @@
 {{- end -}}
 {{- if or $near $elsewhere -}}
 {{- $identity := dict "cert" "/etc/tidegate/identity/tls.crt" "key" "/etc/tidegate/identity/tls.key" "ca" "/etc/tidegate/identity/ca.crt" -}}
-{{- /* An edge that remembers a cluster follows no other: a new name, after a restore, is a new beginning. */ -}}
+{{- /* With a new name, an edge begins anew. That also works for a cluster that has no predecessor. */ -}}
 {{- $control := dict "endpoints" $near "identity" $identity "state_dir" (printf "/var/lib/tidegate/state/%s" .Values.control.cluster.id) "kek" "/etc/tidegate/sealing/kek" -}}
 {{- if $elsewhere -}}{{- $_ := set $control "elsewhere" $elsewhere -}}{{- end -}}
 {{- $_ := set $config "control" $control -}}

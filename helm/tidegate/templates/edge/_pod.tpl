@@ -3,21 +3,20 @@
 {{- define "tidegate.edge.pod" -}}
 {{- $root := .root -}}
 {{- $edge := $root.Values.edge -}}
+{{- $config := include "tidegate.edge.config" $root | fromYaml -}}
+{{- /* The Secrets with passwords of Redis, by section. They are mounted, so that a new password needs no restart. */ -}}
+{{- $passwords := dict -}}
+{{- range $section, $from := dict "quota" (list "env:REDIS_PASSWORD" $root.Values.redis) "storage" (list "env:STORAGE_REDIS_PASSWORD" $root.Values.storage) -}}
+{{- $redis := (default dict (get $config $section)).redis | default dict -}}
+{{- if and (eq (get $redis "password" | toString) (first $from)) (last $from).secretName (last $from).external -}}
+{{- $_ := set $passwords $section (last $from).secretName -}}
+{{- end -}}
+{{- end -}}
 serviceAccountName: {{ .name }}
 automountServiceAccountToken: {{ $edge.automountServiceAccountToken }}
-enableServiceLinks: false
 # Unready first, then running streams end, then a little for what is written last.
 terminationGracePeriodSeconds: {{ add (int $edge.drainSeconds) (int $edge.unreadySeconds) 15 }}
-securityContext:
-  {{- include "tidegate.podSecurity" . | nindent 2 }}
-{{- include "tidegate.placement" (dict "root" $root "role" $edge) }}
-{{- with $edge.affinity }}
-affinity: {{- toYaml . | nindent 2 }}
-{{- end }}
 topologySpreadConstraints:
-  {{- if $edge.topologySpreadConstraints }}
-  {{- toYaml $edge.topologySpreadConstraints | nindent 2 }}
-  {{- else }}
   {{- range $key := list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
   - topologyKey: {{ $key }}
     maxSkew: 1
@@ -28,19 +27,20 @@ topologySpreadConstraints:
       matchLabels:
         {{- include "tidegate.selector" (dict "root" $root "component" "edge") | nindent 8 }}
   {{- end }}
-  {{- end }}
-{{- with $edge.initContainers }}
-initContainers: {{- toYaml . | nindent 2 }}
-{{- end }}
 containers:
   - name: edge
-    image: {{ include "tidegate.image" $root }}
-    imagePullPolicy: {{ $root.Values.image.pullPolicy }}
     args: [edge, --config, /etc/tidegate/config/tidegate.yaml]
     env:
       {{- if .follows }}
       - name: TIDEGATE__CONTROL__NAME
         valueFrom: { fieldRef: { fieldPath: metadata.name } }
+      {{- end }}
+      {{- /* These are not in the file, which pods of the previous version read too. */}}
+      {{- if and .follows (or $root.Values.control.enabled $root.Values.control.cluster.join) }}
+      - { name: TIDEGATE__CONTROL__CLUSTER_ID, value: {{ (include "tidegate.control.config" $root | fromYaml).cluster.id | quote }} }
+      {{- end }}
+      {{- range $section, $_ := $passwords }}
+      - { name: TIDEGATE__{{ upper $section }}__REDIS__PASSWORD, value: "file:/etc/tidegate/{{ $section }}-password/password" }
       {{- end }}
       {{- if and $root.Values.redis.external $root.Values.redis.secretName }}
       - name: REDIS_PASSWORD
@@ -56,12 +56,6 @@ containers:
         valueFrom: { secretKeyRef: { name: {{ . }}, key: password, optional: true } }
       {{- end }}
       {{- end }}
-      {{- with $edge.extraEnv }}
-      {{- toYaml . | nindent 6 }}
-      {{- end }}
-    {{- with $edge.extraEnvFrom }}
-    envFrom: {{- toYaml . | nindent 6 }}
-    {{- end }}
     ports:
       - { name: http, containerPort: 8080 }
       {{- if ne $edge.tls.source "none" }}
@@ -85,9 +79,6 @@ containers:
       httpGet: { path: /livez, port: operations }
       periodSeconds: 10
       failureThreshold: 6
-    securityContext:
-      {{- include "tidegate.containerSecurity" . | nindent 6 }}
-    resources: {{- include "tidegate.resources" (dict "root" $root "role" $edge "defaultCpu" "500m") | nindent 6 }}
     volumeMounts:
       - { name: config, mountPath: /etc/tidegate/config, readOnly: true }
       - { name: data, mountPath: /var/lib/tidegate }
@@ -103,13 +94,14 @@ containers:
       {{- if and $root.Values.redis.external $root.Values.redis.tlsSecretName }}
       - { name: redis, mountPath: /etc/tidegate/redis, readOnly: true }
       {{- end }}
-      {{- with $edge.extraVolumeMounts }}
-      {{- toYaml . | nindent 6 }}
+      {{- range $section, $_ := $passwords }}
+      - { name: {{ $section }}-password, mountPath: /etc/tidegate/{{ $section }}-password, readOnly: true }
       {{- end }}
-  {{- with $edge.extraContainers }}
-  {{- toYaml . | nindent 2 }}
-  {{- end }}
 volumes:
+  {{- range $section, $secret := $passwords }}
+  - name: {{ $section }}-password
+    secret: { secretName: {{ $secret }}, defaultMode: 0440, items: [{ key: password, path: password }] }
+  {{- end }}
   - name: config
     configMap: { name: {{ .name }} }
   {{- if ne $edge.storage.kind "volume" }}
@@ -131,8 +123,5 @@ volumes:
   {{- if and $root.Values.redis.external $root.Values.redis.tlsSecretName }}
   - name: redis
     secret: { secretName: {{ $root.Values.redis.tlsSecretName }}, defaultMode: 0440 }
-  {{- end }}
-  {{- with $edge.extraVolumes }}
-  {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- end -}}

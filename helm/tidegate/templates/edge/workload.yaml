@@ -39,9 +39,8 @@ spec:
     matchLabels:
       {{- include "tidegate.selector" (dict "root" . "component" "edge") | nindent 6 }}
   template:
-    metadata:
-      {{- include "tidegate.podMetadata" (dict "root" . "role" $edge "component" "edge" "annotations" (dict "checksum/config" (toJson $fixed | sha256sum))) | nindent 6 }}
-    spec:
-      {{- $spec := include "tidegate.edge.pod" (dict "root" . "name" $name "follows" $follows "identity" $identity) }}
-      {{- include "tidegate.patched" (dict "spec" $spec "patch" (deepCopy $edge.podPatch)) | nindent 6 }}
+    {{- $spec := include "tidegate.edge.pod" (dict "root" . "name" $name "follows" $follows "identity" $identity) }}
+    {{- $demo := include "tidegate.demoResources" (dict "root" . "role" $edge "defaultCpu" "500m") | fromYaml }}
+    {{- $checksum := dict "checksum/config" (toJson $fixed | sha256sum) }}
+    {{- include "tidegate.pod" (dict "root" . "component" "edge" "spec" $spec "own" (list $edge $demo) "annotations" $checksum) | nindent 4 }}
 {{- end }}

@@ -8,6 +8,12 @@
 - --name={{ $name }}
 - --trust={{ .Values.identity.trustDomain }}
 - --region={{ .Values.region }}
+{{- with .Values.identity.authoritySecretName }}
+- --authority={{ . }}
+{{- if $.Values.identity.sealingSecretName }}
+- --no-sealing
+{{- end }}
+{{- end }}
 {{- range concat $hosts .Values.edge.tls.hosts }}
 - --edge-host={{ . }}
 {{- end }}
@@ -17,8 +23,5 @@
 {{- end -}}
 
 {{- define "tidegate.secretsTemplate" -}}
-metadata:
-  {{- include "tidegate.podMetadata" (dict "root" . "component" "secrets" "role" .Values.jobs) | nindent 2 }}
-spec:
-  {{- include "tidegate.taskPod" (dict "root" . "component" "secrets" "serviceAccount" (printf "%s-secrets" (include "tidegate.fullname" .)) "args" (include "tidegate.secretsArguments" . | fromYamlArray)) | nindent 2 }}
+{{- include "tidegate.taskPod" (dict "root" . "component" "secrets" "serviceAccount" (printf "%s-secrets" (include "tidegate.fullname" .)) "args" (include "tidegate.secretsArguments" . | fromYamlArray)) -}}
 {{- end -}}

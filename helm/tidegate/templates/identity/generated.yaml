@@ -26,6 +26,9 @@ rules:
       {{- if include "tidegate.console.generatesKey" . }}
       - {{ include "tidegate.fullname" . }}-console
       {{- end }}
+  {{- with .Values.identity.authoritySecretName }}
+  - { apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ . }}] }
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -4,14 +4,8 @@
 {{- $fullname := include "tidegate.fullname" $root -}}
 serviceAccountName: {{ .name }}
 automountServiceAccountToken: true
-enableServiceLinks: false
-securityContext:
-  {{- include "tidegate.podSecurity" . | nindent 2 }}
-{{- include "tidegate.placement" (dict "root" $root "role" $root.Values.jobs) }}
 containers:
   - name: declare
-    image: {{ include "tidegate.image" $root }}
-    imagePullPolicy: {{ $root.Values.image.pullPolicy }}
     args:
       - kubernetes
       - reconcile
@@ -21,14 +15,14 @@ containers:
       - --operations={{ $root.Values.listen }}:9090
       - --keys=/etc/tidegate/declared/keys.json
       - --env=/etc/tidegate/declared/env.json
-      {{- if include "tidegate.mesh" $root }}
-      - --file=/etc/tidegate/declared/mesh.yaml
       {{- if $root.Values.declare.prune }}
       - --prune
       {{- end }}
       {{- if $root.Values.declare.forceConflicts }}
       - --force-conflicts
       {{- end }}
+      {{- if include "tidegate.mesh" $root }}
+      - --file=/etc/tidegate/declared/mesh.yaml
       {{- with $root.Values.declare.manager }}
       - {{ printf "--manager=%s" . | quote }}
       {{- end }}
@@ -58,8 +52,6 @@ containers:
       periodSeconds: 10
       failureThreshold: 6
     terminationMessagePolicy: FallbackToLogsOnError
-    securityContext:
-      {{- include "tidegate.containerSecurity" . | nindent 6 }}
     resources:
       requests: { cpu: 50m, memory: 64Mi }
       limits: { memory: 256Mi }

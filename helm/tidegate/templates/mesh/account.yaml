@@ -3,7 +3,8 @@
 {{- $name := printf "%s-declare" $fullname }}
 {{- $context := dict "root" . "component" "declare" "name" $name }}
 {{- $readable := list }}
-{{- range $key, $_ := include "tidegate.keys" . | fromYaml }}{{- $readable = append $readable (printf "%s-key-%s" $fullname $key) }}{{- end }}
+{{- $own := list (printf "%s-applied" $fullname) (printf "%s-applied-keys" $fullname) }}
+{{- range $key, $_ := include "tidegate.keys" . | fromYaml }}{{- $own = append $own (printf "%s-key-%s" $fullname $key) }}{{- end }}
 {{- range .Values.declare.extraEnvFrom }}{{- $readable = append $readable (dig "secretRef" "name" "" .) }}{{- end }}
 {{- range .Values.declare.extraEnv }}{{- $readable = append $readable (dig "valueFrom" "secretKeyRef" "name" "" .) }}{{- end }}
 apiVersion: v1
@@ -19,7 +20,7 @@ metadata:
   {{- include "tidegate.metadata" $context | nindent 2 }}
 rules:
   - { apiGroups: [""], resources: [secrets], verbs: [create] }
-  - { apiGroups: [""], resources: [secrets], verbs: [get, update], resourceNames: [{{ $fullname }}-applied] }
+  - { apiGroups: [""], resources: [secrets], verbs: [get, update], resourceNames: {{ toJson $own }} }
   {{- with compact $readable | uniq }}
   - { apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: {{ toJson . }} }
   {{- end }}

@@ -31,11 +31,8 @@ spec:
     matchLabels:
       {{- include "tidegate.selector" $context | nindent 6 }}
   template:
-    metadata:
-      {{- $role := dict "podLabels" (merge (dict) $revision .Values.jobs.podLabels) "podAnnotations" .Values.jobs.podAnnotations }}
-      {{- include "tidegate.podMetadata" (dict "root" . "component" "declare" "role" $role) | nindent 6 }}
-    spec:
-      {{- include "tidegate.declare.pod" $context | nindent 6 }}
+    {{- $spec := include "tidegate.declare.pod" $context }}
+    {{- include "tidegate.pod" (dict "root" . "component" "declare" "spec" $spec "own" (list .Values.jobs .Values.declare.pod) "labels" $revision) | nindent 4 }}
 ---
 # For `helm test`: the pod of the current values, which says why it is not ready.
 apiVersion: v1

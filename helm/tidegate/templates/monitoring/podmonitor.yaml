@@ -2,12 +2,12 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  {{- include "tidegate.monitoring.metadata" (dict "root" . "name" (include "tidegate.fullname" .) "labels" .Values.monitoring.labels) | nindent 2 }}
+  {{- include "tidegate.metadata" (dict "root" . "component" "monitoring" "name" (include "tidegate.fullname" .) "labels" .Values.monitoring.labels) | nindent 2 }}
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: {{ include "tidegate.name" . }}
-      app.kubernetes.io/instance: {{ .Release.Name }}
+      app.kubernetes.io/instance: {{ .Release.Name | quote }}
     matchExpressions:
       - { key: app.kubernetes.io/component, operator: In, values: [edge, control] }
   podMetricsEndpoints:

@@ -6,7 +6,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  {{- include "tidegate.monitoring.metadata" (dict "root" $ "name" (include "tidegate.fullname" $) "labels" $.Values.monitoring.labels) | nindent 2 }}
+  {{- include "tidegate.metadata" (dict "root" $ "component" "monitoring" "name" (include "tidegate.fullname" $) "labels" $.Values.monitoring.labels) | nindent 2 }}
 spec:
   {{- $rules := $.Files.Get "monitoring/rules.yaml" | replace "vector(1 - 1 / 1000)" (printf "vector(1 - 1 / %d)" (int .oneFailureIn)) }}
   {{- with .runbooks }}

@@ -1,34 +1,28 @@
 {{/* {root, component}: the pod template of a bundled Redis, as the values describe it. */}}
 {{- define "tidegate.redis.pod" -}}
-{{- $context := . -}}
+{{- /* A new label restarts the pod, so the version stays that of the chart which last changed it. */ -}}
+{{- $labels := dict "app.kubernetes.io/version" "0.2.0" -}}
+{{- /* Beside the edges, on the same hosts. */ -}}
+{{- $own := list (pick .root.Values.edge "nodeSelector" "tolerations") .root.Values.redis.pod -}}
+{{- include "tidegate.pod" (dict "root" .root "component" .component "spec" (include "tidegate.redis.spec" .) "own" $own "labels" $labels) -}}
+{{- end -}}
+
+{{- define "tidegate.redis.spec" -}}
 {{- $root := .root -}}
 {{- $server := get (include "tidegate.redis.bundled" $root | fromYaml) .component -}}
 {{- with $root -}}
-metadata:
-  labels:
-    {{- /* A new label restarts the pod, so the version stays that of the chart which last changed it. */}}
-    {{- set (include "tidegate.podLabels" $context | fromYaml) "app.kubernetes.io/version" "0.2.0" | toYaml | nindent 4 }}
-spec:
-  automountServiceAccountToken: false
-  enableServiceLinks: false
-  securityContext:
-    {{- include "tidegate.podSecurity" . | nindent 4 }}
-  {{- /* Beside the edges, on the same hosts. */}}
-  {{- include "tidegate.placement" (dict "root" . "role" (pick .Values.edge "nodeSelector" "tolerations")) | nindent 2 }}
-  containers:
-    - name: redis
-      image: {{ with .Values.global.imageRegistry }}{{ . }}/{{ $root.Values.redis.image | splitList "/" | rest | join "/" }}{{ else }}{{ .Values.redis.image }}{{ end }}
-      args: [valkey-server, --save, "", --appendonly, "no", {{ with $server.entries }}--maxmemory, {{ int . }}mb, {{ end }}--maxmemory-policy, {{ $server.policy }}, --protected-mode, "no"]
-      ports: [{ name: redis, containerPort: 6379 }]
-      readinessProbe: { tcpSocket: { port: redis }, periodSeconds: 2 }
-      livenessProbe: { tcpSocket: { port: redis }, periodSeconds: 10 }
-      securityContext:
-        {{- include "tidegate.containerSecurity" . | nindent 8 }}
-      resources:
-        requests: { cpu: 50m, memory: {{ int (default 64 $server.entries) }}Mi }
-        limits: { memory: {{ int $server.limit }}Mi }
-      volumeMounts: [{ name: data, mountPath: /data }]
-  volumes: [{ name: data, emptyDir: {} }]
+containers:
+  - name: redis
+    image: {{ with .Values.global.imageRegistry }}{{ . }}/{{ $root.Values.redis.image | splitList "/" | rest | join "/" }}{{ else }}{{ .Values.redis.image }}{{ end }}
+    args: [valkey-server, --save, "", --appendonly, "no", {{ with $server.entries }}--maxmemory, {{ int . }}mb, {{ end }}--maxmemory-policy, {{ $server.policy }}, --protected-mode, "no"]
+    ports: [{ name: redis, containerPort: 6379 }]
+    readinessProbe: { tcpSocket: { port: redis }, periodSeconds: 2 }
+    livenessProbe: { tcpSocket: { port: redis }, periodSeconds: 10 }
+    resources:
+      requests: { cpu: 50m, memory: {{ int (default 64 $server.entries) }}Mi }
+      limits: { memory: {{ int $server.limit }}Mi }
+    volumeMounts: [{ name: data, mountPath: /data }]
+volumes: [{ name: data, emptyDir: {} }]
 {{- end -}}
 {{- end -}}
 
@@ -54,10 +48,10 @@ have the only copy of the usage totals. Empty for a new release, and where Helm 
 {{- if ne (toJson (omit $wanted.metadata.labels "app.kubernetes.io/version")) (toJson (omit $running.metadata.labels "app.kubernetes.io/version")) -}}
 {{- $fields = append $fields "labels" -}}
 {{- end -}}
-{{- range list "imagePullSecrets" "nodeSelector" "securityContext" "tolerations" -}}
+{{- range list "imagePullSecrets" "affinity" "nodeSelector" "priorityClassName" "runtimeClassName" "securityContext" "tolerations" -}}
 {{- if ne (toJson (get $wanted.spec . | default "")) (toJson (get $running.spec . | default "")) -}}{{- $fields = append $fields . -}}{{- end -}}
 {{- end -}}
-{{- range list "image" "securityContext" -}}
+{{- range list "envFrom" "image" "resources" "securityContext" "volumeMounts" -}}
 {{- if ne (toJson (get (first $wanted.spec.containers) .)) (toJson (get (first $running.spec.containers) .)) -}}{{- $fields = append $fields . -}}{{- end -}}
 {{- end -}}
 {{- $fields | uniq | join ", " -}}

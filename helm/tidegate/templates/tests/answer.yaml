@@ -6,16 +6,11 @@
 {{- $host := include "tidegate.host" (dict "root" . "name" (printf "%s-edge" $name)) }}
 {{- $url := ternary (printf "https://%s:%d/v1" $host (int .Values.edge.service.httpsPort)) (printf "http://%s:%d/v1" $host $httpPort) $own }}
 # `helm test`: a request, through TLS where the edges' certificate is that of the mesh, and its answer.
-apiVersion: v1
-kind: Pod
-metadata:
-  {{- include "tidegate.testMetadata" (dict "root" . "name" "answer") | nindent 2 }}
-spec:
-  {{- include "tidegate.taskPod" (dict
-    "root" . "component" "answer" "restart" "Never"
-    "args" (concat (list "ask" "--model" "tidal/harbor" "--url" $url "--patience" "120") (ternary (list "--ca" "/etc/tidegate/identity/ca.crt") list $own) (list "Hello"))
-    "env" (list (dict "name" "TIDEGATE_KEY" "valueFrom" (dict "secretKeyRef" (dict "name" (printf "%s-key-demo" $name) "key" "key"))))
-    "mounts" (ternary (list (dict "name" "identity" "mountPath" "/etc/tidegate/identity" "readOnly" true)) list $own)
-    "volumes" (ternary (list (dict "name" "identity" "secret" (dict "secretName" (printf "%s-edge-identity" $name) "defaultMode" 288 "items" (list (dict "key" "ca.crt" "path" "ca.crt"))))) list $own)
-  ) | nindent 2 }}
+{{ include "tidegate.testPod" (dict
+  "root" . "name" "answer"
+  "args" (concat (list "ask" "--model" "tidal/harbor" "--url" $url "--patience" "120") (ternary (list "--ca" "/etc/tidegate/identity/ca.crt") list $own) (list "Hello"))
+  "env" (list (dict "name" "TIDEGATE_KEY" "valueFrom" (dict "secretKeyRef" (dict "name" (printf "%s-key-demo" $name) "key" "key"))))
+  "mounts" (ternary (list (dict "name" "identity" "mountPath" "/etc/tidegate/identity" "readOnly" true)) list $own)
+  "volumes" (ternary (list (dict "name" "identity" "secret" (dict "secretName" (printf "%s-edge-identity" $name) "defaultMode" 288 "items" (list (dict "key" "ca.crt" "path" "ca.crt"))))) list $own)
+) }}
 {{- end }}

@@ -7,6 +7,7 @@ resources:
 - certificate-tidegate-control-identity.yaml
 - certificate-tidegate-edge-identity.yaml
 - configmap-tidegate-declare.yaml
+- configmap-tidegate-invite.yaml
 - deployment-tidegate-declare.yaml
 - horizontalpodautoscaler-tidegate-edge.yaml
 - role-tidegate-declare.yaml
@@ -19,7 +20,7 @@ resources:
 patches:
 - path: remove-cronjob-tidegate-secrets.yaml
 - path: remove-deployment-tidegate-redis.yaml
-- path: remove-job-tidegate-secrets-9da72a09.yaml
+- path: remove-job-tidegate-secrets-b080778a.yaml
 - path: remove-role-tidegate-secrets.yaml
 - path: remove-rolebinding-tidegate-secrets.yaml
 - path: remove-service-tidegate-redis.yaml

@@ -16,11 +16,11 @@
     template:
       metadata:
         labels:
-          app.kubernetes.io/name: tidegate
-          app.kubernetes.io/instance: tidegate
           app.kubernetes.io/component: edge
-          app.kubernetes.io/version: 0.5.0
+          app.kubernetes.io/instance: tidegate
+          app.kubernetes.io/name: tidegate
           app.kubernetes.io/part-of: tidegate
+          app.kubernetes.io/version: 0.5.0
         annotations:
           checksum/config: 8bf8dfbff535d5f7569a8808adacb020fb95c94074a8867c6645f92a4329658a
       spec:
@@ -35,6 +35,10 @@
             valueFrom:
               fieldRef:
                 fieldPath: metadata.name
+          - name: TIDEGATE__CONTROL__CLUSTER_ID
+            value: mesh
+          - name: TIDEGATE__QUOTA__REDIS__PASSWORD
+            value: file:/etc/tidegate/quota-password/password
           - name: REDIS_PASSWORD
             valueFrom:
               secretKeyRef:
@@ -99,6 +103,9 @@
           - mountPath: /etc/tidegate/sealing
             name: sealing
             readOnly: true
+          - mountPath: /etc/tidegate/quota-password
+            name: quota-password
+            readOnly: true
         enableServiceLinks: false
         securityContext:
           fsGroup: 65532
@@ -132,6 +139,13 @@
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
         volumes:
+        - name: quota-password
+          secret:
+            defaultMode: 288
+            items:
+            - key: password
+              path: password
+            secretName: tidegate-redis
         - configMap:
             name: tidegate-edge
           name: config

@@ -27,11 +27,11 @@
     template:
       metadata:
         labels:
-          app.kubernetes.io/name: tidegate
-          app.kubernetes.io/instance: tidegate
           app.kubernetes.io/component: control
-          app.kubernetes.io/version: 0.5.0
+          app.kubernetes.io/instance: tidegate
+          app.kubernetes.io/name: tidegate
           app.kubernetes.io/part-of: tidegate
+          app.kubernetes.io/version: 0.5.0
         annotations:
           checksum/config: 3ae5e8aefc605ecd08e23ba4dcb0522984be46b27dbee23d84bac7b91f2d58b0
       spec:

@@ -4,11 +4,11 @@ metadata:
   name: tidegate-declare
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 rules:
 - apiGroups:
   - ''
@@ -25,6 +25,8 @@ rules:
   - update
   resourceNames:
   - tidegate-applied
+  - tidegate-applied-keys
+  - tidegate-key-search
 - apiGroups:
   - ''
   resources:
@@ -32,5 +34,4 @@ rules:
   verbs:
   - get
   resourceNames:
-  - tidegate-key-search
   - provider-keys

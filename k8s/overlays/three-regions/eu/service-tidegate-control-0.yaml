@@ -4,13 +4,18 @@ metadata:
   name: tidegate-control-0
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: control
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
   annotations:
     external-dns.alpha.kubernetes.io/hostname: tidegate-control-0.eu.mesh.example.org
+    networking.gke.io/internal-load-balancer-allow-global-access: 'true'
+    networking.gke.io/load-balancer-type: Internal
+    service.beta.kubernetes.io/aws-load-balancer-internal: 'true'
+    service.beta.kubernetes.io/aws-load-balancer-scheme: internal
+    service.beta.kubernetes.io/azure-load-balancer-internal: 'true'
 spec:
   type: LoadBalancer
   publishNotReadyAddresses: true

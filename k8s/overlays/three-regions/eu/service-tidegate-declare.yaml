@@ -4,18 +4,18 @@ metadata:
   name: tidegate-declare
   namespace: tidegate
   labels:
-    app.kubernetes.io/name: tidegate
-    app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/instance: tidegate
+    app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
+    app.kubernetes.io/version: 0.5.0
 spec:
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    checksum/declared: 56080811753fffe6
+    checksum/declared: 27e9d3d9f32f8c62
   ports:
   - name: operations
     port: 9090

@@ -1,6 +1,6 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: tidegate-secrets-9da72a09
+  name: tidegate-secrets-b080778a
   namespace: tidegate
 $patch: delete
