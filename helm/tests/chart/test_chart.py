@@ -9,15 +9,19 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
 from collections.abc import Iterator
+from fnmatch import fnmatch
 from pathlib import Path
 
 import helm_python
 import kubernetes_validate
 import pytest
+import stored_values
 import yaml
 
+import manual
 from cases import CHART, KUBERNETES, Case, Manifest, helm4, merged, objects, read, rendered
 from helm3 import helm3, helm_command
 
@@ -231,6 +235,9 @@ REFUSED = [
     ({"identity": {"source": "cert-manager"}}, "identity.issuerRef"),
     ({"edge": {"tls": {"source": "none"}, "service": {"httpPort": 0}}}, "clients could not connect"),
     ({"edge": {"autoscaling": {"kind": "keda", "min": 30}}}, "no number of edges is allowed"),
+    ({"control": {"cluster": {"join": True}}}, "tidegate kubernetes invite"),
+    ({"control": {"backup": {"enabled": True, "url": "gs://backups"}}}, "s3://BUCKET/PREFIX"),
+    ({"jobs": {"podLables": {}}}, "value must be 'podLabels'"),
     ({"storage": {"bundled": True}}, "set storage.secretName"),
     ({"redis": {"secretName": "password"}}, "say where it is in redis.external"),
     ({"console": {"enabled": True, "ingress": {"enabled": True}}}, "set the https address that browsers open"),
@@ -311,7 +318,13 @@ def test_the_pod_that_applies_the_mesh_reads_only_its_own_secrets() -> None:
     }
     manifests = rendered({"keys": {"search": {}}, "declare": declare})
     rules = [rule for rule in one(manifests, "Role", "tidegate-declare")["rules"] if "get" in rule["verbs"]]
-    assert {name for rule in rules for name in rule["resourceNames"]} == {"tidegate-applied", "tidegate-key-search", "all", "one"}
+    assert {name for rule in rules for name in rule["resourceNames"]} == {
+        "tidegate-applied",
+        "tidegate-applied-keys",
+        "tidegate-key-search",
+        "all",
+        "one",
+    }
     assert "literal" not in json.dumps(one(manifests, "ConfigMap", "tidegate-declare"))
 
 
@@ -338,3 +351,59 @@ def test_an_edge_is_replaced_only_for_what_it_cannot_take_over() -> None:
 
     assert annotation({}) == annotation({"models": {"a/b": {}}})
     assert annotation({}) != annotation({"limits": {"connections": 10}})
+
+
+def test_each_value_is_classified_by_the_state_that_it_reaches() -> None:
+    paths = {value.path for section in manual.read((CHART / "values.yaml").read_text()) for value in section.values}
+    for path, part in {"mesh": "declaration", "control.config": "control"}.items():
+        paths = paths - {path} | {f"{path}.{name}" for name in manual.definitions()[part]["properties"]}
+    patterns = " ".join([stored_values.STATELESS, stored_values.OF_NODES, *stored_values.EXEMPT.values()]).split()
+    patterns += [*stored_values.changeable(1), *stored_values.FIXED, *(f"*{path[4:]}" for path in paths if path.startswith("pods."))]
+    assert not [path for path in paths if not any(fnmatch(path, pattern) for pattern in patterns)], "add it to helm/stored_values.py"
+    assert not [pattern for pattern in patterns if not any(fnmatch(path, pattern) for path in paths)]
+
+
+EVERY_POD = {"demo": {"enabled": True}, "control": {"backup": {"enabled": True, "claimName": "backups"}}}
+
+
+def test_every_pod_takes_the_common_values_and_the_ids_of_openshift() -> None:
+    volume, mount = {"name": "roots", "emptyDir": {}}, {"name": "roots", "mountPath": "/roots"}
+    common = {
+        "extraVolumes": [volume],
+        "extraVolumeMounts": [mount],
+        "resources": {"limits": {"cpu": 2}},
+        "podPatch": {"dnsPolicy": "Default"},
+        "containerPatch": {"securityContext": {"readOnlyRootFilesystem": False}},
+    }
+    values = EVERY_POD | {"openshift": True, "pods": common, "declare": {"pod": {"resources": {"limits": {"cpu": 3}}}}}
+    for name, pod in pods(rendered(values)):
+        (container,) = pod["containers"]
+        assert (pod["volumes"][-1], container["volumeMounts"][-1], pod["dnsPolicy"]) == (volume, mount, "Default"), name
+        assert container["resources"]["limits"]["cpu"] == (3 if name.endswith("-declare") else 2), name
+        assert not container["securityContext"]["readOnlyRootFilesystem"] and "65532" not in json.dumps(pod), name
+
+
+def test_no_common_label_breaks_a_selector() -> None:
+    labels = {f"app.kubernetes.io/{name}": "other" for name in ("name", "instance", "component", "part-of", "version", "managed-by")}
+    for manifest in rendered(EVERY_POD | {"commonLabels": labels | {"cost-center": "0042"}, "pods": {"podLabels": labels}}):
+        assert manifest["metadata"]["labels"]["cost-center"] == "0042"
+        if manifest["kind"] in ("Deployment", "StatefulSet"):
+            assert manifest["spec"]["selector"]["matchLabels"].items() <= manifest["spec"]["template"]["metadata"]["labels"].items()
+
+
+def test_it_works_as_a_subchart_with_a_condition_and_an_alias(tmp_path: Path) -> None:
+    if not helm_command():
+        pytest.skip("there is no command of Helm 3: npm ci --prefix helm/tests/chart")
+    shutil.copytree(CHART, tmp_path / "charts/tidegate")
+    dependency = {"name": "tidegate", "version": "*", "alias": "llmGateway", "condition": "llmGateway.enabled"}
+    (tmp_path / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "all", "version": "1.0.0", "dependencies": [dependency]}))
+    for enabled in (True, False):
+        values = {"global": {"domain": "example.org"}, "llmGateway": EVERY_POD | {"enabled": enabled}}
+        answer = helm3("template", "platform", str(tmp_path), "--kube-version", KUBERNETES[0], values=values)
+        assert (answer.returncode, "name: platform-llmgateway-edge" in answer.stdout) == (0, enabled), answer.stderr
+
+
+@pytest.mark.parametrize(("schedule", "hours"), [("17 3 * * *", 24), ("0 */6 * * *", 6), ("@hourly", 1), ("0 0 * * 1-5", 168)])
+def test_control_nodes_know_the_interval_of_backups(schedule: str, hours: int) -> None:
+    pod = dict(pods(rendered(merged(EVERY_POD, {"control": {"backup": {"schedule": schedule}}}))))["StatefulSet tidegate-control"]
+    assert {"name": "TIDEGATE__BACKUP_INTERVAL", "value": f"{hours}h"} in pod["containers"][0]["env"]

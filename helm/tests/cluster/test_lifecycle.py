@@ -137,7 +137,7 @@ def test_edges_serve_while_all_control_volumes_are_lost_and_restored(release):
         namespace.kubectl("delete", "pvc", CONTROL, "--wait=false")
         namespace.kubectl("delete", "pod", CONTROL)
         wait_for("the first node asks for a backup", asks_for_a_backup)
-        paste(namespace, example("operate/kubernetes.md", "Run admin commands"), example("operate/backup.md", "On Kubernetes"))
+        paste(namespace, example("operate/kubernetes.md", "Run admin commands"), example("operate/backup.md", "On Kubernetes", 1))
         release.settle()
         release.wait_for_voters(3)
     assert not old_edges.keys() & release.containers("edge").keys()
