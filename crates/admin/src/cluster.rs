@@ -45,6 +45,8 @@ pub struct Rejoined {
     pub nodes: Vec<RejoiningNode>,
     /// The names of the others.
     pub absent: Vec<String>,
+    /// The discarded clusters whose edges call this node.
+    pub edges_of: Vec<String>,
 }
 
 /// A node of a replaced cluster.

@@ -48,7 +48,7 @@ use crate::published::Published;
 use crate::publisher::Followers;
 use crate::relay::{Peers, RelayService};
 use crate::shares::{ShareParts, ShareService};
-use crate::standing::Standing;
+use crate::standing::{Learned, Standing};
 use crate::transition::Transition;
 use crate::upgrade::{UpgradeConfig, Upgrades};
 use crate::usage::{MeshUsage, UsageParts};
@@ -153,7 +153,7 @@ impl Node {
             directory: config.consensus.directory.clone(),
             configured_id: config.auto_join.as_ref().map(|wish| wish.cluster_id.clone()).unwrap_or_default(),
             lease_ms: u64::try_from(config.consensus.timing.election_max.as_millis()).unwrap_or(u64::MAX),
-            learned: Default::default(),
+            learned: Learned::read(&config.consensus.directory).into(),
             changing: Default::default(),
             restart: Shutdown::new(),
         });
@@ -223,6 +223,10 @@ impl Node {
         let sync_service = Arc::new(SyncService::new(SyncParts {
             presence: presence(Arc::clone(&standing), &config, &build),
             remember: Arc::new(move |cluster_id| remembering.remember_cluster(cluster_id)),
+            note_followed: {
+                let standing = Arc::clone(&standing);
+                Arc::new(move |cluster| standing.learned.lock().followed.note(cluster, std::time::Instant::now()))
+            },
             published: published.clone(),
             followers: followers.clone(),
             take_report: take_report(Arc::clone(&fleet), followers.clone(), clock),

@@ -104,6 +104,9 @@ impl Relay for RelayService {
         if sent_bytes(&request).is_some_and(|sent| request.get_ref().encoded_len() < sent) {
             return Ok(Response::new(Proposed { outcome: Some(proposed::Outcome::Outdated(self.this.clone())) }));
         }
+        if let Some(successor) = &self.standing.learned.lock().successor {
+            return Err(Status::failed_precondition(format!("this cluster was replaced by `{successor}`")));
+        }
         Ok(Response::new(self.proposer.for_peer(request.into_inner()).await))
     }
 
@@ -114,7 +117,8 @@ impl Relay for RelayService {
 
     async fn describe(&self, request: Request<DescribeRequest>) -> Result<Response<NodeDescription>, Status> {
         admit(&request)?;
-        let DescribeRequest { member_address } = request.into_inner();
+        let DescribeRequest { member_address, caller_address } = request.into_inner();
+        self.standing.learned.lock().callers.note(caller_address, std::time::Instant::now());
         if !member_address.is_empty() {
             self.standing.learned.lock().member_address = Some(member_address);
         }

@@ -1,11 +1,13 @@
 //! Where a node stands among the nodes around it: which of them respond, which cluster each belongs to, and whether its own was replaced.
 
+mod recent;
 mod survey;
 
 use std::collections::BTreeSet;
-use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
+use std::{fs, io};
 
 use parking_lot::Mutex;
 use tidegate_consensus::Consensus;
@@ -15,8 +17,9 @@ use tokio::task::JoinSet;
 
 pub(crate) use survey::{Kinship, Survey, answers_to, kinship};
 
+use self::recent::Recent;
 use crate::published::Published;
-use crate::transition::Transition;
+use crate::transition::{SUCCESSOR, Transition};
 
 /// Calls the node at an address.
 pub(crate) type Describe = Arc<dyn Fn(String, DescribeRequest) -> tidegate_runtime::BoxFuture<'static, Described> + Send + Sync>;
@@ -41,9 +44,19 @@ pub(crate) struct Standing {
 #[derive(Default)]
 pub(crate) struct Learned {
     /// The cluster that has replaced this node's.
-    successor: Option<String>,
+    pub(crate) successor: Option<String>,
     /// A node whose cluster has a member at this node's address.
     pub(crate) member_address: Option<String>,
+    /// The Raft addresses of the nodes that ask this one.
+    pub(crate) callers: Recent<String>,
+    /// The clusters of the edges that call this node.
+    pub(crate) followed: Recent<ClusterIdentity>,
+}
+
+impl Learned {
+    pub(crate) fn read(directory: &Path) -> Self {
+        Self { successor: fs::read_to_string(directory.join(SUCCESSOR)).ok(), ..Self::default() }
+    }
 }
 
 impl Standing {
@@ -81,17 +94,30 @@ impl Standing {
         })
     }
 
-    /// Asks the members and the configured peers.
-    pub(crate) async fn survey(&self) -> Survey {
-        let status = self.consensus.status();
-        let addresses = status.members.iter().map(|member| member.address.clone()).chain(self.consensus.peers()).collect();
-        self.survey_of(addresses).await
+    /// The clusters of the edges that this node turns away. After a restore, those may follow an earlier restore whose nodes are lost.
+    pub(crate) fn clusters_of_rejected_edges(&self) -> Vec<ClusterIdentity> {
+        let (own, mut clusters) = (self.own(), self.learned.lock().followed.at(Instant::now()));
+        let is_known = |cluster: &ClusterIdentity| own.cluster.iter().chain(&own.predecessors).any(|known| known == cluster);
+        clusters.retain(|cluster| !own.predecessors.is_empty() && cluster.uid != 0 && !is_known(cluster));
+        clusters
     }
 
-    /// Also asks the members of predecessors, and the members that nodes of other clusters name.
-    pub(crate) async fn wide_survey(&self) -> Survey {
-        let mut addresses = [self.own().member_addresses, self.consensus.peers()].concat();
+    /// The members, and those of predecessors that have not joined yet.
+    fn expected_addresses(&self) -> Vec<String> {
+        let mut addresses = self.own().member_addresses;
         addresses.extend(self.published.load().cluster().former_members.iter().map(|member| member.address.clone()));
+        addresses
+    }
+
+    /// Asks the expected nodes and the configured peers.
+    pub(crate) async fn survey(&self) -> Survey {
+        self.survey_of([self.expected_addresses(), self.consensus.peers()].concat()).await
+    }
+
+    /// Also asks callers, and the members that nodes of other clusters name.
+    pub(crate) async fn wide_survey(&self) -> Survey {
+        let mut addresses = [self.expected_addresses(), self.consensus.peers()].concat();
+        addresses.extend(self.learned.lock().callers.at(Instant::now()));
         let mut survey = self.survey_of(addresses.clone()).await;
         let named = survey.outsiders().into_iter().flat_map(|(_, node, _)| &node.member_addresses);
         let further = named.filter(|address| !addresses.contains(address)).cloned().collect();
@@ -101,11 +127,12 @@ impl Standing {
 
     async fn survey_of(&self, addresses: Vec<String>) -> Survey {
         let (own, own_address) = (self.own(), self.consensus.instance().address);
-        let mut seen = BTreeSet::from([own_address.clone()]);
+        let (mut seen, expected) = (BTreeSet::from([own_address.clone(), String::new()]), self.expected_addresses());
         let mut asked = JoinSet::new();
         for address in addresses.into_iter().filter(|address| seen.insert(address.clone())) {
-            let is_invited = own.has_leader && own.member_addresses.contains(&address) && self.fence().is_none();
-            let request = DescribeRequest { member_address: if is_invited { own_address.clone() } else { String::new() } };
+            let is_invited = own.has_leader && expected.contains(&address) && self.fence().is_none();
+            let member_address = if is_invited { own_address.clone() } else { String::new() };
+            let request = DescribeRequest { member_address, caller_address: own_address.clone() };
             let response = (self.describe)(address.clone(), request);
             asked.spawn(async move { (address, response.await) });
         }
@@ -118,9 +145,18 @@ impl Standing {
             }
         }
         if let Some((_, node, _)) = survey.outsiders().into_iter().find(|(.., kinship)| *kinship == Kinship::Successor) {
-            self.learned.lock().successor = node.cluster.clone().map(|cluster| cluster.id);
+            self.note_successor(node.cluster.clone().unwrap_or_default().id).await;
         }
         survey
+    }
+
+    async fn note_successor(&self, id: String) {
+        if self.learned.lock().successor.replace(id.clone()).as_ref() == Some(&id) {
+            return;
+        }
+        if let Err(error) = tokio::fs::write(self.directory.join(SUCCESSOR), id).await {
+            tracing::warn!(%error, "after a restart, this node will not know that its cluster was replaced");
+        }
     }
 
     /// Sets this node's data aside and joins the cluster of `successor`.

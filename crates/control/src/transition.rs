@@ -41,7 +41,7 @@ impl Transition {
         if directory.join(REQUESTED).exists() {
             let previous = directory.join(PREVIOUS);
             fs::create_dir_all(&previous)?;
-            for name in DATA_FILES.into_iter().chain(["usage"]) {
+            for name in DATA_FILES.into_iter().chain(["usage", SUCCESSOR]) {
                 unless_absent(fs::rename(directory.join(name), previous.join(name)))?;
             }
             // The successor numbers its entries anew from where it began.
@@ -70,6 +70,8 @@ fn unless_absent(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
+/// The file with the ID of the cluster that has replaced this node's.
+pub(crate) const SUCCESSOR: &str = "successor";
 const PREVIOUS: &str = "previous";
 const UNFINISHED: &str = "transition.unfinished";
 const REQUESTED: &str = "transition.requested";

@@ -183,6 +183,7 @@ impl ControlNode {
             take_shares: Arc::new(move |introduction, reports| shares.take(introduction, reports)),
             presence: Arc::new(move || Some(presence.clone())),
             remember: Arc::new(|_| {}),
+            note_followed: Arc::new(|_| {}),
             published: self.published.clone(),
             followers: followers.clone(),
             take_report: tidegate_control::node::take_report(Arc::clone(&fleet), followers.clone(), clock),

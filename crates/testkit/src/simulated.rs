@@ -81,6 +81,7 @@ impl SimulatedNode {
             admin,
             presence: Arc::new(move || Some(presence.clone())),
             remember: Arc::new(|_| {}),
+            note_followed: Arc::new(|_| {}),
             published: self.published.clone(),
             followers: followers.clone(),
             take_report: Arc::new(|_, _| {}),

@@ -40,7 +40,8 @@ pub(super) async fn recover(admin: Admin, Write(context, body): Write<Recover>) 
     let changing = standing.changing.try_lock().ok().filter(|_| !standing.restart.is_requested());
     let _changing = changing.ok_or_else(|| refused("this node is being recovered already".to_owned()))?;
     let survey = standing.survey().await;
-    obstacle(&survey, &body.cluster_id).map_or(Ok(()), |why| Err(refused(why)))?;
+    let is_replaced = standing.learned.lock().successor.is_some();
+    obstacle(&survey, &body.cluster_id, is_replaced).map_or(Ok(()), |why| Err(refused(why)))?;
     let (status, state) = (standing.consensus.status(), admin.parts.published.load());
     let heard_ms = status.millis_since_leader.map_or(0, |age| admin.parts.clock.unix_millis().saturating_sub(age));
     let write = admin.backup(true).await?;
@@ -60,13 +61,14 @@ pub(super) async fn recover(admin: Admin, Write(context, body): Write<Recover>) 
     }))
 }
 
-fn obstacle(survey: &Survey, new_id: &str) -> Option<String> {
+/// A cluster that `is_replaced` can use no quorum, so it may be recovered if its successor is lost.
+fn obstacle(survey: &Survey, new_id: &str, is_replaced: bool) -> Option<String> {
     let mut others = survey.responses.iter().filter_map(|(_, node)| node.as_ref()).filter(|node| node.name != survey.own.name);
     if survey.members.is_empty() {
         Some("this node has no data: send the command to a survivor, or use `tidegate control restore`".to_owned())
     } else if let Some((_, node, _)) = survey.outsiders().into_iter().find(|(.., kinship)| *kinship == Kinship::Successor) {
         Some(format!("the cluster was recovered already, on control node `{}`: run `tidegate control rejoin` against that node", node.name))
-    } else if survey.tolerance().is_some() {
+    } else if survey.tolerance().is_some() && !is_replaced {
         Some("the cluster has a quorum, so it needs no recovery: remove what is lost with `tidegate control remove-region`".to_owned())
     } else if let Some(node) = others.find(|node| node.is_recovering) {
         Some(format!("a recovery is running on control node `{}`", node.name))
@@ -90,7 +92,7 @@ pub(super) struct Rejoin {
     /// Without it, the response only says what would happen.
     #[serde(default)]
     confirm: bool,
-    /// Also takes the nodes of another recovery of the same cluster. The changes that were made there are lost.
+    /// Also takes the nodes and edges of another recovery of the same cluster. The changes that were made there are lost.
     #[serde(default)]
     discard_other_recovery: bool,
     /// The reason for the change, for the audit log.
@@ -105,10 +107,13 @@ pub(super) async fn rejoin(admin: Admin, Write(context, body): Write<Rejoin>) ->
     let state = admin.read(context.consistency).await?;
     let outsiders = survey.outsiders();
     let rivals = outsiders.iter().filter(|(.., kinship)| *kinship == Kinship::Rival);
-    let discarded: Vec<_> = rivals.clone().filter_map(|(_, node, _)| node.cluster.clone()).collect();
+    let mut discarded: Vec<_> = rivals.clone().filter_map(|(_, node, _)| node.cluster.clone()).collect();
     if let Some((_, node, _)) = rivals.clone().next().filter(|_| !body.discard_other_recovery) {
         return Err(refused(rivalry(&node.name)));
     }
+    let rejected = if body.discard_other_recovery { standing.clusters_of_rejected_edges() } else { Vec::new() };
+    let edges_of = rejected.iter().map(|cluster| cluster.id.clone()).collect();
+    discarded.extend(rejected);
     if body.confirm && !discarded.is_empty() {
         admin.edit_cluster(&context, EditCluster { discarded, ..EditCluster::default() }).await?;
     }
@@ -123,7 +128,7 @@ pub(super) async fn rejoin(admin: Admin, Write(context, body): Write<Rejoin>) ->
     }
     let mut absent: Vec<String> = state.cluster().former_members.iter().map(|former| former.name.clone()).collect();
     absent.retain(|name| nodes.iter().all(|node| node.name != *name) && survey.members.iter().all(|member| member.name != *name));
-    Ok(Json(Rejoined { nodes, absent }))
+    Ok(Json(Rejoined { nodes, absent, edges_of }))
 }
 
 pub(super) fn rivalry(node: &str) -> String {

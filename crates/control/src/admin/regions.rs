@@ -110,6 +110,13 @@ pub(super) fn check(standing: &Standing, survey: &Survey) -> ClusterCheck {
     let outsiders = survey.outsiders();
     let named = |wanted| outsiders.iter().filter(move |(.., kinship)| *kinship == wanted).map(|(_, node, _)| node.name.clone());
     check.problems.extend(named(Kinship::Rival).next().map(|node| rivalry(&node)));
+    check.problems.extend(standing.clusters_of_rejected_edges().into_iter().map(|cluster| {
+        format!(
+            "edges that follow cluster `{}` are rejected here, and serve with its keys. If this cluster replaces that one, run \
+             `tidegate control rejoin --discard-other-recovery`",
+            cluster.id
+        )
+    }));
     let waiting: Vec<String> = named(Kinship::Predecessor).collect();
     if !waiting.is_empty() {
         check

@@ -60,6 +60,8 @@ pub struct SyncParts {
     pub presence: Arc<dyn Fn() -> Option<Presence> + Send + std::marker::Sync>,
     /// Called with the cluster of an edge that connects while this node belongs to none.
     pub remember: Arc<dyn Fn(&str) + Send + std::marker::Sync>,
+    /// Called with the cluster of any other edge that connects.
+    pub note_followed: Arc<dyn Fn(ClusterIdentity) + Send + std::marker::Sync>,
     /// The agreed state.
     pub published: Published,
     /// The edges that follow this node.
@@ -129,6 +131,7 @@ impl Sync for SyncService {
             // Its position is one in another log.
             hello = Hello { cluster_id: String::new(), cluster_uid: 0, resume: None, ..hello };
         }
+        (self.parts.note_followed)(followed);
         let introduction = introduced(&hello, peer.as_ref(), &presence)?;
         check_cluster_uid(&hello, self.parts.published.load().cluster_uid())?;
         let cursor = Cursor::resume(&introduction.edge, hello.resume.as_ref(), &self.parts.published.load());

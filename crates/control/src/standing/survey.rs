@@ -33,6 +33,8 @@ pub(crate) fn kinship(own: &NodeDescription, other: &NodeDescription) -> Kinship
         () if has_replaced && (!is_replaced || ours.uid < theirs.uid) => Kinship::Predecessor,
         () if is_replaced => Kinship::Successor,
         () if own.predecessors.iter().any(|cluster| other.predecessors.contains(cluster)) => Kinship::Rival,
+        // A founder that was installed again, and has not heard of the recovery in time.
+        () if theirs.uid != 0 && own.predecessors.iter().any(|cluster| cluster.id == theirs.id) => Kinship::Rival,
         // Below feature level 6, only the operator's file says so.
         () if other.configured_id == ours.id && !answers_to(other, &ours.id) => Kinship::Predecessor,
         () => Kinship::Unrelated,
@@ -110,7 +112,8 @@ mod tests {
             ("a1 b2", "b0", "a", Kinship::Same),
             ("a1", "a2", "a", Kinship::Unrelated),
             ("a1 b2 c3", "a1", "a", Kinship::Predecessor),
-            ("a1 b2", "a9", "a", Kinship::Unrelated),
+            ("a1 b2", "a9", "a", Kinship::Rival),
+            ("a1 b2", "c9", "c", Kinship::Unrelated),
             ("a1", "a1 b2", "a", Kinship::Successor),
             ("a1 b2", "a1 b3", "b", Kinship::Rival),
             ("a1 c3 b2", "a1 b2 c3", "a", Kinship::Predecessor),

@@ -2858,6 +2858,9 @@ pub struct DescribeRequest {
     /// The caller's Raft address, if the receiver's address is that of a member. A node that has lost its volume finds its cluster so.
     #[prost(string, tag = "1")]
     pub member_address: ::prost::alloc::string::String,
+    /// The caller's Raft address. A restored cluster finds nodes so that are newer than its backup.
+    #[prost(string, tag = "2")]
+    pub caller_address: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeDescription {

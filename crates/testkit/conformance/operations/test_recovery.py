@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import subprocess
 
 import httpx
@@ -29,12 +30,12 @@ class Mesh:
         with (self.server.folder / f"{name}.log").open("ab") as log:
             self.processes[name] = subprocess.Popen(command, cwd=self.server.folder, env=self.server.environment, stdout=log, stderr=log)
 
-    def start(self, region, cluster="first", **raft):
+    def start(self, region, cluster="first", founder="nobody", **raft):
         peers = [address(other, "raft") for other in REGIONS]
         settings = {listener: {"listen": address(region, listener)} for listener in ("sync", "admin")}
         settings |= {"name": region, "region": region, "data_dir": region, "operations": {"address": address(region, "operations")}}
         settings |= {"raft": {"listen": address(region, "raft"), "peers": peers, "timing": "continental", **raft}}
-        self.spawn(region, "control", settings | {"cluster": {"id": cluster, "founder": "nobody"}, "backup_interval": "1h"})
+        self.spawn(region, "control", settings | {"cluster": {"id": cluster, "founder": founder}, "backup_interval": "1h"})
 
     def start_edge(self):
         control = {"name": "edge", "state_dir": "edge", "endpoints": [f"http://{address(region, 'sync')}" for region in REGIONS]}
@@ -124,7 +125,11 @@ def test_the_old_majority_returns_and_gets_no_edge_back(mesh):
 
     mesh.start("eu")
     until(lambda: all("was replaced by `second`" in mesh.readiness(region) for region in ("us", "ap")))
+    mesh.kill("eu")
+    mesh.start("us")
+    until(lambda: "was replaced by `second`" in mesh.readiness("us"))
     assert mesh.attempt("us", "keys create --name=fenced").returncode == 1
+    mesh.start("eu")
     assert "2 of 2" in mesh.run("eu", "control rejoin --yes")
     assert mesh.wait_for("us", "(?s)cluster second.*or 1 region") == 0
     assert any((mesh.server.folder / "us/previous").iterdir())
@@ -151,6 +156,37 @@ def test_of_two_recoveries_the_operator_chooses_one(mesh, other):
     assert mesh.wait_for("us", "or 1 region") == 0
     assert "chosen" in mesh.run("us", "keys list")
     until(lambda: status_of(discarded) == 401)
+
+
+def test_a_founder_that_is_installed_again_joins_the_recovered_cluster(mesh, server):
+    mesh.kill("eu", "ap")
+    mesh.recover("us", "second")
+    shutil.rmtree(server.folder / "eu")
+    mesh.start("eu", founder="eu", peers=[address("eu", "raft")])
+    mesh.wait_for("eu", "cluster second")
+
+
+def test_a_second_restore_finds_nodes_and_edges_that_its_backup_does_not_know(mesh, server):
+    def restore(cluster):
+        mesh.kill("eu")
+        shutil.rmtree(server.folder / "eu")
+        mesh.start("eu", cluster, peers=[address("eu", "raft")])
+        mesh.run("eu", f"control restore early.backup --cluster-id={cluster}")
+
+    mesh.run("eu", f"apply --yes -f {server.write('mesh.yaml', {'organisations': {'acme': {}}})}")
+    mesh.run("eu", "control backup --output=early.backup")
+    mesh.kill("us", "ap")
+    restore("second")
+    mesh.start_edge()
+    key = mesh.run("eu", "keys create --name=lost")
+    until(lambda: status_of(key) == 200)
+    restore("third")
+    assert mesh.wait_for("eu", "edges that follow cluster `second`") == 1
+    mesh.run("eu", "control rejoin --yes --discard-other-recovery")
+    until(lambda: status_of(key) == 401)
+    mesh.start("us", listen=address("us", "moved"))
+    mesh.wait_for("eu", "wait for `tidegate control rejoin`: us")
+    assert "1 of 1" in mesh.run("eu", "control rejoin --yes")
 
 
 def test_backups_go_to_a_bucket_and_the_newest_is_restored(mesh, server):

@@ -112,14 +112,17 @@ pub(super) fn rejoin(args: &RejoinArgs, output: &mut Output) -> anyhow::Result<E
         client.send_json(Method::POST, "/cluster/rejoin", &body)
     };
     let plan = request(false)?;
-    let Rejoined { nodes, absent } = typed(&plan)?;
+    let Rejoined { nodes, absent, edges_of } = typed(&plan)?;
+    for cluster in &edges_of {
+        output.note(format_args!("the edges of cluster {cluster} will follow this one"));
+    }
     for node in &nodes {
         output.note(format_args!("{} will leave cluster {}; changes that only that cluster has are lost", node.name, node.cluster_id));
     }
     if !absent.is_empty() {
         output.note(format_args!("not found: {}. Run this again if they return with their data", absent.join(", ")));
     }
-    if nodes.is_empty() || !args.consent.is_given(output)? {
+    if (nodes.is_empty() && edges_of.is_empty()) || !args.consent.is_given(output)? {
         done(output, &args.plane, &plan, |_| "nothing was changed".to_owned());
         return Ok(ExitCode::SUCCESS);
     }
