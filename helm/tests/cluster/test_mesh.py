@@ -31,6 +31,7 @@ LOCAL = {
 }
 REGIONS = merged(read(CHART / "examples/regions.yaml"), LOCAL) | {"redis": {}}
 FIRST = {"region": "eu", "demo": {"enabled": True}, "control": {"backup": {"enabled": True, "claimName": "backups"}}}
+FIRST |= {"mesh": {"defaults": {"deadline": "9m"}}}
 # As OpenShift assigns them.
 ASSIGNED = {"runAsUser": 1000770000, "runAsGroup": 0, "fsGroup": 1000770000}
 RELEASES = {"eu": "tidegate", "us": "tidegate-west", "ap": "tidegate"}
@@ -116,6 +117,12 @@ def test_two_regions_are_lost_and_return_after_the_recovery(mesh):
         logs = [mesh.namespaces[region].attempt("kubectl", "logs", f"{RELEASES[region]}-control-{number}").stdout for number in (0, 1)]
         return all("was replaced by" in log for log in logs)
 
+    def passes():
+        return mesh.home.kubectl("logs", "deployment/tidegate-declare").count("the configuration is applied")
+
+    mesh.write("edit.yaml", {"defaults": {"deadline": "7m"}})
+    mesh.first.admin("apply", "--file=edit.yaml", "--yes")
+    before = passes()
     with mesh.under_load(*RELEASES):
         for region in ("us", "ap"):
             mesh.scale(region, 0)
@@ -129,6 +136,8 @@ def test_two_regions_are_lost_and_return_after_the_recovery(mesh):
         wait_for("the old majority knows of its successor", lambda: is_fenced("us") and is_fenced("ap"))
         mesh.first.admin("control", "rejoin", "--yes")
         assert mesh.is_one_mesh()
+    wait_for("the reconciler has seen the new cluster", lambda: passes() > before)
+    assert '"7m"' in mesh.first.admin("export")
 
 
 def test_a_backup_of_the_cron_job_is_restored_in_one_region(mesh):

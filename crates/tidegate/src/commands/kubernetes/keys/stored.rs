@@ -8,7 +8,7 @@ use tidegate_admin::cluster::{Reinstated, SecretState};
 use super::settings::{KeySpec, Settings};
 use crate::admin_client::{AdminClient, encode, if_found, typed};
 
-/// What was last applied and seen of a key. It outlives the cluster, so a restore undoes neither a revocation nor a disabling.
+/// What was last applied and seen of a key. It outlives the cluster, so a restore undoes no revocation and no edit.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct KeyRecord {
@@ -20,6 +20,11 @@ pub(super) struct KeyRecord {
     issued_at: u64,
     /// The digest of the Secret's value, if a rotation has replaced that.
     replaced: Option<String>,
+    /// A digest of the cluster, the key's revision and the Secret's value when those were last compared.
+    compared: String,
+    /// The key as it was last seen, with operators' edits.
+    seen: Settings,
+    revision: u64,
     disabled: bool,
     expires_at: Option<u64>,
     pub(super) revoked: bool,
@@ -62,29 +67,43 @@ impl ManagedKey<'_> {
     /// `text` is the Secret's value, unless that is an imported key. With `force`, operators' edits are overwritten. Returns a warning.
     pub(super) fn update(&mut self, text: Option<&str>, declared: Settings, cluster: &str, force: bool) -> anyhow::Result<Option<String>> {
         let declared = declared.after(&self.record.applied);
-        if let Some(text) = text.filter(|_| !self.record.revoked) {
-            self.reinstate(text, &declared)?;
+        let mut stored = self.read()?;
+        let is_first = self.record.cluster.is_empty();
+        let is_behind =
+            !is_first && self.record.cluster != cluster && stored.as_ref().is_none_or(|key| key.revision < self.record.revision);
+        let compared = blake3::hash(format!("{cluster} {:?} {text:?}", stored.as_ref().map(|key| key.revision)).as_bytes()).to_string();
+        if compared != self.record.compared {
+            if self.record.revoked {
+                self.revoke()?;
+            } else if let Some(text) = text {
+                self.reinstate(text, &declared)?;
+            }
+            stored = self.read()?;
+            self.record.compared = compared;
         }
-        if self.record.revoked {
-            self.revoke()?;
-        }
-        let Some(stored) = self.read()? else { return Ok(Some("was revoked: delete its Secret to get a new key".to_owned())) };
-        let is_same_cluster = self.record.cluster == cluster;
+        let Some(stored) = stored else { return Ok(Some("was revoked: delete its Secret to get a new key".to_owned())) };
         let present = Settings::from(KeySpec { organisation: stored.organisation, workspace: stored.workspace, policy: stored.policy });
-        let wanted = if force { declared.clone() } else { present.merged(&declared, is_same_cluster.then_some(&self.record.applied)) };
-        let disabled = stored.disabled || (self.record.disabled && !is_same_cluster);
+        let (newest, disabled, expires_at) = match is_behind {
+            true => (&self.record.seen, self.record.disabled || stored.disabled, self.record.expires_at),
+            false => (&present, stored.disabled, stored.expires_at),
+        };
+        let wanted = if force { declared.clone() } else { newest.merged(&declared, (!is_first).then_some(&self.record.applied)) };
         let mut changed = wanted.differences(&present);
         changed.extend((disabled != stored.disabled).then_some("disabled"));
+        changed.extend((expires_at != stored.expires_at).then_some("expires_at"));
+        let mut revision = stored.revision;
         if !changed.is_empty() {
             let mut body = wanted.to_body();
             body["disabled"] = disabled.into();
-            body["expected_revision"] = stored.revision.into();
+            body["expires_at"] = expires_at.unwrap_or(0).into();
+            body["expected_revision"] = revision.into();
             self.send(Method::PATCH, "", body)?;
             self.changes.push(format!("changed {}", changed.join(", ")));
+            revision = self.read()?.map_or(revision, |key| key.revision);
         }
         let edited = wanted.differences(&declared).join(", ");
         let issued_at = stored.secrets.last().map_or(0, |secret| secret.created_at).max(self.record.issued_at);
-        let seen = KeyRecord { issued_at, disabled, expires_at: stored.expires_at, ..self.record.clone() };
+        let seen = KeyRecord { issued_at, seen: wanted, revision, disabled, expires_at, ..self.record.clone() };
         *self.record = KeyRecord { applied: declared, cluster: cluster.to_owned(), ..seen };
         Ok(match (edited.is_empty(), &self.record.replaced) {
             (false, _) => Some(format!("has another {edited} than is declared: declare that too, or set `declare.forceConflicts`")),
@@ -104,10 +123,11 @@ impl ManagedKey<'_> {
         body["issued_at"] = self.record.issued_at.into();
         body["disabled"] = self.record.disabled.into();
         body["expires_at"] = self.record.expires_at.into();
-        let response = self.send(Method::POST, "/reinstate", body);
-        // Nodes before 0.5.0 lack the route. For a key that exists, nothing else gives 404.
-        let response = if response.is_err() && self.exists()? { if_found(response)? } else { Some(response?) };
-        let Some(Reinstated { state }) = response.as_ref().map(typed).transpose()? else { return Ok(()) };
+        let Reinstated { state } = match self.send(Method::POST, "/reinstate", body) {
+            // Nodes before 0.5.0.
+            Err(error) if error.to_string().contains("no route ") => return Ok(()),
+            response => typed(&response?)?,
+        };
         self.record.replaced = digest.filter(|_| state == SecretState::Rotated);
         self.record.revoked = state == SecretState::Revoked;
         self.changes.extend((state == SecretState::Reinstated).then(|| "works again".to_owned()));

@@ -70,13 +70,22 @@ impl Source<'_> {
             .flatten()
             .filter_map(Value::as_object_mut)
             .for_each(|upsert| drop(upsert.remove("from_catalog")));
-        let digest = blake3::hash(format!("{cluster_id} {} {upserts}", body["prune"]).as_bytes()).to_string();
-        let is_known = record.as_ref().is_some_and(|record| was_applied(&record.content, &digest, &plan));
+        let digest_for = |cluster: &Value| blake3::hash(format!("{cluster} {} {upserts}", body["prune"]).as_bytes()).to_string();
+        let digest = digest_for(&cluster_id);
+        let was_applied_to =
+            |cluster: &Value| record.as_ref().is_some_and(|record| was_applied(&record.content, &digest_for(cluster), &plan));
+        // A recovered cluster has the revisions of its predecessor, up to those that were lost.
+        let predecessors = if was_applied_to(&cluster_id) { Value::Null } else { control.get("/cluster")?["predecessors"].take() };
+        let is_inherited = items(&predecessors).any(was_applied_to);
+        let is_known = is_inherited || was_applied_to(&cluster_id);
         // The same values take ownership of what they applied before the upgrade was finalized.
         let only_takes_ownership = apply::nothing(&plan) && apply::ownership::changes(&plan);
         if is_known && !self.is_repeated && !rotates_a_secret(&plan) && !only_takes_ownership {
             if !apply::nothing(&plan) {
                 output.line("this configuration was applied before; changes that were made since then stay");
+            }
+            if is_inherited {
+                server.put(&record_name, record.as_ref(), &record_of(digest, &plan["base_revision"]))?;
             }
             return Ok(MeshOutcome { is_new: false, warning });
         }
@@ -92,8 +101,7 @@ impl Source<'_> {
             revision = control.send_json(Method::POST, &format!("/apply{query}"), &body)?["revision"].take();
             output.line(format_args!("revision {revision}"));
         }
-        let content = Content::from([("digest".to_owned(), digest), ("revision".to_owned(), revision.to_string())]);
-        server.put(&record_name, record.as_ref(), &content)?;
+        server.put(&record_name, record.as_ref(), &record_of(digest, &revision))?;
         Ok(MeshOutcome { is_new: true, warning })
     }
 }
@@ -111,6 +119,10 @@ fn leftovers(control: &AdminClient, mut body: Value, plan: &Value) -> Option<Str
 }
 
 const MOST_NAMES: usize = 10;
+
+fn record_of(digest: String, revision: &Value) -> Content {
+    Content::from([("digest".to_owned(), digest), ("revision".to_owned(), revision.to_string())])
+}
 
 /// Whether the record is of this configuration and this cluster. A new cluster of the same name has not reached the recorded revision.
 fn was_applied(record: &Content, digest: &str, plan: &Value) -> bool {
