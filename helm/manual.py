@@ -20,7 +20,7 @@ from typing import Any
 import yaml
 
 CHART = Path(__file__).parent / "tidegate"
-DOCS = Path(__file__).parent.parent / "docs"
+DOCS = Path(__file__).resolve().parent.parent / "docs"
 KEY = re.compile(r"^(?P<indent> *)(?P<key>[A-Za-z][A-Za-z0-9]*):(?: |$)")
 TYPES: dict[type, str] = {bool: "boolean", int: "integer", str: "string", list: "list of string", dict: "object", type(None): "null"}
 # Callers' keys, as `tidegate kubernetes keys` takes them. Their names become a part of names of Secrets.

@@ -42,7 +42,7 @@ def stored(release):
     wait_for("all members vote", lambda: all(member["voter"] for member in release.members()))
     certificate = namespace.secret("tidegate-edge-identity")["tls.crt"]
     state = {
-        "resources": release.admin("export", "--expand"),
+        "resources": [line for line in release.admin("export", "--expand").splitlines() if not line.startswith("#")],
         "keys": {name: [key[field] for field in ("organisation", "workspace", "policy")] for name, key in keys(release).items()},
         "members": sorted([member[field] for field in ("name", "region", "address")] for member in release.members()),
         "names": namespace.run("openssl", "x509", "-noout", "-ext", "subjectAltName", stdin=certificate),
@@ -54,6 +54,10 @@ def stored(release):
 def test_an_upgrade_gives_what_an_install_gives(release, new_namespace, name, values):
     secret = release.namespace.secret("tidegate-key-kept")
     release.write_values(values)
+    if values is BASE:
+        assert "upgrade with 3 nodes first" in release.helm("upgrade").stderr
+        release.install("--set=control.replicas=3", *WAIT)
+        release.settle()
     release.install(*WAIT)
     fresh = installed(new_namespace(f"values-{name}"), values)
     release.settle()

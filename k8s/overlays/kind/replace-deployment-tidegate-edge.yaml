@@ -133,6 +133,15 @@
         - name: identity
           secret:
             defaultMode: 288
+            items:
+            - key: tls.crt
+              path: tls.crt
+            - key: tls.key
+              path: tls.key
+            - key: ca.crt
+              path: ca.crt
+            - key: region.local
+              path: region.local
             secretName: tidegate-edge-identity
         - name: sealing
           secret:

@@ -91,7 +91,7 @@ volumes:
   - name: config
     configMap: { name: {{ .name }} }
   - name: identity
-    secret: { secretName: {{ .name }}-identity, defaultMode: 0440 }
+    secret: {{- include "tidegate.identityVolume" . | nindent 6 }}
   # The public half only: a control node that is taken over opens no provider's key.
   - name: sealing
     secret: { secretName: {{ include "tidegate.sealingSecret" $root }}, defaultMode: 0440, items: [{ key: kek.pub, path: kek.pub }] }

@@ -42,7 +42,9 @@ spec:
     - { name: admin, port: 7203, targetPort: admin }
     - { name: operations, port: 9090, targetPort: operations }
 {{- if $control.podServices.enabled }}
-{{- range $index := until (int (include "tidegate.control.replicas" .)) }}
+{{- /* A surplus node needs its address to leave the cluster. The next upgrade removes it. */}}
+{{- $running := lookup "apps/v1" "StatefulSet" (include "tidegate.namespace" .) $name | dig "status" "replicas" 0 }}
+{{- range $index := until (int (max $running (include "tidegate.control.replicas" .))) }}
 {{- $pod := printf "%s-%d" $name $index }}
 {{- $annotations := dict }}
 {{- range $key, $value := $control.podServices.annotations }}

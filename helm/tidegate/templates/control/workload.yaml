@@ -4,6 +4,12 @@
 {{- /* A node reloads its peers, which depend on the number of replicas. A restart while others leave could cost the quorum. */}}
 {{- $fixed := include "tidegate.control.config" . | fromYaml }}
 {{- $_ := unset $fixed.raft "peers" }}
+{{- $checksum := dict "checksum/config" (toJson $fixed | sha256sum) }}
+{{- with lookup "apps/v1" "StatefulSet" (include "tidegate.namespace" .) $name }}
+{{- if and (gt (int .spec.replicas) (int (include "tidegate.control.replicas" $))) (ne (dig "annotations" "checksum/config" "" .spec.template.metadata) (get $checksum "checksum/config")) }}
+{{- fail (printf "this upgrade removes control nodes and restarts the others with new settings, which can cost the quorum: upgrade with %d nodes first, and lower their number afterwards" (int .spec.replicas)) }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -36,7 +42,6 @@ spec:
   template:
     {{- $spec := include "tidegate.control.pod" (dict "root" . "name" $name) }}
     {{- $demo := include "tidegate.demoResources" (dict "root" . "role" $control "defaultCpu" "200m") | fromYaml }}
-    {{- $checksum := dict "checksum/config" (toJson $fixed | sha256sum) }}
     {{- include "tidegate.pod" (dict "root" . "component" "control" "spec" $spec "own" (list $control $demo) "annotations" $checksum) | nindent 4 }}
 ---
 apiVersion: policy/v1

@@ -110,7 +110,7 @@ volumes:
   {{- end }}
   {{- if .identity }}
   - name: identity
-    secret: { secretName: {{ .name }}-identity, defaultMode: 0440 }
+    secret: {{- include "tidegate.identityVolume" . | nindent 6 }}
   {{- end }}
   {{- if .follows }}
   - name: sealing

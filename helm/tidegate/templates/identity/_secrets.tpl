@@ -25,3 +25,15 @@
 {{- define "tidegate.secretsTemplate" -}}
 {{- include "tidegate.taskPod" (dict "root" . "component" "secrets" "serviceAccount" (printf "%s-secrets" (include "tidegate.fullname" .)) "args" (include "tidegate.secretsArguments" . | fromYamlArray)) -}}
 {{- end -}}
+
+{{/* {root, name}: a process keeps the name of its first certificate, so its pod waits until the Job has made one for this region. */}}
+{{- define "tidegate.identityVolume" -}}
+secretName: {{ .name }}-identity
+defaultMode: 0440
+{{- if eq .root.Values.identity.source "generated" }}
+items:
+  {{- range list "tls.crt" "tls.key" "ca.crt" (printf "region.%s" .root.Values.region) }}
+  - { key: {{ . }}, path: {{ . }} }
+  {{- end }}
+{{- end }}
+{{- end -}}

@@ -35,6 +35,14 @@ pub(super) struct Secret {
     object: Value,
 }
 
+impl Secret {
+    /// The next [`ApiServer::put`] removes the keys that begin so, unless it writes them.
+    pub(super) fn forget(&mut self, start: &str) {
+        self.content.retain(|key, _| !key.starts_with(start));
+        self.object["data"].as_object_mut().into_iter().for_each(|data| data.retain(|key, _| !key.starts_with(start)));
+    }
+}
+
 impl ApiServer {
     /// The server that the arguments name, or that of the pod's own cluster. `timeout` is for each call.
     pub(super) fn of(cluster: &Cluster, timeout: Duration) -> anyhow::Result<ApiServer> {

@@ -61,9 +61,12 @@ pub(super) fn run(args: &SecretsArgs, output: &mut Output) -> anyhow::Result<Exi
         let member = format!("{}-{role}", args.cluster.name);
         let name = MeshName::new(ca.trust(), &args.region, role, &member)?;
         let secret = format!("{member}-identity");
-        let before = server.secret(&secret)?;
+        let mut before = server.secret(&secret)?;
         let old = before.as_ref().map(|before| before.content.clone()).unwrap_or_default();
-        let mut content = old.clone();
+        // Pods mount this key, so those of a renamed region wait for their new certificate.
+        before.iter_mut().for_each(|before| before.forget("region."));
+        let mut content = before.as_ref().map(|before| before.content.clone()).unwrap_or_default();
+        content.insert(format!("region.{}", args.region), args.region.clone());
         content.insert("ca.crt".to_owned(), union(old.get("ca.crt").map_or("", String::as_str), &trusted));
         content.insert("issuer".to_owned(), fingerprint(&trusted));
         // Before 0.5.0, `ca.crt` was a copy of the issuer's.
