@@ -138,7 +138,7 @@ impl Connection {
     }
 
     pub(super) async fn eviction(&mut self) -> RedisResult<Eviction> {
-        let texts = match self.send(redis::cmd("INFO").arg("memory").arg("stats")).await? {
+        let texts = match self.send(&redis::cmd("INFO")).await? {
             Value::Map(shards) => shards.into_iter().map(|(_, text)| text).collect(),
             text => vec![text],
         };

@@ -711,9 +711,12 @@ async fn a_link_replaces_a_silent_connection_and_signs_in_with_the_current_passw
 async fn evictions_are_noticed_once() {
     let server = Server::start(&[]);
     let store = RedisStore::new(RedisOptions { call_timeout: Duration::from_secs(5), ..options(server.address()) }).unwrap();
+    store.tend().await.unwrap();
     assert_eq!((store.has_evicted().await.unwrap(), store.eviction_policy()), (false, None));
     server.ask(&["SET", "counter", "1", "EX", "1000"]).unwrap();
-    server.ask(&["CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", "1"]).unwrap();
+    server.ask(&["CONFIG", "SET", "maxmemory-policy", "volatile-lru"]).unwrap();
+    wait_async("the policy", async || !store.has_evicted().await.unwrap() && store.eviction_policy().is_some()).await;
+    server.ask(&["CONFIG", "SET", "maxmemory", "1"]).unwrap();
     wait_async("the eviction", async || store.has_evicted().await.unwrap()).await;
     assert_eq!((store.has_evicted().await.unwrap(), store.eviction_policy().as_deref()), (false, Some("volatile-lru")));
 }
