@@ -90,7 +90,7 @@ class Handler(BaseHTTPRequestHandler):
             self.wait(turn, "head")
             self.wfile.write(b"HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\nconnection: close\r\n\r\n")
             cached = min(self.server.caches[turn.conversation], turn.prompt)
-            for event in self.responses(turn, cached) if turn.model == GPT else self.messages(turn, cached):
+            for event in self.responses_events(turn, cached) if turn.model == GPT else self.messages(turn, cached):
                 self.wfile.write(f"event: {event['type']}\ndata: {json.dumps(event)}\n\n".encode())
         self.server.invoice.append((turn.payer, self.server.cost(turn, self.sent)))
         self.server.caches[turn.conversation] = turn.prompt
@@ -113,7 +113,7 @@ class Handler(BaseHTTPRequestHandler):
             yield "tide" * (turn.output // 2)
             self.wait(turn, moment)
 
-    def responses(self, turn: Turn, cached: int) -> Iterator[Object]:
+    def responses_events(self, turn: Turn, cached: int) -> Iterator[Object]:
         response = {"id": "resp_1", "object": "response", "status": "in_progress", "output": []}
         item = {"output_index": 0, "item": {"id": "msg_1", "type": "message", "role": "assistant", "content": []}}
         yield {"type": "response.created", "response": response}
