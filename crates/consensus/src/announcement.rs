@@ -9,30 +9,10 @@ use tidegate_runtime::Shutdown;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
-use crate::consensus::Consensus;
-use crate::member::Member;
+use crate::member::{Announcement, Member};
 use crate::message::Message as _;
 use crate::network::Lane;
 use crate::node::{Node, Running};
-
-/// Whether the cluster knows this node as it is configured.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Announcement {
-    /// No leader has answered.
-    #[default]
-    Pending,
-    /// It does, as far as the leader's version and the feature level allow.
-    Accepted,
-    /// Why the leader keeps the earlier address.
-    Rejected(String),
-}
-
-impl Consensus {
-    /// See [`Announcement`].
-    pub fn announcement(&self) -> Announcement {
-        self.node.announcement.lock().clone()
-    }
-}
 
 /// Ends when the cluster has stored all of it, so that an operator's promotion lasts until the next start.
 pub(crate) async fn run(node: Weak<Node>, pause: Duration, shutdown: Shutdown) {

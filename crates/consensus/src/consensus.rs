@@ -21,7 +21,7 @@ use crate::application::Application;
 use crate::config::ConsensusConfig;
 use crate::error::{BackupError, ChangeError, ProposeError, ReadError, StartError};
 use crate::log_store::LogStore;
-use crate::member::{Instance, Role, Status};
+use crate::member::{Announcement, Instance, Role, Status};
 use crate::metrics::Metrics;
 use crate::node::{Life, Node, Running, flush_time, instance_uuid, log_file, tail_limits};
 use crate::service::{RaftService, Served};
@@ -179,6 +179,11 @@ impl Consensus {
     /// The index that the application has applied.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.node.state.applied()
+    }
+
+    /// See [`Announcement`].
+    pub fn announcement(&self) -> Announcement {
+        self.node.announcement.lock().clone()
     }
 
     /// The present status of this node.

@@ -57,13 +57,12 @@ mod timing;
 mod types;
 mod votes;
 
-pub use announcement::Announcement;
 pub use application::{Application, Frozen, RestoreError};
 pub use bootstrap::{BackupContents, PeerMembership, PeerResponse};
 pub use config::ConsensusConfig;
 pub use consensus::{Committed, Consensus, DATA_FILES, LARGEST_PAYLOAD};
 pub use error::{BackupError, ChangeError, InitError, ProposeError, ReadError, StartError};
-pub use member::{Instance, Member, MemberStatus, Role, Status, Uuid};
+pub use member::{Announcement, Instance, Member, MemberStatus, Role, Status, Uuid};
 pub use placement::PlacementRule;
 pub use service::{RaftService, Served};
 pub use space::Room;

@@ -171,3 +171,15 @@ impl MemberStatus {
         }
     }
 }
+
+/// Whether the cluster knows this node as it is configured.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Announcement {
+    /// No leader has answered.
+    #[default]
+    Pending,
+    /// It does, as far as the leader's version and the feature level allow.
+    Accepted,
+    /// Why the leader keeps the earlier address.
+    Rejected(String),
+}

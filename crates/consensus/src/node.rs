@@ -21,11 +21,10 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::announcement::Announcement;
 use crate::config::ConsensusConfig;
 use crate::error::StartError;
 use crate::log_store::{LogStore, TailLimits};
-use crate::member::{Instance, Member, MemberStatus, Role, Status, Uuid};
+use crate::member::{Announcement, Instance, Member, MemberStatus, Role, Status, Uuid};
 use crate::metrics::Metrics;
 use crate::network::{Links, Network};
 use crate::placement::Survey;
