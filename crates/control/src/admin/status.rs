@@ -62,6 +62,10 @@ pub(super) struct NodeStatus {
     build: String,
     feature_level: FeatureLevelView,
     revision: u64,
+    /// Tells clusters of the same ID apart.
+    cluster_uid: String,
+    /// The newest revision that a recovery or restore has brought along; 0 without one.
+    inherited_revision: u64,
     /// The digest of the state.
     digest: String,
     /// The digest of the configuration on edges that no rollout has reached.
@@ -91,6 +95,8 @@ pub(super) async fn status(admin: Admin) -> Json<NodeStatus> {
         build: admin.parts.build.clone(),
         feature_level: FeatureLevelView::new(Some(state.feature_level())),
         revision: state.revision(),
+        cluster_uid: format!("{:x}", state.cluster_uid()),
+        inherited_revision: state.cluster().inherited_revision,
         digest: state.digest().to_string(),
         settled_digest: state.settled().digest().to_string(),
         resources: state.newest().len(),

@@ -18,6 +18,7 @@ impl State {
         let record = Arc::make_mut(&mut self.cluster);
         record.predecessors.push(ClusterIdentity { id: old_id, uid: std::mem::replace(&mut self.cluster_uid, new_uid) });
         record.former_members = members;
+        record.inherited_revision = self.revision;
         self.members.clear();
     }
 }

@@ -2823,6 +2823,9 @@ pub struct ClusterRecord {
     /// Unix milliseconds.
     #[prost(uint64, tag = "4")]
     pub last_backup_ms: u64,
+    /// The newest revision that it has got from a predecessor.
+    #[prost(uint64, tag = "5")]
+    pub inherited_revision: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FormerMember {

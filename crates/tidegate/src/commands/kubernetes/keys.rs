@@ -12,6 +12,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{Args, ValueHint};
 use http::Method;
+use serde::Deserialize;
 use tidegate_runtime::api_key::ApiKey;
 
 use self::settings::{KeySpec, Settings};
@@ -79,7 +80,8 @@ impl KeyPass<'_> {
         let text = std::fs::read_to_string(file).with_context(|| format!("read {}", file.display()))?;
         let mut declared: BTreeMap<String, Option<KeySpec>> =
             serde_json::from_str(&text).with_context(|| format!("{} is not a file of keys", file.display()))?;
-        let cluster = cluster_id(self.control)?;
+        let ClusterIdentity { cluster_id, cluster_uid, .. } = ClusterIdentity::of(self.control)?;
+        let cluster = format!("{cluster_id} {cluster_uid}");
         let record_name = format!("{}-applied-keys", self.cluster.name);
         let before = self.server.secret(&record_name)?;
         let recorded = before.as_ref().and_then(|secret| secret.content.get("keys")).map_or("{}", String::as_str);
@@ -91,10 +93,10 @@ impl KeyPass<'_> {
         for (name, record) in &mut records {
             let reason = self.reason.or(format!("tidegate kubernetes keys: {name}"));
             let mut key = ManagedKey { control: self.control, name, reason, record, changes: Vec::new() };
-            let warning = match declared.remove(name) {
+            let warning = key.revoke_earlier(&cluster).and_then(|()| match declared.remove(name) {
                 Some(spec) => self.declare(&mut key, spec.unwrap_or_default().into(), &cluster, unstored),
                 None => self.retire(&mut key, &cluster),
-            };
+            });
             outcome.has_changed_keys |= !key.changes.is_empty();
             key.changes.iter().for_each(|change| output.line(format_args!("{}  key {} {change}", self.secret_name(name), key.record.id)));
             match warning.with_context(|| format!("apply the key `{name}`")) {
@@ -135,7 +137,7 @@ impl KeyPass<'_> {
         };
         let id = id_in(&content).with_context(|| format!("the Secret `{name}` has no API key: delete it, or add the key's `id` to it"))?;
         if id != key.record.id {
-            *key.record = KeyRecord::new(id);
+            key.replace_by(id)?;
         }
         key.update(key_in(&content).as_ref().map(ApiKey::expose), settings, cluster, self.force)
     }
@@ -172,8 +174,19 @@ impl KeyPass<'_> {
     }
 }
 
-pub(super) fn cluster_id(control: &AdminClient) -> anyhow::Result<String> {
-    typed(&control.get("/status")?["cluster_id"])
+/// Nodes before 0.5.0 tell only the ID.
+#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(super) struct ClusterIdentity {
+    pub(super) cluster_id: String,
+    pub(super) cluster_uid: String,
+    pub(super) inherited_revision: u64,
+}
+
+impl ClusterIdentity {
+    pub(super) fn of(control: &AdminClient) -> anyhow::Result<Self> {
+        typed(&control.get("/status")?)
+    }
 }
 
 fn key_in(secret: &Content) -> Option<ApiKey> {

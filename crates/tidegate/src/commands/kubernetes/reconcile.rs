@@ -23,7 +23,7 @@ use tidegate_runtime::signals::StopSignals;
 
 use super::Cluster;
 use super::api::ApiServer;
-use super::keys::{KeyOutcome, KeyPass, Unstored, cluster_id};
+use super::keys::{ClusterIdentity, KeyOutcome, KeyPass, Unstored};
 use crate::admin_client::{AdminClient, ControlPlane, Reason, is_unavailable};
 use crate::output::Output;
 use secret_env::SecretEnv;
@@ -113,7 +113,7 @@ enum ReconcileOutcome {
 
 #[derive(Clone)]
 struct Applied {
-    cluster: String,
+    cluster: ClusterIdentity,
     /// About the configuration.
     warning: Option<String>,
     check_at: Instant,
@@ -206,7 +206,7 @@ impl<'a> Reconciler<'a> {
     fn apply(&mut self, environment: &Environment, output: &mut Output) -> anyhow::Result<Applied> {
         // A new client each time, because certificates are renewed while this process runs.
         let control = AdminClient::new(&self.args.plane)?;
-        let cluster = cluster_id(&control)?;
+        let cluster = ClusterIdentity::of(&control)?;
         let source = mesh::Source { environment, args: self.args, is_repeated: false };
         let mesh = source.apply(&self.server, &control, output)?;
         let keys = self.apply_keys(&control, self.args.force_conflicts, output)?;
@@ -221,7 +221,7 @@ impl<'a> Reconciler<'a> {
     /// False after a recovery or a restore. Until then, it records what becomes of the keys.
     fn still_holds(&mut self, applied: Applied, output: &mut Output) -> anyhow::Result<bool> {
         let control = AdminClient::new(&ControlPlane { timeout: 0, ..self.args.plane.clone() })?;
-        if cluster_id(&control)? != applied.cluster {
+        if ClusterIdentity::of(&control)? != applied.cluster {
             return Ok(false);
         }
         let keys = self.apply_keys(&control, false, output)?;

@@ -30,12 +30,8 @@ pub(super) struct KeyRecord {
     pub(super) revoked: bool,
     /// Revoked because it was no longer declared.
     pub(super) pruned: bool,
-}
-
-impl KeyRecord {
-    pub(super) fn new(id: String) -> Self {
-        Self { id, ..Self::default() }
-    }
+    /// The IDs of the revoked keys that had this name before.
+    earlier: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -81,7 +77,10 @@ impl ManagedKey<'_> {
             stored = self.read()?;
             self.record.compared = compared;
         }
-        let Some(stored) = stored else { return Ok(Some("was revoked: delete its Secret to get a new key".to_owned())) };
+        let Some(stored) = stored else {
+            let is_lost = is_behind && !self.record.revoked && self.record.replaced.is_some();
+            return Ok(Some(if is_lost { ROTATED } else { "was revoked: delete its Secret to get a new key" }.to_owned()));
+        };
         let present = Settings::from(KeySpec { organisation: stored.organisation, workspace: stored.workspace, policy: stored.policy });
         let (newest, disabled, expires_at) = match is_behind {
             true => (&self.record.seen, self.record.disabled || stored.disabled, self.record.expires_at),
@@ -107,7 +106,7 @@ impl ManagedKey<'_> {
         *self.record = KeyRecord { applied: declared, cluster: cluster.to_owned(), ..seen };
         Ok(match (edited.is_empty(), &self.record.replaced) {
             (false, _) => Some(format!("has another {edited} than is declared: declare that too, or set `declare.forceConflicts`")),
-            (true, Some(_)) => Some("was rotated: put the new value into its Secret".to_owned()),
+            (true, Some(_)) => Some(ROTATED.to_owned()),
             (true, None) => None,
         })
     }
@@ -134,6 +133,28 @@ impl ManagedKey<'_> {
         Ok(())
     }
 
+    /// The Secret has another key now.
+    pub(super) fn replace_by(&mut self, id: String) -> anyhow::Result<()> {
+        let mut earlier = self.record.earlier.clone();
+        if !self.record.id.is_empty() && !self.exists()? {
+            earlier.push(self.record.id.clone());
+        }
+        *self.record = KeyRecord { id, earlier, ..KeyRecord::default() };
+        Ok(())
+    }
+
+    /// A restore can bring them back.
+    pub(super) fn revoke_earlier(&mut self, cluster: &str) -> anyhow::Result<()> {
+        for id in self.record.earlier.iter().filter(|_| self.record.cluster != cluster) {
+            let path = format!("/keys/{}", encode(id));
+            if if_found(self.control.get(&path))?.is_some() {
+                self.control.send_json(Method::POST, &format!("{path}/revoke"), &json!({ "reason": self.reason }))?;
+                self.changes.push(format!("replaces {id}, which is revoked again"));
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn revoke(&mut self) -> anyhow::Result<()> {
         if self.exists()? {
             self.send(Method::POST, "/revoke", json!({}))?;
@@ -156,3 +177,5 @@ impl ManagedKey<'_> {
         self.control.send_json(method, &format!("/keys/{}{action}", encode(&self.record.id)), &body)
     }
 }
+
+const ROTATED: &str = "was rotated: put the new value into its Secret";

@@ -14,6 +14,7 @@ use tidegate_config::{Environment, resources};
 use super::ReconcileArgs;
 use crate::admin_client::{AdminClient, encode};
 use crate::commands::kubernetes::api::{ApiServer, Content};
+use crate::commands::kubernetes::keys::ClusterIdentity;
 use crate::commands::{apply, show_problems};
 use crate::needs::Needs;
 use crate::output::Output;
@@ -61,7 +62,7 @@ impl Source<'_> {
         show_problems(&report, output);
         let warning = if self.args.prune { None } else { leftovers(control, body.clone(), &plan) };
 
-        let cluster_id = control.get("/status")?["cluster_id"].take();
+        let cluster = ClusterIdentity::of(control)?;
         // Without what depends on the feature level, so that finalizing an upgrade does not undo a rollback.
         let mut upserts = body["upserts"].clone();
         upserts
@@ -70,23 +71,28 @@ impl Source<'_> {
             .flatten()
             .filter_map(Value::as_object_mut)
             .for_each(|upsert| drop(upsert.remove("from_catalog")));
-        let digest_for = |cluster: &Value| blake3::hash(format!("{cluster} {} {upserts}", body["prune"]).as_bytes()).to_string();
-        let digest = digest_for(&cluster_id);
-        let was_applied_to =
-            |cluster: &Value| record.as_ref().is_some_and(|record| was_applied(&record.content, &digest_for(cluster), &plan));
-        // A recovered cluster has the revisions of its predecessor, up to those that were lost.
-        let predecessors = if was_applied_to(&cluster_id) { Value::Null } else { control.get("/cluster")?["predecessors"].take() };
-        let is_inherited = items(&predecessors).any(was_applied_to);
-        let is_known = is_inherited || was_applied_to(&cluster_id);
+        let digest_for = |id: &str| blake3::hash(format!("{} {} {upserts}", Value::from(id), body["prune"]).as_bytes()).to_string();
+        let known_revision = record.as_ref().and_then(|record| applied_at(&record.content, &digest_for, &cluster, &plan));
+        let save = |revision: String| {
+            let ClusterIdentity { cluster_id: id, cluster_uid: uid, .. } = cluster.clone();
+            let fields = [("digest", digest_for(&id)), ("revision", revision), ("cluster", id), ("uid", uid)];
+            let content = Content::from(fields.map(|(name, value)| (name.to_owned(), value)));
+            if record.as_ref().is_none_or(|record| record.content != content) {
+                server.put(&record_name, record.as_ref(), &content)?;
+            }
+            anyhow::Ok(())
+        };
         // The same values take ownership of what they applied before the upgrade was finalized.
         let only_takes_ownership = apply::nothing(&plan) && apply::ownership::changes(&plan);
-        if is_known && !self.is_repeated && !rotates_a_secret(&plan) && !only_takes_ownership {
+        if let Some(revision) = known_revision
+            && !self.is_repeated
+            && !rotates_a_secret(&plan)
+            && !only_takes_ownership
+        {
             if !apply::nothing(&plan) {
                 output.line("this configuration was applied before; changes that were made since then stay");
             }
-            if is_inherited {
-                server.put(&record_name, record.as_ref(), &record_of(digest, &plan["base_revision"]))?;
-            }
+            save(revision.to_string())?;
             return Ok(MeshOutcome { is_new: false, warning });
         }
         apply::show(&plan, apply::LONGEST, output);
@@ -101,7 +107,7 @@ impl Source<'_> {
             revision = control.send_json(Method::POST, &format!("/apply{query}"), &body)?["revision"].take();
             output.line(format_args!("revision {revision}"));
         }
-        server.put(&record_name, record.as_ref(), &record_of(digest, &revision))?;
+        save(revision.to_string())?;
         Ok(MeshOutcome { is_new: true, warning })
     }
 }
@@ -120,14 +126,14 @@ fn leftovers(control: &AdminClient, mut body: Value, plan: &Value) -> Option<Str
 
 const MOST_NAMES: usize = 10;
 
-fn record_of(digest: String, revision: &Value) -> Content {
-    Content::from([("digest".to_owned(), digest), ("revision".to_owned(), revision.to_string())])
-}
-
-/// Whether the record is of this configuration and this cluster. A new cluster of the same name has not reached the recorded revision.
-fn was_applied(record: &Content, digest: &str, plan: &Value) -> bool {
-    let revision = record.get("revision").and_then(|revision| revision.parse::<u64>().ok());
-    record.get("digest").is_some_and(|recorded| recorded == digest) && revision.is_some() && revision <= plan["base_revision"].as_u64()
+/// The recorded revision, if it is of this configuration and the cluster has it. Records before 0.5.0 name no cluster.
+fn applied_at(record: &Content, digest_for: &dyn Fn(&str) -> String, cluster: &ClusterIdentity, plan: &Value) -> Option<u64> {
+    let id = record.get("cluster").unwrap_or(&cluster.cluster_id);
+    let is_known = |uid: &String| !matches!(uid.as_str(), "" | "0");
+    let has_other_uid = record.get("uid").is_some_and(|uid| is_known(uid) && is_known(&cluster.cluster_uid) && *uid != cluster.cluster_uid);
+    let newest = if *id != cluster.cluster_id || has_other_uid { cluster.inherited_revision } else { plan["base_revision"].as_u64()? };
+    let revision = record.get("revision")?.parse().ok()?;
+    (*record.get("digest")? == digest_for(id) && revision <= newest).then_some(revision)
 }
 
 /// Whether a provider that exists gets another secret. A provider that a rollback has removed lacks its secrets too, but that is no rotation.
@@ -158,9 +164,19 @@ mod tests {
 
     #[test]
     fn a_record_counts_only_for_its_configuration_and_cluster() {
-        let record = Content::from([("digest".to_owned(), "a".to_owned()), ("revision".to_owned(), "7".to_owned())]);
-        assert!(was_applied(&record, "a", &json!({ "base_revision": 9 })));
-        assert!(!was_applied(&record, "b", &json!({ "base_revision": 9 })));
-        assert!(!was_applied(&record, "a", &json!({ "base_revision": 0 })), "an empty cluster");
+        let fields = [("digest", "a of m"), ("revision", "7"), ("cluster", "m"), ("uid", "1")];
+        let record = Content::from(fields.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        for (case, configuration, id, uid, inherited_revision, revision, counts) in [
+            ("unchanged", "a", "m", "1", 0, 9, true),
+            ("other values", "b", "m", "1", 0, 9, false),
+            ("an empty cluster of 0.4.0", "a", "m", "", 0, 0, false),
+            ("a recovery without loss", "a", "n", "2", 7, 9, true),
+            ("an older backup, changed since", "a", "n", "2", 6, 9, false),
+            ("the same under the same ID", "a", "m", "2", 6, 9, false),
+        ] {
+            let cluster = ClusterIdentity { cluster_id: id.to_owned(), cluster_uid: uid.to_owned(), inherited_revision };
+            let found = applied_at(&record, &|id| format!("{configuration} of {id}"), &cluster, &json!({ "base_revision": revision }));
+            assert_eq!(found.is_some(), counts, "{case}");
+        }
     }
 }
