@@ -51,6 +51,8 @@ pub(crate) struct Learned {
     pub(crate) callers: Recent<String>,
     /// The clusters of the edges that call this node.
     pub(crate) followed: Recent<ClusterIdentity>,
+    /// The regions of a replaced cluster that are newer than the backup.
+    pub(crate) unrecorded_regions: Recent<String>,
 }
 
 impl Learned {
@@ -122,6 +124,12 @@ impl Standing {
         let named = survey.outsiders().into_iter().flat_map(|(_, node, _)| &node.member_addresses);
         let further = named.filter(|address| !addresses.contains(address)).cloned().collect();
         survey.responses.extend(self.survey_of(further).await.responses);
+        let expected = self.expected_addresses();
+        for (address, node, _) in survey.outsiders() {
+            if expected.iter().all(|known| known != address) && survey.members.iter().all(|member| member.region != node.region) {
+                self.learned.lock().unrecorded_regions.note(node.region.clone(), Instant::now());
+            }
+        }
         survey
     }
 

@@ -88,7 +88,8 @@ impl Admin {
         edges.retain(|edge| !edge.stopped && !record.has_removed(&edge.region, edge.until_ms));
         let former = record.former_members.iter().map(|former| former.region.clone());
         let missing = former.filter(|region| members.iter().all(|member| member.region != *region));
-        edges.into_iter().map(|edge| edge.region).chain(missing).compact_collect()
+        let unrecorded = self.standing.iter().flat_map(|standing| standing.learned.lock().unrecorded_regions.at(std::time::Instant::now()));
+        edges.into_iter().map(|edge| edge.region).chain(missing).chain(unrecorded).compact_collect()
     }
 }
 

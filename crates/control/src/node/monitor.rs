@@ -45,7 +45,8 @@ impl Monitor {
             let _ = standing.consensus.watch_status().wait_for(|status| !status.members.is_empty()).await;
             let mut logged = None;
             loop {
-                let survey = standing.survey().await;
+                let is_original = standing.published.load().cluster().predecessors.is_empty();
+                let survey = if is_original { standing.survey().await } else { standing.wide_survey().await };
                 self.export(&survey, &standing.published.load());
                 if let Some(reason) = standing.fence() {
                     if logged.replace(reason.clone()).as_ref() != Some(&reason) {

@@ -46,8 +46,8 @@ class Mesh:
             process.kill()
             process.wait()
 
-    def attempt(self, region, words):
-        return self.server.attempt(*words.split(), f"--control=http://{address(region, 'admin')}", "--timeout=60")
+    def attempt(self, region, words, timeout=60):
+        return self.server.attempt(*words.split(), f"--control=http://{address(region, 'admin')}", f"--timeout={timeout}")
 
     def run(self, region, words):
         done = self.attempt(region, words)
@@ -128,7 +128,7 @@ def test_the_old_majority_returns_and_gets_no_edge_back(mesh):
     mesh.kill("eu")
     mesh.start("us")
     until(lambda: "was replaced by `second`" in mesh.readiness("us"))
-    assert mesh.attempt("us", "keys create --name=fenced").returncode == 1
+    assert "was replaced" in mesh.attempt("us", "keys create --name=fenced", timeout=0).stderr
     mesh.start("eu")
     assert "2 of 2" in mesh.run("eu", "control rejoin --yes")
     assert mesh.wait_for("us", "(?s)cluster second.*or 1 region") == 0
