@@ -89,7 +89,12 @@ impl Admin {
         let former = record.former_members.iter().map(|former| former.region.clone());
         let missing = former.filter(|region| members.iter().all(|member| member.region != *region));
         let unrecorded = self.standing.iter().flat_map(|standing| standing.learned.lock().unrecorded_regions.at(std::time::Instant::now()));
-        edges.into_iter().map(|edge| edge.region).chain(missing).chain(unrecorded).compact_collect()
+        edges
+            .into_iter()
+            .map(|edge| edge.region)
+            .chain(missing)
+            .chain(unrecorded.filter(|region| !record.has_removed(region, 0)))
+            .compact_collect()
     }
 }
 

@@ -66,6 +66,8 @@ pub(super) struct NodeStatus {
     cluster_uid: String,
     /// The newest revision that a recovery or restore has brought along; 0 without one.
     inherited_revision: u64,
+    /// The UID of the cluster that it came from.
+    inherited_from: Option<String>,
     /// The digest of the state.
     digest: String,
     /// The digest of the configuration on edges that no rollout has reached.
@@ -97,6 +99,7 @@ pub(super) async fn status(admin: Admin) -> Json<NodeStatus> {
         revision: state.revision(),
         cluster_uid: format!("{:x}", state.cluster_uid()),
         inherited_revision: state.cluster().inherited_revision,
+        inherited_from: state.cluster().predecessors.last().map(|cluster| format!("{:x}", cluster.uid)),
         digest: state.digest().to_string(),
         settled_digest: state.settled().digest().to_string(),
         resources: state.newest().len(),

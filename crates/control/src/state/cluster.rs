@@ -27,7 +27,8 @@ pub(super) fn edit(draft: &mut Draft<'_>, EditCluster { discarded, removed_regio
     let record = Arc::make_mut(&mut draft.state.cluster);
     for cluster in discarded {
         if !record.predecessors.contains(cluster) {
-            record.predecessors.push(cluster.clone());
+            // The one whose state this cluster has stays last.
+            record.predecessors.insert(record.predecessors.len().saturating_sub(1), cluster.clone());
         }
     }
     if !removed_region.is_empty() {

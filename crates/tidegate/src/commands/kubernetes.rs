@@ -5,6 +5,7 @@
 mod api;
 mod invite;
 mod keys;
+mod lineage;
 mod pod_dialer;
 mod reconcile;
 mod scale;

@@ -12,14 +12,14 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{Args, ValueHint};
 use http::Method;
-use serde::Deserialize;
 use tidegate_runtime::api_key::ApiKey;
 
 use self::settings::{KeySpec, Settings};
 use self::stored::{KeyRecord, ManagedKey};
 use super::Cluster;
 use super::api::{ApiServer, CALL, Content};
-use crate::admin_client::{AdminClient, ControlPlane, Reason, is_unavailable, typed};
+use super::lineage::Lineage;
+use crate::admin_client::{AdminClient, ControlPlane, Reason, is_unavailable};
 use crate::output::Output;
 
 /// `tidegate kubernetes keys`.
@@ -46,7 +46,15 @@ pub(crate) struct KeysArgs {
 pub(super) fn run(args: &KeysArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let server = ApiServer::of(&args.cluster, CALL)?;
     let control = AdminClient::new(&args.plane)?;
-    let pass = KeyPass { cluster: &args.cluster, reason: &args.reason, server: &server, control: &control, prune: false, force: false };
+    let pass = KeyPass {
+        cluster: &args.cluster,
+        reason: &args.reason,
+        server: &server,
+        control: &control,
+        prune: false,
+        force: false,
+        only_repairs: false,
+    };
     for warning in pass.run(&args.file, &mut Unstored::new(), output)?.warnings {
         output.note(format_args!("warning: {warning}"));
     }
@@ -66,6 +74,8 @@ pub(super) struct KeyPass<'a> {
     pub(super) prune: bool,
     /// Overwrites what operators have edited.
     pub(super) force: bool,
+    /// Looks only at the keys that were last seen in another cluster.
+    pub(super) only_repairs: bool,
 }
 
 #[derive(Default)]
@@ -80,8 +90,7 @@ impl KeyPass<'_> {
         let text = std::fs::read_to_string(file).with_context(|| format!("read {}", file.display()))?;
         let mut declared: BTreeMap<String, Option<KeySpec>> =
             serde_json::from_str(&text).with_context(|| format!("{} is not a file of keys", file.display()))?;
-        let ClusterIdentity { cluster_id, cluster_uid, .. } = ClusterIdentity::of(self.control)?;
-        let cluster = format!("{cluster_id} {cluster_uid}");
+        let cluster = Lineage::of(self.control)?;
         let record_name = format!("{}-applied-keys", self.cluster.name);
         let before = self.server.secret(&record_name)?;
         let recorded = before.as_ref().and_then(|secret| secret.content.get("keys")).map_or("{}", String::as_str);
@@ -90,7 +99,7 @@ impl KeyPass<'_> {
             records.entry(name.clone()).or_default();
         }
         let (mut outcome, mut failure) = (KeyOutcome::default(), None);
-        for (name, record) in &mut records {
+        for (name, record) in records.iter_mut().filter(|(_, record)| !self.only_repairs || record.is_of_another(&cluster)) {
             let reason = self.reason.or(format!("tidegate kubernetes keys: {name}"));
             let mut key = ManagedKey { control: self.control, name, reason, record, changes: Vec::new() };
             let warning = key.revoke_earlier(&cluster).and_then(|()| match declared.remove(name) {
@@ -119,7 +128,7 @@ impl KeyPass<'_> {
         &self,
         key: &mut ManagedKey<'_>,
         settings: Settings,
-        cluster: &str,
+        cluster: &Lineage,
         unstored: &mut Unstored,
     ) -> anyhow::Result<Option<String>> {
         let name = self.secret_name(key.name);
@@ -142,8 +151,8 @@ impl KeyPass<'_> {
         key.update(key_in(&content).as_ref().map(ApiKey::expose), settings, cluster, self.force)
     }
 
-    fn retire(&self, key: &mut ManagedKey<'_>, cluster: &str) -> anyhow::Result<Option<String>> {
-        if key.record.revoked && key.record.cluster == cluster {
+    fn retire(&self, key: &mut ManagedKey<'_>, cluster: &Lineage) -> anyhow::Result<Option<String>> {
+        if key.record.revoked && !key.record.is_of_another(cluster) {
             return Ok(None);
         }
         if !key.record.revoked && key.exists()? {
@@ -156,7 +165,7 @@ impl KeyPass<'_> {
             key.record.pruned = true;
         }
         key.revoke()?;
-        cluster.clone_into(&mut key.record.cluster);
+        key.record.cluster = Some(cluster.clone());
         Ok(None)
     }
 
@@ -171,21 +180,6 @@ impl KeyPass<'_> {
 
     fn secret_name(&self, key: &str) -> String {
         format!("{}-key-{key}", self.cluster.name)
-    }
-}
-
-/// Nodes before 0.5.0 tell only the ID.
-#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub(super) struct ClusterIdentity {
-    pub(super) cluster_id: String,
-    pub(super) cluster_uid: String,
-    pub(super) inherited_revision: u64,
-}
-
-impl ClusterIdentity {
-    pub(super) fn of(control: &AdminClient) -> anyhow::Result<Self> {
-        typed(&control.get("/status")?)
     }
 }
 

@@ -23,7 +23,8 @@ use tidegate_runtime::signals::StopSignals;
 
 use super::Cluster;
 use super::api::ApiServer;
-use super::keys::{ClusterIdentity, KeyOutcome, KeyPass, Unstored};
+use super::keys::{KeyOutcome, KeyPass, Unstored};
+use super::lineage::Lineage;
 use crate::admin_client::{AdminClient, ControlPlane, Reason, is_unavailable};
 use crate::output::Output;
 use secret_env::SecretEnv;
@@ -113,7 +114,7 @@ enum ReconcileOutcome {
 
 #[derive(Clone)]
 struct Applied {
-    cluster: ClusterIdentity,
+    cluster: Lineage,
     /// About the configuration.
     warning: Option<String>,
     check_at: Instant,
@@ -206,9 +207,13 @@ impl<'a> Reconciler<'a> {
     fn apply(&mut self, environment: &Environment, output: &mut Output) -> anyhow::Result<Applied> {
         // A new client each time, because certificates are renewed while this process runs.
         let control = AdminClient::new(&self.args.plane)?;
-        let cluster = ClusterIdentity::of(&control)?;
+        let cluster = Lineage::of(&control)?;
         let source = mesh::Source { environment, args: self.args, is_repeated: false };
-        let mesh = source.apply(&self.server, &control, output)?;
+        let mesh = source.apply(&self.server, &control, output);
+        if mesh.as_ref().is_err_and(|error| !is_unavailable(error)) {
+            self.repair_keys(&control, output);
+        }
+        let mesh = mesh?;
         let keys = self.apply_keys(&control, self.args.force_conflicts, output)?;
         // A prune leaves the workspaces and organizations that still have keys.
         if self.args.prune && mesh.is_new && keys.has_changed_keys {
@@ -221,7 +226,7 @@ impl<'a> Reconciler<'a> {
     /// False after a recovery or a restore. Until then, it records what becomes of the keys.
     fn still_holds(&mut self, applied: Applied, output: &mut Output) -> anyhow::Result<bool> {
         let control = AdminClient::new(&ControlPlane { timeout: 0, ..self.args.plane.clone() })?;
-        if ClusterIdentity::of(&control)? != applied.cluster {
+        if Lineage::of(&control)? != applied.cluster {
             return Ok(false);
         }
         let keys = self.apply_keys(&control, false, output)?;
@@ -231,7 +236,18 @@ impl<'a> Reconciler<'a> {
 
     fn apply_keys(&mut self, control: &AdminClient, force: bool, output: &mut Output) -> anyhow::Result<KeyOutcome> {
         let ReconcileArgs { keys: Some(path), cluster, reason, prune, .. } = self.args else { return Ok(KeyOutcome::default()) };
-        KeyPass { cluster, reason, server: &self.server, control, prune: *prune, force }.run(path, &mut self.unstored, output)
+        KeyPass { cluster, reason, server: &self.server, control, prune: *prune, force, only_repairs: false }.run(
+            path,
+            &mut self.unstored,
+            output,
+        )
+    }
+
+    /// A rejected configuration must not keep alive the keys that a restore has brought back. Its error is the one to report.
+    fn repair_keys(&mut self, control: &AdminClient, output: &mut Output) {
+        let ReconcileArgs { keys: Some(path), cluster, reason, .. } = self.args else { return };
+        let pass = KeyPass { cluster, reason, server: &self.server, control, prune: false, force: false, only_repairs: true };
+        let _ = pass.run(path, &mut self.unstored, output);
     }
 
     fn warn(&self, about_mesh: Option<String>, KeyOutcome { mut warnings, .. }: KeyOutcome, output: &mut Output) {

@@ -7,6 +7,7 @@ use tidegate_admin::cluster::{Reinstated, SecretState};
 
 use super::settings::{KeySpec, Settings};
 use crate::admin_client::{AdminClient, encode, if_found, typed};
+use crate::commands::kubernetes::lineage::Lineage;
 
 /// What was last applied and seen of a key. It outlives the cluster, so a restore undoes no revocation and no edit.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -15,7 +16,7 @@ pub(super) struct KeyRecord {
     pub(super) id: String,
     pub(super) applied: Settings,
     /// The cluster that has got `applied`.
-    pub(super) cluster: String,
+    pub(super) cluster: Option<Lineage>,
     /// When the key's newest secret was made, in Unix seconds.
     issued_at: u64,
     /// The digest of the Secret's value, if a rotation has replaced that.
@@ -32,6 +33,12 @@ pub(super) struct KeyRecord {
     pub(super) pruned: bool,
     /// The IDs of the revoked keys that had this name before.
     earlier: Vec<String>,
+}
+
+impl KeyRecord {
+    pub(super) fn is_of_another(&self, cluster: &Lineage) -> bool {
+        self.cluster.as_ref().is_some_and(|recorded| !cluster.is(recorded))
+    }
 }
 
 #[derive(Deserialize)]
@@ -61,13 +68,19 @@ pub(super) struct ManagedKey<'a> {
 
 impl ManagedKey<'_> {
     /// `text` is the Secret's value, unless that is an imported key. With `force`, operators' edits are overwritten. Returns a warning.
-    pub(super) fn update(&mut self, text: Option<&str>, declared: Settings, cluster: &str, force: bool) -> anyhow::Result<Option<String>> {
+    pub(super) fn update(
+        &mut self,
+        text: Option<&str>,
+        declared: Settings,
+        cluster: &Lineage,
+        force: bool,
+    ) -> anyhow::Result<Option<String>> {
         let declared = declared.after(&self.record.applied);
         let mut stored = self.read()?;
-        let is_first = self.record.cluster.is_empty();
-        let is_behind =
-            !is_first && self.record.cluster != cluster && stored.as_ref().is_none_or(|key| key.revision < self.record.revision);
-        let compared = blake3::hash(format!("{cluster} {:?} {text:?}", stored.as_ref().map(|key| key.revision)).as_bytes()).to_string();
+        let is_first = self.record.cluster.is_none();
+        let is_behind = self.record.cluster.as_ref().is_some_and(|recorded| !cluster.has(self.record.revision, recorded));
+        let inputs = (&cluster.cluster_id, &cluster.cluster_uid, stored.as_ref().map(|key| key.revision), text);
+        let compared = blake3::hash(format!("{inputs:?}").as_bytes()).to_string();
         if compared != self.record.compared {
             if self.record.revoked {
                 self.revoke()?;
@@ -103,7 +116,7 @@ impl ManagedKey<'_> {
         let edited = wanted.differences(&declared).join(", ");
         let issued_at = stored.secrets.last().map_or(0, |secret| secret.created_at).max(self.record.issued_at);
         let seen = KeyRecord { issued_at, seen: wanted, revision, disabled, expires_at, ..self.record.clone() };
-        *self.record = KeyRecord { applied: declared, cluster: cluster.to_owned(), ..seen };
+        *self.record = KeyRecord { applied: declared, cluster: Some(cluster.clone()), ..seen };
         Ok(match (edited.is_empty(), &self.record.replaced) {
             (false, _) => Some(format!("has another {edited} than is declared: declare that too, or set `declare.forceConflicts`")),
             (true, Some(_)) => Some(ROTATED.to_owned()),
@@ -144,8 +157,8 @@ impl ManagedKey<'_> {
     }
 
     /// A restore can bring them back.
-    pub(super) fn revoke_earlier(&mut self, cluster: &str) -> anyhow::Result<()> {
-        for id in self.record.earlier.iter().filter(|_| self.record.cluster != cluster) {
+    pub(super) fn revoke_earlier(&mut self, cluster: &Lineage) -> anyhow::Result<()> {
+        for id in self.record.earlier.iter().filter(|_| self.record.is_of_another(cluster)) {
             let path = format!("/keys/{}", encode(id));
             if if_found(self.control.get(&path))?.is_some() {
                 self.control.send_json(Method::POST, &format!("{path}/revoke"), &json!({ "reason": self.reason }))?;

@@ -14,7 +14,7 @@ use tidegate_config::{Environment, resources};
 use super::ReconcileArgs;
 use crate::admin_client::{AdminClient, encode};
 use crate::commands::kubernetes::api::{ApiServer, Content};
-use crate::commands::kubernetes::keys::ClusterIdentity;
+use crate::commands::kubernetes::lineage::Lineage;
 use crate::commands::{apply, show_problems};
 use crate::needs::Needs;
 use crate::output::Output;
@@ -62,7 +62,7 @@ impl Source<'_> {
         show_problems(&report, output);
         let warning = if self.args.prune { None } else { leftovers(control, body.clone(), &plan) };
 
-        let cluster = ClusterIdentity::of(control)?;
+        let cluster = Lineage::of(control)?;
         // Without what depends on the feature level, so that finalizing an upgrade does not undo a rollback.
         let mut upserts = body["upserts"].clone();
         upserts
@@ -74,7 +74,7 @@ impl Source<'_> {
         let digest_for = |id: &str| blake3::hash(format!("{} {} {upserts}", Value::from(id), body["prune"]).as_bytes()).to_string();
         let known_revision = record.as_ref().and_then(|record| applied_at(&record.content, &digest_for, &cluster, &plan));
         let save = |revision: String| {
-            let ClusterIdentity { cluster_id: id, cluster_uid: uid, .. } = cluster.clone();
+            let Lineage { cluster_id: id, cluster_uid: uid, .. } = cluster.clone();
             let fields = [("digest", digest_for(&id)), ("revision", revision), ("cluster", id), ("uid", uid)];
             let content = Content::from(fields.map(|(name, value)| (name.to_owned(), value)));
             if record.as_ref().is_none_or(|record| record.content != content) {
@@ -127,13 +127,15 @@ fn leftovers(control: &AdminClient, mut body: Value, plan: &Value) -> Option<Str
 const MOST_NAMES: usize = 10;
 
 /// The recorded revision, if it is of this configuration and the cluster has it. Records before 0.5.0 name no cluster.
-fn applied_at(record: &Content, digest_for: &dyn Fn(&str) -> String, cluster: &ClusterIdentity, plan: &Value) -> Option<u64> {
-    let id = record.get("cluster").unwrap_or(&cluster.cluster_id);
-    let is_known = |uid: &String| !matches!(uid.as_str(), "" | "0");
-    let has_other_uid = record.get("uid").is_some_and(|uid| is_known(uid) && is_known(&cluster.cluster_uid) && *uid != cluster.cluster_uid);
-    let newest = if *id != cluster.cluster_id || has_other_uid { cluster.inherited_revision } else { plan["base_revision"].as_u64()? };
-    let revision = record.get("revision")?.parse().ok()?;
-    (*record.get("digest")? == digest_for(id) && revision <= newest).then_some(revision)
+fn applied_at(record: &Content, digest_for: &dyn Fn(&str) -> String, cluster: &Lineage, plan: &Value) -> Option<u64> {
+    let field = |name, present: &String| record.get(name).unwrap_or(present).clone();
+    let recorded = Lineage {
+        cluster_id: field("cluster", &cluster.cluster_id),
+        cluster_uid: field("uid", &cluster.cluster_uid),
+        ..Lineage::default()
+    };
+    let revision = record.get("revision")?.parse().ok().filter(|revision| Some(*revision) <= plan["base_revision"].as_u64())?;
+    (*record.get("digest")? == digest_for(&recorded.cluster_id) && cluster.has(revision, &recorded)).then_some(revision)
 }
 
 /// Whether a provider that exists gets another secret. A provider that a rollback has removed lacks its secrets too, but that is no rotation.
@@ -164,19 +166,9 @@ mod tests {
 
     #[test]
     fn a_record_counts_only_for_its_configuration_and_cluster() {
-        let fields = [("digest", "a of m"), ("revision", "7"), ("cluster", "m"), ("uid", "1")];
-        let record = Content::from(fields.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        for (case, configuration, id, uid, inherited_revision, revision, counts) in [
-            ("unchanged", "a", "m", "1", 0, 9, true),
-            ("other values", "b", "m", "1", 0, 9, false),
-            ("an empty cluster of 0.4.0", "a", "m", "", 0, 0, false),
-            ("a recovery without loss", "a", "n", "2", 7, 9, true),
-            ("an older backup, changed since", "a", "n", "2", 6, 9, false),
-            ("the same under the same ID", "a", "m", "2", 6, 9, false),
-        ] {
-            let cluster = ClusterIdentity { cluster_id: id.to_owned(), cluster_uid: uid.to_owned(), inherited_revision };
-            let found = applied_at(&record, &|id| format!("{configuration} of {id}"), &cluster, &json!({ "base_revision": revision }));
-            assert_eq!(found.is_some(), counts, "{case}");
-        }
+        let record = Content::from([("digest".to_owned(), "a".to_owned()), ("revision".to_owned(), "7".to_owned())]);
+        let at =
+            |digest: &str, base: u64| applied_at(&record, &|_| digest.to_owned(), &Lineage::default(), &json!({ "base_revision": base }));
+        assert_eq!([at("a", 9), at("b", 9), at("a", 0)], [Some(7), None, None]);
     }
 }
