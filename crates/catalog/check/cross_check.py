@@ -1,9 +1,9 @@
-"""Compares the generated catalog with genai-prices, and each model with itself at other hosts.
+"""Compares the generated catalog with genai-prices, on its day and 90 days later, and each model with itself at other hosts.
 
 bash .ci/test catalog
 
 It fails on a disagreement that `accepted.toml` does not have, and on an entry there that no longer applies. To resolve a disagreement, add it to
-`corrections` in `rules.toml` and refresh the catalog, or accept it with a reason.
+`corrections` or `price_changes` in `rules.toml` and refresh the catalog, or accept it with a reason.
 """
 
 import json
@@ -60,18 +60,20 @@ class Listing:
 Finding = tuple[str, str]
 
 
-def read(path: Path) -> tuple[datetime, list[Listing]]:
-    """The day of the catalog, and its listings at the usual price."""
+def read(path: Path, days_later: int = 0) -> tuple[datetime, list[Listing]]:
+    """A day after that of the catalog, and its listings for text and vectors at the usual price then."""
     header, *lines = map(json.loads, path.read_text().splitlines())
     usual = (line for line in lines if line.get("scope") in (None, "global", "us" if "bedrock" in line["provider"] else None))
     # At 02:00 on a weekday, no vendor has off-peak prices.
-    day = datetime.fromisoformat(header["updated"]).replace(hour=2, tzinfo=UTC)
-    return day - timedelta(days=max(day.weekday() - 4, 0)), list(map(listing, usual))
+    day = datetime.fromisoformat(header["updated"]).replace(hour=2, tzinfo=UTC) + timedelta(days=days_later)
+    day += timedelta(days=7 - day.weekday() if day.weekday() > 4 else 0)
+    return day, [listing(line, day) for line in usual if line.get("output") in (None, "embeddings", "rerank")]
 
 
-def listing(line: dict[str, Any]) -> Listing:
+def listing(line: dict[str, Any], day: datetime) -> Listing:
     settings = line["settings"]
-    numbers = {name: float(settings["prices"][name]) for name in THEIR_PRICES if name in settings["prices"]}
+    prices = [settings, *(change for change in settings.get("price_changes", []) if change["from"] <= f"{day:%F}")][-1]["prices"]
+    numbers = {name: float(prices[name]) for name in THEIR_PRICES if name in prices}
     numbers |= {"context_length": settings["context_length"], "max_input": settings.get("max_input", settings["context_length"])}
     return Listing(line["provider"], line["model"], line["upstream_model"], line.get("output", "text"), line.get("retires"), numbers)
 
@@ -133,6 +135,10 @@ def main(catalog: Path) -> int:
     compared = [findings for one in listings if (findings := against_second_list(one, day)) is not None]
     sources = [*compared, *map(against_other_hosts, by_model.values()), *map(against_other_models, by_output.values())]
     found = dict(finding for source in sources for finding in source)
+    later_day, later = read(catalog, 90)
+    for name, detail in (finding for one in later for finding in against_second_list(one, later_day) or []):
+        if name.split()[-1] in THEIR_PRICES:
+            found.setdefault(name, f"{detail} on {later_day:%F}")
     accepted = {name for entry in tomllib.loads((HERE / "accepted.toml").read_text())["accepted"] for name in entry["findings"]}
     problems = [f"{name}: {detail}" for name, detail in sorted(found.items()) if name not in accepted]
     problems += [f"{name}: agrees now, so remove it from accepted.toml" for name in sorted(accepted - set(found))]

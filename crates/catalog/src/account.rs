@@ -1,10 +1,11 @@
 //! The listings that apply to one configured provider. At a cloud, its region or its deployments choose the model id, the price and the residency.
 
 use serde_json::Value;
+use tidegate_compact::CompactSort;
 use tidegate_routing::residency::is_within;
 use tidegate_wire_core::ProviderCatalog;
 
-use crate::{Listing, Listings};
+use crate::{Listing, Listings, openrouter_slug, reviewed};
 
 /// A configured provider.
 #[derive(Debug, Clone, Default)]
@@ -54,6 +55,7 @@ impl Account<'_> {
             ("amazon-bedrock" | "amazon-bedrock-mantle" | "google-vertex", None) => Vec::new(),
             // A second provider that inherits from a vendor usually has another address, and other models.
             _ if self.slug != self.vendor => Vec::new(),
+            ("openrouter", _) => self.at_openrouter(listings),
             _ => lines.iter().map(|line| self.entry(line, None, None)).collect(),
         }
     }
@@ -92,6 +94,21 @@ impl Account<'_> {
         let local = by_profile.or_else(|| Some(self.entry(of(region).or_else(plain)?, None, Some(region))));
         let global = of("global").filter(|_| self.global_profiles).map(|line| self.entry(line, Some("global"), None));
         local.into_iter().chain(global).collect()
+    }
+
+    /// OpenRouter passes list prices on, so the model's lowest price holds. A request is charged the cost that it reports.
+    fn at_openrouter<'l>(&self, listings: &'l Listings) -> Vec<(&'l Listing, Value)> {
+        let price = |endpoint: &Value| -> f64 {
+            ["prompt", "completion"].iter().filter_map(|name| endpoint["prices"][name].as_str()?.parse::<f64>().ok()).sum()
+        };
+        let of_text = reviewed().filter_map(|(provider, model)| listings.find((provider, model, ""))).filter(|line| line.output.is_none());
+        let mut all: Vec<_> = of_text.map(|line| self.entry(line, None, None)).collect();
+        all.compact_sort_by(|a, b| a.0.model.cmp(&b.0.model).then(price(&a.1).total_cmp(&price(&b.1))));
+        all.dedup_by(|later, first| later.0.model == first.0.model);
+        all.retain_mut(|(line, endpoint)| {
+            openrouter_slug(&line.model).inspect(|slug| endpoint["upstream_model"] = (*slug).into()).is_some()
+        });
+        all
     }
 
     fn at_vertex<'l>(&self, lines: &[&'l Listing], region: &str) -> Option<(&'l Listing, Value)> {

@@ -30,7 +30,6 @@ mod tests {
 
     #[test]
     fn every_author_of_a_reviewed_model_has_a_country() {
-        assert_eq!(crate::reviewed().count(), crate::REVIEWED.matches("- provider:").count());
         for (_, model) in crate::reviewed() {
             assert!(country_of(model.split('/').next().unwrap()).is_some(), "{model}");
         }

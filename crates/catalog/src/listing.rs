@@ -8,7 +8,8 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tidegate_compact::{CompactCollect, CompactSort};
 use tidegate_ledger::UnixMillis;
-use tidegate_routing::ParameterSet;
+
+use crate::traits;
 
 const FORMAT: u32 = 1;
 
@@ -41,7 +42,7 @@ pub struct Listing {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub scope: String,
     pub upstream_model: String,
-    /// `embeddings` or `rerank`; `None` for text.
+    /// Its output modality, such as `embeddings`; `None` for text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
     /// The date in the name of its first snapshot.
@@ -145,15 +146,23 @@ impl Listing {
         self.endpoint("")["prices"].take()
     }
 
+    /// Whether it has a price such as `cache_read`.
+    pub fn has_price(&self, name: &str) -> bool {
+        self.settings.get().contains(&format!("\"{name}\":"))
+    }
+
     /// Its entry in `endpoints` of a configuration, at the provider with this slug.
     pub fn endpoint(&self, provider: &str) -> Value {
         let mut endpoint: Value = serde_json::from_str(self.settings.get()).unwrap_or_default();
         endpoint["provider"] = provider.into();
         endpoint["model"] = self.model.as_str().into();
         endpoint["upstream_model"] = self.upstream_model.as_str().into();
-        let lacks = ParameterSet::from_names(self.lacks.iter().map(String::as_str));
-        let parameters = if self.output.is_some() { ParameterSet::default() } else { ParameterSet::all().required().missing_from(lacks) };
-        endpoint["parameters"] = parameters.names().collect();
+        match self.output {
+            None => traits::inherit(&format!("{}@{}", self.model, self.provider), &self.lacks, &mut endpoint),
+            // Gemini's image models also hold conversations.
+            Some(ref output) if output == "image" && self.model.starts_with("google/gemini") => {}
+            Some(_) => endpoint["parameters"] = json!([]),
+        }
         endpoint
     }
 
@@ -164,6 +173,7 @@ impl Listing {
         if let Some(output) = &self.output {
             entry["output_modalities"] = json!([output]);
         }
+        traits::describe(&self.model, &mut entry);
         entry
     }
 }

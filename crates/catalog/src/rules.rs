@@ -25,6 +25,7 @@ pub(crate) struct Rules {
     moving: BTreeMap<String, String>,
     repriced: Vec<String>,
     corrections: Vec<Correction>,
+    price_changes: Vec<PriceChange>,
     inputs: Vec<MoreInputs>,
     pub(crate) providers: BTreeMap<String, ProviderRules>,
 }
@@ -46,6 +47,15 @@ struct MoreInputs {
     /// Patterns of `model@provider`.
     endpoints: Vec<String>,
     add: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PriceChange {
+    endpoints: Vec<String>,
+    pub(crate) from: String,
+    pub(crate) percent: u32,
+    prompt_below: f64,
 }
 
 /// OpenRouter's slug of a model; `None` if OpenRouter does not serve it.
@@ -86,6 +96,14 @@ pub(crate) struct ProviderRules {
 }
 
 impl Rules {
+    /// The announced change that the `prices` of `model@provider` do not have yet.
+    pub(crate) fn price_change(&self, endpoint: &str, prices: &Value) -> Option<&PriceChange> {
+        let prompt: f64 = prices["prompt"].as_str()?.parse().ok()?;
+        self.price_changes
+            .iter()
+            .find(|change| prompt < change.prompt_below && change.endpoints.iter().any(|one| glob::matches(one, endpoint)))
+    }
+
     /// Replaces the known mistakes of the price list in the settings of `model@provider`.
     pub(crate) fn correct(&self, endpoint: &str, settings: &mut Value) {
         for correction in self.corrections.iter().filter(|correction| correction.endpoint == endpoint) {

@@ -71,6 +71,13 @@ impl Invoice {
         if parts.audio > 0 && table.audio.is_none() {
             self.itemization.note_unpriced("audio_tokens".to_owned());
         }
+        for (unit, tokens, rate) in
+            [("cache_read_tokens", parts.cached, table.cache_read), ("cache_write_tokens", parts.written_5m, table.cache_write)]
+        {
+            if tokens > 0 && rate.is_none() && table.prompt != Rate::ZERO {
+                self.itemization.note_unpriced(unit.to_owned());
+            }
+        }
         if parts.written_1h > 0 && table.cache_write_1h.is_none() {
             self.itemization.note_unpriced("cache_write_1h_tokens".to_owned());
         }

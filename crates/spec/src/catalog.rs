@@ -1,7 +1,7 @@
 //! The part of the shipped catalog that a configuration uses, as entries of `models` and `endpoints`.
 
 mod expand;
-mod reviewed;
+mod patches;
 mod supplied;
 #[cfg(test)]
 mod tests;
@@ -12,18 +12,22 @@ use std::path::Path;
 pub use expand::{Catalog, parse, validate};
 use serde_json::{Map, Value, json};
 pub use supplied::{Supplied, endpoint_name};
-use tidegate_catalog::{Account, Deployment, Listing, Listings, openrouter_slug, redirected};
+use tidegate_catalog::{Account, Deployment, Listing, Listings, openrouter_slug, redirected, reviewed};
 pub use tidegate_catalog::{author_of, is_repriced, moving_name};
 use tidegate_runtime::text_file;
 
 use crate::file::File;
-use reviewed::{OPENROUTER, Reviewed};
 
 /// The providers that a key in the environment switches on. An upgrade must not send prompts to a company that nobody chose, so this never grows.
 pub fn providers_by_environment() -> impl Iterator<Item = &'static str> {
     let slugs = "openai anthropic google-ai-studio xai mistral deepseek groq cerebras sambanova together fireworks deepinfra nebius moonshot z-ai \
-                 minimax cohere perplexity";
-    slugs.split(' ').chain([OPENROUTER])
+                 minimax cohere perplexity openrouter";
+    slugs.split(' ')
+}
+
+/// Whether the shipped catalog has a model of this name, at any provider.
+pub fn is_listed(model: &str) -> bool {
+    Listings::shipped().lines.iter().any(|line| line.model == model)
 }
 
 /// Reads a file of `tidegate catalog update`. `None` if the shipped listings are newer.
@@ -42,6 +46,8 @@ pub struct Selection {
     pub updated: String,
     /// The models whose only endpoint serves another model: the model, the provider, and what it serves.
     pub redirected: Vec<(String, String, &'static str)>,
+    /// The patches that cannot be applied.
+    problems: Vec<patches::BadPatch>,
 }
 
 impl Selection {
@@ -49,25 +55,27 @@ impl Selection {
     pub fn of(file: &File, providers: &[&str], changes: Option<&Listings>, all_models: bool) -> Selection {
         let changed = changes.map(|changes| Listings::shipped().with(changes));
         let listings = changed.as_ref().unwrap_or(Listings::shipped());
-        let reviewed = Reviewed::read(changes);
+        let reviewed: HashSet<&str> = reviewed().map(|(_, model)| model).collect();
         let own_names = file.models.0.iter().flat_map(|(slug, model)| model.aliases.iter().chain([slug]));
-        let taken: HashSet<String> = own_names.clone().chain(reviewed.models.keys()).map(|name| short_name(name)).collect();
-        // A generated model neither joins a model of the file nor makes its short name ambiguous.
-        let is_free = |model: &str| reviewed.models.contains_key(model) || !taken.contains(&short_name(model));
+        let taken: HashSet<String> = own_names.clone().map(|name| short_name(name)).collect();
+        // Only a reviewed model may join a model of the file, or make its short name ambiguous.
+        let is_free = |model: &str| reviewed.contains(model) || !taken.contains(&short_name(model));
 
         let mut served: Vec<(Option<&Listing>, Value)> = Vec::new();
+        let mut patches = patches::Patches::default();
         for slug in providers {
-            let by_hand = reviewed.endpoints_of(slug);
-            let is_new = |listing: &Listing| is_free(&listing.model) && !by_hand.iter().any(|known| known["model"] == listing.model);
-            let generated: Vec<_> = account(file, slug).endpoints(listings).into_iter().filter(|(listing, _)| is_new(listing)).collect();
-            served.extend(by_hand.into_iter().map(|endpoint| (listings.find((slug, model_of(&endpoint), "")), endpoint)));
-            served.extend(generated.into_iter().map(|(listing, endpoint)| (Some(listing), endpoint)));
+            let account = account(file, slug);
+            let all = account.endpoints(listings).into_iter().filter(|(listing, _)| is_free(&listing.model));
+            // An aggregator does not retire a model with the provider whose price it has.
+            let mut own = all.map(|(listing, endpoint)| (Some(listing).filter(|one| one.provider == account.vendor), endpoint)).collect();
+            patches.apply(file, slug, &mut own);
+            served.extend(own);
         }
         let redirected = remove_redirected(&mut served);
         let mut offers: BTreeMap<&str, Vec<Option<&Listing>>> = BTreeMap::new();
         if all_models {
             let generated = listings.lines.iter().map(|line| line.model.as_str()).filter(|model| is_free(model));
-            offers.extend(reviewed.models.keys().map(String::as_str).chain(generated).map(|model| (model, Vec::new())));
+            offers.extend(generated.map(|model| (model, Vec::new())));
         }
         for (listing, endpoint) in &served {
             offers.entry(model_of(endpoint)).or_default().push(*listing);
@@ -77,7 +85,7 @@ impl Selection {
         let in_file: HashSet<&str> = own_names.chain(discovered).map(String::as_str).collect();
         let is_alias = |name: &&str| !in_file.contains(name) && !listings.lines.iter().any(|line| line.model == *name);
         let model = |(slug, offers): (&str, Vec<_>)| {
-            let mut entry = model_entry(slug, &offers, &reviewed, listings)?;
+            let mut entry = model_entry(slug, &offers, listings).or_else(|| patches.models.get(slug).cloned())?;
             if let Some(alias) = openrouter_slug(slug).filter(|theirs| *theirs != slug).filter(is_alias) {
                 entry["aliases"] = json!([alias]);
             }
@@ -92,6 +100,7 @@ impl Selection {
             endpoints: served.into_iter().map(|(_, endpoint)| endpoint).collect(),
             updated: listings.header.updated.clone(),
             redirected,
+            problems: patches.problems,
         }
     }
 
@@ -128,9 +137,9 @@ fn account<'a>(file: &'a File, slug: &'a str) -> Account<'a> {
 }
 
 /// The model retires when the last of its `offers` does.
-fn model_entry(slug: &str, offers: &[Option<&Listing>], reviewed: &Reviewed, listings: &Listings) -> Option<Value> {
+fn model_entry(slug: &str, offers: &[Option<&Listing>], listings: &Listings) -> Option<Value> {
     let all = || listings.lines.iter().filter(|line| line.model == slug);
-    let mut entry = reviewed.models.get(slug).cloned().or_else(|| Some(all().next()?.model_entry()))?;
+    let mut entry = all().next()?.model_entry();
     let retires: Option<Vec<&String>> = offers.iter().map(|listing| (*listing)?.retires.as_ref()).collect();
     let dates = [("created", all().filter_map(|line| line.created.as_ref()).min()), ("retires", retires.into_iter().flatten().max())];
     for (key, day) in dates.into_iter().filter_map(|(key, day)| Some((key, day?))) {

@@ -110,6 +110,7 @@ impl Validator<'_> {
             shipped.retain(|endpoint| !own.contains(endpoint.name.as_str()));
             endpoints.extend(shipped);
         }
+        settle_prices(&mut providers, &mut endpoints);
         self.endpoints_of_services(&providers, &mut endpoints, root);
         let workspaces: Vec<&str> = file.workspaces.0.iter().map(|(name, _)| name.as_str()).collect();
         self.pass_through_owners(&providers, &workspaces, root);
@@ -196,6 +197,19 @@ impl Validator<'_> {
                 "make a key with `tidegate key new`, or set `defaults.anonymous: true` on a loopback listener",
             );
         }
+    }
+}
+
+/// Applies the providers' discounts, and the changes of prices whose day has come.
+fn settle_prices(providers: &mut [ProviderConfig], endpoints: &mut [EndpointConfig]) {
+    for provider in providers.iter_mut().filter(|provider| provider.discount_ppm > 0) {
+        let own = endpoints.iter_mut().filter(|endpoint| endpoint.provider == provider.info.slug && !endpoint.has_discount);
+        let discovered = provider.server.iter_mut().map(|server| &mut server.prices).filter(|prices| prices.discount_ppm == 0);
+        own.map(|endpoint| &mut endpoint.prices).chain(discovered).for_each(|prices| prices.discount_ppm = provider.discount_ppm);
+    }
+    let now = tidegate_runtime::Clock::start().unix_seconds();
+    for endpoint in endpoints {
+        endpoint.advance_prices(now);
     }
 }
 

@@ -1,9 +1,10 @@
-//! The `provider` object for a provider that is itself a gateway.
+//! The `provider` object for a provider that is itself a gateway, and an endpoint's `extra_body`.
 //!
-//! No encoder writes that field, in any dialect: the request's own object is only a part of the policy that applies.
+//! No encoder writes `provider`, in any dialect: the request's own object is only a part of the policy that applies.
 
 use http::header::CONTENT_TYPE;
 use serde_json::{Map, Value};
+use tidegate_json::Edits;
 
 use crate::{error::RequestError, limits::options_tree, target::UpstreamRequest};
 
@@ -16,21 +17,41 @@ impl UpstreamRequest {
         let mut fields = asked.map(|asked| options_tree(asked.as_bytes())).unwrap_or_default();
         fields.retain(|name, _| !PROVIDER_NAMES.contains(&name.as_str()));
         fields.extend(policy);
-        if fields.is_empty() {
+        let names = fields.keys().map(String::as_str).collect::<Vec<_>>().join("`, `");
+        if fields.is_empty() || self.append("provider", &fields.into()) {
             return Ok(());
         }
+        Err(RequestError::invalid("provider", format!("`{names}` cannot be passed to an aggregator with an upload")))
+    }
+
+    /// Sets top-level fields of a JSON body.
+    pub fn overwrite<'a>(&mut self, extra: impl Iterator<Item = (&'a String, &'a Value)>) {
+        let body = self.contiguous_body();
+        let Ok(present) = crate::call::fields(&body, 0) else { return };
+        let (mut edits, mut missing) = (Edits::default(), Vec::new());
+        for (name, value) in extra {
+            match present.iter().find(|field| field.key.is(&body, name)) {
+                Some(field) => edits.replace(field.value, value.to_string()),
+                None => missing.push((name, value)),
+            }
+        }
+        self.body = edits.apply(&body);
+        for (name, value) in missing {
+            self.append(name, value);
+        }
+    }
+
+    /// False if the body is a form.
+    fn append(&mut self, name: &str, value: &Value) -> bool {
         let brace = self.body.iter().enumerate().rev().find_map(|(at, segment)| Some((at, memchr::memrchr(b'}', segment)?)));
         let is_form = self.headers.iter().any(|(name, _)| name == CONTENT_TYPE);
-        let Some((segment, offset)) = brace.filter(|_| !is_form) else {
-            let names = fields.keys().map(String::as_str).collect::<Vec<_>>().join("`, `");
-            return Err(RequestError::invalid("provider", format!("`{names}` cannot be passed to an aggregator with an upload")));
-        };
+        let Some((segment, offset)) = brace.filter(|_| !is_form) else { return false };
         // Every request has a field before this one.
         self.body.truncate(segment + 1);
         self.body[segment].truncate(offset);
         self.body.retain(|segment| !segment.is_empty());
-        self.body.push(format!(r#","provider":{}}}"#, Value::Object(fields)).into());
-        Ok(())
+        self.body.push(format!(",{}:{value}}}", Value::from(name)).into());
+        true
     }
 }
 

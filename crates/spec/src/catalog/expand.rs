@@ -81,6 +81,12 @@ impl Validator<'_> {
                 format!("let clients ask for `{served}`, or add a provider that still has the model"),
             );
         }
+        for bad in &selection.problems {
+            self.error(root.get("providers").get(&bad.provider).get("catalog").get(&bad.model), &bad.message, &bad.help);
+        }
+        if !selection.problems.is_empty() {
+            return Vec::new();
+        }
         let updated = unix_seconds(&selection.updated);
         let catalog = match parse("the catalog", selection.document(), &slugs) {
             Ok(catalog) => catalog,
@@ -119,8 +125,12 @@ impl Validator<'_> {
     /// Reports the settings that do nothing without the catalog.
     pub(crate) fn without_shipped(&mut self, file: &File, root: Place<'_>) {
         let of_providers = file.providers.0.iter().flat_map(|(slug, raw)| {
-            [("deployments", !raw.deployments.0.is_empty()), ("global_profiles", raw.global_profiles)]
-                .map(|(key, is_set)| (root.get("providers").get(slug).get(key), is_set))
+            [
+                ("deployments", !raw.deployments.0.is_empty()),
+                ("global_profiles", raw.global_profiles),
+                ("catalog", !raw.catalog.0.is_empty()),
+            ]
+            .map(|(key, is_set)| (root.get("providers").get(slug).get(key), is_set))
         });
         for (place, _) in of_providers.chain([(root.get("catalog_file"), file.catalog_file.is_some())]).filter(|(_, is_set)| *is_set) {
             self.error(place, "this has no effect without the catalog", "add `catalog: shipped`");

@@ -68,10 +68,10 @@ impl Supplied {
     fn add_selection(&mut self, Selection { models, mut endpoints, updated, .. }: Selection, tree: &Node) {
         let own = tree.get("endpoints").map(Node::items).unwrap_or_default();
         let own: HashSet<String> = own.iter().map(|endpoint| endpoint_name(&canonical(endpoint))).collect();
-        endpoints.retain(|endpoint| !own.contains(&endpoint_name(endpoint)));
         let served: HashSet<&str> = endpoints.iter().map(model_of).collect();
         let is_wanted = |slug: &str| served.contains(slug) && tree.get("models").and_then(|own| own.get(slug)).is_none();
         self.entries.extend(models.into_iter().filter(|(slug, _)| is_wanted(slug)).map(|(slug, model)| (Kind::Model, slug, sorted(model))));
+        endpoints.retain(|endpoint| !own.contains(&endpoint_name(endpoint)));
         self.priced = endpoints.iter().filter_map(|endpoint| endpoint["provider"].as_str().map(str::to_owned)).collect();
         self.day = updated;
         endpoints.into_iter().for_each(|endpoint| self.add_endpoint(endpoint));

@@ -31,27 +31,48 @@ fn every_listing_obeys_the_rules_and_has_a_short_name_of_its_own() {
         all.endpoints[number]["name"] = number.to_string().into();
     }
     assert_eq!(validate(&all.document()), Ok(()));
-    assert_eq!(validate(tidegate_catalog::REVIEWED), Ok(()));
 }
 
-/// A refresh of the generated part fails here until `catalog.yaml` has the new price too.
 #[test]
-fn reviewed_prices_agree_with_the_price_list() {
-    let reviewed = Reviewed::read(None);
-    for endpoint in providers_by_environment().flat_map(|provider| reviewed.endpoints_of(provider)) {
-        let listing = Listings::shipped().find((endpoint["provider"].as_str().unwrap(), model_of(&endpoint), ""));
-        if let Some(listing) = listing.filter(|listing| !listing.off_peak) {
-            let main = |prices: &Value| (prices["prompt"].clone(), prices["completion"].clone());
-            assert_eq!(main(&endpoint["prices"]), main(&listing.prices()), "{}", listing.label());
-        }
+fn a_patch_changes_one_field_and_a_model_is_added_like_another() {
+    let text = "
+providers:
+  anthropic:
+    discount: 0.15
+    catalog:
+      anthropic/claude-opus-5.5: {prices: {prompt: 3.5, discount: 0}}
+      anthropic/claude-opus-9.1:
+        like: anthropic/claude-opus-5.5
+        price_changes: [{from: 2020-01-01, prices: {prompt: 6, completion: 7}}, {from: 2200-01-01, prices: {prompt: 8, completion: 9}}]
+";
+    let mesh = mesh(text, &["ANTHROPIC_API_KEY"]);
+    let [patched, mut added] = ["5.5", "9.1"].map(|version| endpoint(&mesh, &format!("anthropic/claude-opus-{version}@anthropic")).clone());
+    let price = |one: &EndpointConfig| (one.prices.prompt.usd_per_million(), one.prices.discount_ppm);
+    assert_eq!([price(&patched), price(&added)], [("3.5".to_owned(), 0), ("6".to_owned(), 150_000)]);
+    assert!(patched.prices.cache_read.is_some() && patched.prices.has_unit("web_fetch"));
+    assert_eq!((&*added.upstream_model, added.inputs), ("claude-opus-9-1", patched.inputs));
+    let day = added.advance_prices(0).unwrap();
+    assert_eq!((added.advance_prices(day - 1), added.advance_prices(day), price(&added)), (Some(day), None, ("8".to_owned(), 150_000)));
+    for (wrong, right, advice) in [("promt", "prompt", "`prompt`"), ("opsu-5.5:", "opus-5.5:", "like: anthropic/claude-opus-5.5")] {
+        let (mesh, report) = parsed(&text.replacen(right, wrong, 1), &["ANTHROPIC_API_KEY"]);
+        assert!(mesh.is_none() && report.render(false).contains(advice), "{}", report.render(false));
     }
+}
+
+#[test]
+fn the_model_of_an_own_endpoint_is_supplied() {
+    use tidegate_proto::Kind;
+    let model = "anthropic/claude-opus-5.5";
+    let own = json!({ "provider": "anthropic", "model": model, "context_length": 9, "prices": { "prompt": 1, "completion": 1 } });
+    let supplied = Supplied::of_resources([(Kind::Provider, "anthropic", json!({})), (Kind::Endpoint, "", own)]);
+    assert_eq!(supplied.entries.iter().filter(|entry| entry.1.starts_with(model)).map(|entry| entry.0).collect::<Vec<_>>(), [Kind::Model]);
 }
 
 #[test]
 fn a_key_in_the_environment_switches_on_only_the_providers_of_earlier_releases() {
     let variables: Vec<&str> = ProviderCatalog::shipped().iter().flat_map(|provider| &provider.key_env).map(String::as_str).collect();
     let mesh = mesh("", &variables);
-    let expected: HashSet<&str> = tidegate_catalog::reviewed().map(|(provider, _)| provider).chain([OPENROUTER]).collect();
+    let expected: HashSet<&str> = tidegate_catalog::reviewed().map(|(provider, _)| provider).chain(["openrouter"]).collect();
     assert_eq!(mesh.providers.iter().map(|provider| provider.info.slug.as_str()).collect::<HashSet<_>>(), expected);
     assert_eq!(expected.len(), 19);
     for (name, tokens, prompt) in [

@@ -36,6 +36,9 @@ pub struct Defaults {
     /// Reject requests for a service tier or server tool that no endpoint of the model has a price for. Otherwise they are served, and their
     /// records are marked `unpriced`.
     pub refuse_unpriced: bool,
+    /// Serve an unknown later version of a catalog model at its author's API, with an estimated price.
+    #[default(true)]
+    pub serve_new_models: bool,
     /// Keep a conversation on the endpoint whose prompt cache it warmed.
     #[default(true)]
     pub sticky: bool,

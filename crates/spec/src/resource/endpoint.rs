@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
+use serde_json::{Map, Value};
 use smart_default::SmartDefault;
-use tidegate_ledger::PriceTable;
+use tidegate_catalog::Listings;
+use tidegate_ledger::{PriceTable, Rate};
 use tidegate_routing::residency::{country_of, is_within, is_within_by_name};
 use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet, Quantization, Tier};
 
 use super::price::Prices;
 use crate::document::{Node, Place, Span, suggest};
-use crate::validator::{Names, Validator};
-use crate::value::{As, Convert};
+use crate::validator::{Names, Secrets, Validator};
+use crate::value::{As, Convert, Date};
 
 /// One provider's deployment of one model.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
@@ -36,6 +38,14 @@ pub struct EndpointConfig {
     /// Prices of the endpoint.
     #[serde(with = "Prices")]
     pub prices: PriceTable,
+    /// Prices that replace these on a later day, in the order of their days.
+    #[serde(default)]
+    pub price_changes: Vec<PriceChange>,
+    /// A JSON object, as text. Its fields are set in each request to the provider, and replace the client's.
+    pub extra_body: Option<String>,
+    /// `prices` has a `discount`, so that of the provider does not apply.
+    #[serde(skip)]
+    pub has_discount: bool,
     /// Maximum tokens of prompt and response together.
     pub context_length: u32,
     /// Maximum prompt tokens, as shown in model lists. Default: `context_length`.
@@ -82,7 +92,28 @@ pub struct EndpointConfig {
     pub pinned: bool,
 }
 
+/// An announced price.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PriceChange {
+    /// Its first day in UTC, such as `2027-04-01`, or an RFC 3339 timestamp.
+    #[serde(with = "As::<Date>")]
+    pub from: u64,
+    /// All prices from then on. The discount stays unless they have another one above 0.
+    #[serde(with = "Prices")]
+    pub prices: PriceTable,
+}
+
 impl EndpointConfig {
+    /// Takes the prices that have begun by `now`. Returns when the next ones do. Both are Unix seconds.
+    pub fn advance_prices(&mut self, now: u64) -> Option<u64> {
+        for PriceChange { prices, .. } in self.price_changes.extract_if(.., |change| change.from <= now) {
+            let discount_ppm = if prices.discount_ppm == 0 { self.prices.discount_ppm } else { prices.discount_ppm };
+            self.prices = PriceTable { discount_ppm, ..prices };
+        }
+        self.price_changes.first().map(|change| change.from)
+    }
+
     /// An endpoint with every optional setting at its default.
     #[must_use]
     pub fn new(provider: &str, model: &str, prices: PriceTable, context_length: u32) -> Self {
@@ -93,6 +124,9 @@ impl EndpointConfig {
             tag: provider.to_owned(),
             name: format!("{model}@{provider}"),
             prices,
+            price_changes: Vec::new(),
+            extra_body: None,
+            has_discount: false,
             context_length,
             max_input: None,
             max_output: None,
@@ -174,7 +208,11 @@ impl Validator<'_> {
         if raw.prior.tokens_per_second.is_some_and(|speed| !speed.is_finite() || speed <= 0.0) {
             self.error(place.get("prior").get("tokens_per_second"), "not a speed", "use tokens per second above 0");
         }
-        self.prices(&raw.prices, place.get("prices"));
+        self.endpoint_prices(&raw, place);
+        let is_usable = |fields: Map<String, Value>| ["model", "stream"].iter().all(|name| !fields.contains_key(*name));
+        if raw.extra_body.as_ref().is_some_and(|text| !serde_json::from_str(text).is_ok_and(is_usable)) {
+            self.error(place.get("extra_body"), "not a JSON object without `model` and `stream`", r#"write it like `'{"min_p": 0.1}'`"#);
+        }
         if raw.region.as_deref() == Some("") {
             self.error(place.get("region"), "an empty region", "leave the key out when it is unknown");
         }
@@ -186,7 +224,28 @@ impl Validator<'_> {
             self.endpoint_region(region, &upstream_model, place.get("region"));
         }
         let name = if place.is_set("name") { raw.name.clone() } else { format!("{model}@{tag}") };
-        Some(EndpointConfig { name, provider, model, tag, upstream_model, ..raw })
+        Some(EndpointConfig { name, provider, model, tag, upstream_model, has_discount: place.get("prices").is_set("discount"), ..raw })
+    }
+
+    fn endpoint_prices(&mut self, raw: &EndpointConfig, place: Place<'_>) {
+        self.prices(&raw.prices, place.get("prices"));
+        for (index, change) in raw.price_changes.iter().enumerate() {
+            self.prices(&change.prices, place.get("price_changes").item(index).get("prices"));
+        }
+        if !raw.price_changes.is_sorted_by(|a, b| a.from < b.from) {
+            self.error(place.get("price_changes"), "the days are not in order", "list each day once, the earliest first");
+        }
+        // Only where a file is checked, so that an edge does not load the catalog for it.
+        if self.secrets == Secrets::Optional
+            && raw.prices.prompt != Rate::ZERO
+            && let Some(listed) = Listings::shipped().find((&raw.provider, &raw.model, ""))
+            && let Some((name, _)) = [("cache_read", raw.prices.cache_read), ("cache_write", raw.prices.cache_write)]
+                .into_iter()
+                .find(|(name, own)| own.is_none() && listed.has_price(name))
+        {
+            let help = format!("add `{name}`, or change only some fields under `providers.{}.catalog`", raw.provider);
+            self.warning(place.get("prices"), format!("no price for `{name}`, so those tokens are charged like any others"), help);
+        }
     }
 
     fn provider_of(&mut self, raw: &EndpointConfig, names: &Names, place: Place<'_>) -> Option<String> {

@@ -19,7 +19,7 @@ use crate::value::{As, Convert, Date, Named};
 pub struct ModelConfig {
     /// Display name in model lists. Default: the slug.
     pub name: String,
-    /// Other slugs that mean this model, such as `~author/family-latest`.
+    /// Other names of this model, such as `~author/family-latest` or `House Writer`.
     pub aliases: Vec<String>,
     /// The names under which model lists show it, in place of its slug. Each is the slug or one of `aliases`.
     pub listed_as: Vec<String>,
@@ -158,8 +158,8 @@ impl Validator<'_> {
 
     fn model(&mut self, slug: &str, raw: &ModelConfig, place: Place<'_>) -> ModelConfig {
         for (index, alias) in raw.aliases.iter().enumerate() {
-            if alias.is_empty() || alias.contains([' ', '@']) {
-                self.error(place.get("aliases").item(index), format!("`{alias}` cannot be an alias"), "leave out spaces and `@`");
+            if alias.is_empty() || alias.contains("@preset/") {
+                self.error(place.get("aliases").item(index), format!("`{alias}` cannot be an alias"), "use any text without `@preset/`");
             }
         }
         for (index, name) in raw.listed_as.iter().enumerate().filter(|(_, name)| *name != slug && !raw.aliases.contains(name)) {

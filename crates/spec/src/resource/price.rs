@@ -221,7 +221,7 @@ struct Units(Named<Decimal>);
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(transparent)]
-struct Discount(Decimal);
+pub(super) struct Discount(Decimal);
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(transparent)]

@@ -26,6 +26,14 @@ model_list:
       input_cost_per_token: 2e-7
       output_cost_per_token: 0.0000006
       rpm: 600
+  - model_name: House Writer (EU)
+    litellm_params:
+      model: openai/writer
+      base_url: os.environ/OWN_BASE
+      api_key: os.environ/SECOND_KEY
+      extra_body: { chat_template_kwargs: { enable_thinking: false } }
+      input_cost_per_token: 2e-7
+      output_cost_per_token: 0.0000006
   - model_name: embedder
     litellm_params:
       model: text-embedding-3-small

@@ -5,10 +5,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
+use serde_json::{Value, json};
 use tidegate_catalog::import::write::{Origin, document};
 use tidegate_catalog::import::{Selection, litellm, models_dev, openrouter};
 use tidegate_catalog::update::{Action, plan};
-use tidegate_catalog::{Listing, Listings, REVIEWED};
+use tidegate_catalog::{Listing, Listings, reviewed};
 use tidegate_compact::CompactSort;
 use tidegate_runtime::http_client::{ClientLimits, Transport};
 use tidegate_runtime::text_file;
@@ -44,7 +45,10 @@ pub(super) fn import(args: &ImportArgs, output: &mut Output) -> anyhow::Result<E
 }
 
 pub(super) fn show(output: &mut Output) -> ExitCode {
-    output.text(REVIEWED);
+    let listings = || reviewed().filter_map(|(provider, model)| Listings::shipped().find((provider, model, "")));
+    let models: Value = listings().map(|line| (line.model.clone(), line.model_entry())).collect();
+    let endpoints: Value = listings().map(|line| line.endpoint(&line.provider)).collect();
+    output.text(tidegate_config::export::yaml(&json!({ "models": models, "endpoints": endpoints })));
     ExitCode::SUCCESS
 }
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
-use tidegate_catalog::{Listing, Listings, REVIEWED};
+use tidegate_catalog::{Listing, Listings};
 use tidegate_wire::ProviderCatalog;
 
 #[test]
@@ -160,8 +160,7 @@ fn provider_table() -> String {
         let url = &provider.base_url;
         let variables: Vec<String> = provider.key_env.iter().map(|variable| format!("`{variable}`")).collect();
         let variables = if variables.is_empty() { "none".to_owned() } else { variables.join(", ") };
-        let generated = Listings::shipped().lines.iter().map(|line| (line.provider.as_str(), line.model.as_str()));
-        let all = generated.chain(tidegate_catalog::reviewed().collect::<Vec<_>>());
+        let all = Listings::shipped().lines.iter().map(|line| (line.provider.as_str(), line.model.as_str()));
         let listed = all.filter(|(provider, _)| provider == slug).collect::<std::collections::BTreeSet<_>>().len();
         // OpenRouter's endpoints are derived from the others when the catalog is loaded.
         let endpoints = if slug == "openrouter" { "the reviewed text models".to_owned() } else { listed.to_string() };
@@ -179,13 +178,7 @@ fn retired_models() -> BTreeSet<&'static str> {
     let is_retired = |line: &Listing| line.retires.as_deref().is_some_and(has_passed);
     let served: BTreeSet<&str> = catalog.lines.iter().filter(|line| !is_retired(line)).map(|line| line.model.as_str()).collect();
     let listed = catalog.lines.iter().filter(|line| is_retired(line) && (is_at_author(line) || !served.contains(line.model.as_str())));
-    // A reviewed model without a listing has the date in its entry: `openai/tts-1: {name: TTS 1, retires: "2027-01-06"}`.
-    let reviewed = REVIEWED.lines().filter_map(|line| {
-        let (slug, entry) = line.trim_start().split_once(": {")?;
-        let (day, _) = entry.split_once("retires: \"")?.1.split_once('"')?;
-        has_passed(day).then_some(slug)
-    });
-    listed.map(|line| line.model.as_str()).chain(reviewed).collect()
+    listed.map(|line| line.model.as_str()).collect()
 }
 
 /// The two slugs differ at most in hyphens and a suffix: `x-ai` and `xai`, `google` and `google-ai-studio`, `mistralai` and `mistral`.

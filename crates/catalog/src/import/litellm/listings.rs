@@ -24,12 +24,13 @@ struct Candidate<'a> {
     spelling: Spelling,
     entry: Entry,
     raw: &'a RawValue,
+    today: &'a str,
 }
 
 /// Reads the list on the day `today`. Models keep their slugs of `current`, and a retired model is taken only to date a listing that exists.
 pub fn listings(text: &str, current: &Listings, today: &str, source: &str) -> Result<Listings, ImportError> {
     let entries = entries(text)?;
-    let candidates = candidates(&entries);
+    let candidates = candidates(&entries, today);
     let reviewed: BTreeSet<(&str, &str)> = reviewed().compact_collect();
     let in_use = current.lines.iter().map(|line| line.model.as_str()).chain(reviewed.iter().map(|(_, model)| *model));
     let slugs = Slugs::new(in_use, candidates.iter().map(|one| &one.spelling));
@@ -59,7 +60,7 @@ pub fn listings(text: &str, current: &Listings, today: &str, source: &str) -> Re
     Ok(Listings::new(today, source, lines))
 }
 
-fn candidates(entries: &BTreeMap<String, Box<RawValue>>) -> Vec<Candidate<'_>> {
+fn candidates<'a>(entries: &'a BTreeMap<String, Box<RawValue>>, today: &'a str) -> Vec<Candidate<'a>> {
     let mut found = Vec::new();
     for (id, raw) in entries {
         let Ok(entry) = serde_json::from_str::<Entry>(raw.get()) else { continue };
@@ -68,7 +69,7 @@ fn candidates(entries: &BTreeMap<String, Box<RawValue>>) -> Vec<Candidate<'_>> {
         for (provider, rules) in &RULES.providers {
             let Some(list) = rules.lists.iter().position(|list| list == theirs) else { continue };
             if matches!(entry.mode.as_deref(), Some("chat" | "responses" | "embedding" | "rerank")) && RULES.takes(rules, id) {
-                found.push(Candidate { provider, rules, list, spelling: Spelling::of(provider, id), entry: entry.clone(), raw });
+                found.push(Candidate { provider, rules, list, spelling: Spelling::of(provider, id), entry: entry.clone(), raw, today });
             }
         }
     }
@@ -104,8 +105,7 @@ impl Candidate<'_> {
         }
         let uplift = self.entry.regional_endpoint_uplift_multiplier.as_ref().and_then(|Number(factor)| Rate::per_million_usd(factor).ok());
         let Some(ppm) = uplift.and_then(|factor| u32::try_from(factor.picodollars()).ok()) else { return vec![usual] };
-        let all = std::iter::once(&mut prices).chain(overrides.iter_mut().map(|entry| &mut entry.prices)).flat_map(|prices| &mut prices.0);
-        all.filter(|(name, _)| !is_per_use(name)).for_each(|(_, rate)| *rate = rate.times_ppm(ppm));
+        let (prices, overrides) = scaled(prices, overrides, ppm);
         vec![usual, Listing { scope: "regional".to_owned(), ..self.listing(model, facts, capabilities, &prices, &overrides) }]
     }
 
@@ -140,6 +140,14 @@ impl Candidate<'_> {
             settings["data_policy"] = json!({ "trains": trains });
         }
         settings["prices"] = prices_json(prices, overrides);
+        if let Some(change) = RULES.price_change(&endpoint, &settings["prices"]) {
+            let (prices, overrides) = scaled(prices.clone(), overrides.to_vec(), change.percent * 10_000);
+            if *change.from <= *self.today {
+                settings["prices"] = prices_json(&prices, &overrides);
+            } else {
+                settings["price_changes"] = json!([{ "from": change.from, "prices": prices_json(&prices, &overrides) }]);
+            }
+        }
         RULES.correct(&endpoint, &mut settings);
         Listing {
             provider: self.provider.to_owned(),
@@ -154,6 +162,13 @@ impl Candidate<'_> {
             settings: to_raw_value(&settings).unwrap_or_default(),
         }
     }
+}
+
+/// Multiplies the prices of tokens.
+fn scaled(mut prices: Prices, mut overrides: Vec<Override>, ppm: u32) -> (Prices, Vec<Override>) {
+    let all = std::iter::once(&mut prices).chain(overrides.iter_mut().map(|entry| &mut entry.prices)).flat_map(|prices| &mut prices.0);
+    all.filter(|(name, _)| !is_per_use(name)).for_each(|(_, rate)| *rate = rate.times_ppm(ppm));
+    (prices, overrides)
 }
 
 /// The parameters that the list denies, and those that would cost something that it has no price for.

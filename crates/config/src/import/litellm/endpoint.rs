@@ -116,7 +116,14 @@ impl<'a> Deployment<'_, 'a> {
             Source::PriceList(entry) => endpoint["prices"] = listed_prices(entry, output),
             Source::Nothing => {}
         }
-        self.price(&mut endpoint, output)?;
+        self.price(&mut endpoint, output, account.reports_cost())?;
+        if let Some(fields) = account.speaks_openai().then(|| self.params.take("extra_body")).flatten() {
+            let text = as_written(fields).to_string();
+            if text.contains(REFERENCE) {
+                return Err("its `extra_body` refers to a variable".to_owned());
+            }
+            endpoint["extra_body"] = text.into();
+        }
         self.limit(&mut endpoint, known, output)?;
         if let Some(fields) = endpoint.as_object_mut() {
             fields.retain(|_, value| !value.is_null());

@@ -201,6 +201,14 @@ impl<'c, 'a> Deployment<'c, 'a> {
             let endpoint = self.endpoint(account, &known, &output)?;
             endpoints.push((account, name, output, known, endpoint));
         }
+        // Unsupported fields are always dropped, and an id means nothing outside LiteLLM.
+        self.params.take("drop_params");
+        self.info.and_then(|info| source.take(info, "id"));
+        // It could name an address or a restriction, without which prompts would go elsewhere.
+        let mut rest = self.params.layers().flat_map(|layer| source.rest(layer)).filter(|_| !endpoints.is_empty());
+        if let Some((key, _)) = rest.find(|(key, _)| hints::known(key).is_none() && !hints::is_descriptive(key) && *key != "extra_body") {
+            return Err(format!("`{key}` is not known. If it is a field of requests, move it into `extra_body`; otherwise remove it"));
+        }
         let access_groups = self.info.map_or(&[][..], |info| source.list(info, "access_groups"));
         for (account, name, output_modalities, known, mut endpoint) in endpoints {
             let provider = providers.of(account)?;
@@ -230,12 +238,13 @@ impl<'c, 'a> Deployment<'c, 'a> {
             group.endpoints.push(endpoint);
             group.access_groups.extend(access_groups.iter().filter_map(Node::text).map(str::to_owned));
         }
-        // Providers take restrictions such as `guardrailConfig` here too, so each field is reported by its name.
-        self.params.take("extra_body").inspect(|fields| source.drop_rest(fields, hints::of));
-        // Unsupported fields are always dropped, and an id means nothing outside LiteLLM.
-        self.params.take("drop_params");
-        self.info.and_then(|info| source.take(info, "id"));
-        self.params.layers().chain(self.info).chain([self.node]).for_each(|node| source.drop_rest(node, hints::of));
+        // Other APIs take restrictions such as `guardrailConfig` here too, so each field is reported by its name.
+        self.params
+            .take("extra_body")
+            .filter(|_| !accounts.iter().all(Account::speaks_openai))
+            .inspect(|fields| source.drop_rest(fields, hints::of));
+        self.params.layers().chain(self.info).for_each(|node| source.drop_rest(node, hints::known));
+        source.drop_rest(self.node, hints::of);
         Ok(())
     }
 

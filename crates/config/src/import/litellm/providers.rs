@@ -45,6 +45,16 @@ pub(super) struct Params<'c, 'a> {
 }
 
 impl Account {
+    /// LiteLLM sends `extra_body` as it is only in this API.
+    pub(super) fn speaks_openai(&self) -> bool {
+        ![BEDROCK, MANTLE].contains(&self.vendor)
+            && ProviderCatalog::shipped().get(self.vendor).is_some_and(|info| info.dialect == Dialect::OpenaiChat)
+    }
+
+    pub(super) fn reports_cost(&self) -> bool {
+        ProviderCatalog::shipped().get(self.vendor).is_some_and(|info| info.quirks.authoritative_cost)
+    }
+
     pub(super) fn is_own_server(&self) -> bool {
         ["ollama", "vllm", "llama.cpp"].contains(&self.vendor)
     }

@@ -47,7 +47,7 @@ const PROVIDER: Section = Section {
     file_key: "providers",
     schema: of::<ProviderConfig>,
     provider: Some(ProviderKind::Vendor),
-    first: &["base_url", "inherits", "region", "dialect"],
+    first: &["base_url", "inherits", "region", "dialect", "discount", "catalog"],
     examples: ("openai", &[("base_url", "A built-in provider's own")]),
 };
 const OTHER: Section = Section { provider: None, examples: ("", &[]), ..PROVIDER };

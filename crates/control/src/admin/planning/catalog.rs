@@ -59,7 +59,10 @@ impl Planner<'_> {
                 Some(_) | None => {}
             }
         }
-        for (id, spec) in entries {
+        for (id, mut spec) in entries {
+            if let Some(fields) = spec.as_object_mut().filter(|_| self.state.feature_level() < FeatureLevel::V6) {
+                fields.shift_remove("price_changes");
+            }
             self.supply(&id, spec, &served_by_others);
         }
         // `prices_updated` is a setting of that level.

@@ -34,8 +34,11 @@ pub fn check(config: &MeshConfig) -> Result<(), Vec<StateProblem>> {
 
 impl RoutingState {
     /// Compiles a configuration. `previous` lends its health and its connections.
-    pub(crate) fn build(config: MeshConfig, previous: Option<&RoutingState>, metrics: &Metrics) -> Result<Self, Vec<StateProblem>> {
-        let declared = config.providers.iter().any(|provider| provider.server.is_some()).then(|| Box::new(config.clone()));
+    pub(crate) fn build(mut config: MeshConfig, previous: Option<&RoutingState>, metrics: &Metrics) -> Result<Self, Vec<StateProblem>> {
+        let now = tidegate_runtime::Clock::start().unix_seconds();
+        let next_prices_at = config.endpoints.iter_mut().filter_map(|endpoint| endpoint.advance_prices(now)).min();
+        let will_change = next_prices_at.is_some() || config.providers.iter().any(|provider| provider.server.is_some());
+        let declared = will_change.then(|| Box::new(config.clone()));
         let declared_models = config.models.len();
         let mut config = Cow::Owned(config);
         let Compiled { origins, providers, credentials, snapshot, quirks, owners, services } = Compiled::of(&mut config, previous)?;
@@ -72,6 +75,7 @@ impl RoutingState {
             providers,
             servers,
             declared,
+            next_prices_at,
             targets,
             credentials,
             models,

@@ -4,6 +4,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use http::Uri;
+use serde_json::{Map, Value};
 use tidegate_ledger::{PriceOption, PriceTable};
 use tidegate_routing::{Endpoint, Tier};
 use tidegate_wire::{Call, Dialect, Quirks};
@@ -42,6 +43,7 @@ pub(crate) struct Target {
     pub(crate) max_input: u32,
     /// When the circuit breaker's last logged opening ends, in microseconds.
     pub(crate) logged_opening: AtomicU64,
+    pub(crate) extra_body: Option<Box<Map<String, Value>>>,
 }
 
 impl Target {
@@ -72,6 +74,7 @@ impl Target {
             tier: endpoint.tier,
             max_input: endpoint.max_input.unwrap_or(endpoint.context_length),
             logged_opening: AtomicU64::new(0),
+            extra_body: endpoint.extra_body.and_then(|text| tidegate_json::from_str(&text).ok()),
         }
     }
 
@@ -84,6 +87,9 @@ impl Target {
             tag: spec.tag.to_string(),
             upstream_model: self.upstream_model.to_string(),
             prices: self.prices.clone(),
+            price_changes: Vec::new(),
+            has_discount: true,
+            extra_body: self.extra_body.as_ref().and_then(|fields| serde_json::to_string(fields).ok()),
             context_length: spec.context_length,
             max_input: Some(self.max_input),
             max_output: spec.max_output,

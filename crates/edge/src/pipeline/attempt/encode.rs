@@ -110,7 +110,9 @@ fn encode_for(
     endpoint: &Endpoint,
     adaptation: Adaptation,
 ) -> Result<UpstreamRequest, RequestError> {
-    let parameters = endpoint.parameters;
+    let is_guessed = ask.policy.vendor_name(target).is_some_and(VendorName::is_new_model);
+    let parameters = if is_guessed { ParameterSet::all() } else { endpoint.parameters };
+    let extra_body = target.extra_body.as_deref();
     let without_reasoning = ask.without_reasoning.load(Ordering::Relaxed);
     let supports = |name: &str| match ParameterSet::from_name(name) {
         // A catalog lists a parameter or does not; the quirks also know which ones are accepted only while the model does not reason.
@@ -156,7 +158,13 @@ fn encode_for(
         && !quirks.rejects.iter().any(|field| field == "provider")
         && let Ok(request) = &mut request
     {
-        request.add_provider_object(call.provider(), ask.policy.preferences().filters())?;
+        let mut policy = extra_body.and_then(|extra| extra.get("provider")?.as_object().cloned()).unwrap_or_default();
+        policy.extend(ask.policy.preferences().filters());
+        request.add_provider_object(call.provider(), policy)?;
+    }
+    if let (Some(extra), Ok(request)) = (extra_body, &mut request) {
+        // An aggregator's `provider` has the operator's fields already, under the key's policy.
+        request.overwrite(extra.iter().filter(|(name, _)| !(quirks.aggregator && *name == "provider")));
     }
     request
 }

@@ -118,6 +118,8 @@ fn destination(raw: &ProviderConfig) -> Destination {
         deployments: _,
         global_profiles: _,
         prices_updated: _,
+        discount_ppm: _,
+        catalog: _,
         http: _,
         connect_timeout: _,
         idle_connections: _,

@@ -15,6 +15,8 @@ use super::credential::{Credential, CredentialConfig};
 use super::pass_through::PassThrough;
 use super::server::ServerConfig;
 use super::token_exchange::TokenExchange;
+use crate::resource::preset::JsonObject;
+use crate::resource::price::Discount;
 use crate::value::{As, Convert, Date, Each, Named, text};
 
 /// A provider and its connection settings.
@@ -54,6 +56,11 @@ pub struct ProviderConfig {
     /// Day on which the prices of its endpoints were last checked, for an alert about old ones. Default: the catalog's date, if it has endpoints there.
     #[serde(with = "As::<Option<Date>>")]
     pub prices_updated: Option<u64>,
+    /// Your negotiated share off all of its prices, 0 to 1. The `discount` of an endpoint replaces it.
+    #[serde(rename = "discount", with = "As::<Discount>")]
+    pub discount_ppm: u32,
+    /// Changes to its endpoints from the catalog, by the model's slug: any fields of an endpoint. `like: SLUG` adds a model as a copy of another.
+    pub catalog: Named<JsonObject>,
     /// A cloud identity to use instead of an API key.
     #[serde(rename = "identity")]
     pub identity_spec: Option<Identity>,

@@ -16,7 +16,6 @@ from types import SimpleNamespace
 
 import openai
 import pytest
-import yaml
 from simulated import ENVIRONMENT, simulators
 
 from edge import ROOT, configured, exchange, new_key
@@ -123,10 +122,10 @@ def test_every_shipped_model_costs_what_its_vendor_bills(gateway, sims):
         "moderation": [(raw.moderations.create, {"input": TEXT})],
     }
     # `/v1/models` changes with the date: it leaves out retired models.
-    shipped = yaml.safe_load((ROOT / "crates/catalog/catalog.yaml").read_text())["models"]
+    shipped = [json.loads(line) for line in (ROOT / "crates/catalog/generated.jsonl").read_text().splitlines()]
     checked = 0
     for output, requests in calls.items():
-        for model in (slug for slug, entry in shipped.items() if output in entry.get("output_modalities", [])):
+        for model in (line["model"] for line in shipped if line.get("output") == output):
             for create, fields in requests:
                 before = len(sims[0].invoices())
                 response = create(model=model, **fields)

@@ -25,6 +25,13 @@ pub(super) fn fit_to_cluster(file: &mut ResourceFile, client: &AdminClient, outp
     let level = client.get("/status")?["feature_level"]["current"].as_u64().and_then(|level| FeatureLevel::new(level.try_into().ok()?));
     // An older node reports no level, and rejects what it does not know.
     let Some(level) = level else { return Ok(None) };
+    if level < FeatureLevel::V6
+        && file.resources.iter_mut().filter(|resource| resource.shipped).filter_map(without_price_changes).count() > 0
+    {
+        output.note(format_args!(
+            "the cluster is at feature level {level}, so announced prices are left out until `tidegate control finalize`"
+        ));
+    }
     if level >= FeatureLevel::V3 {
         file.date_prices();
     } else if file.resources.iter_mut().filter(|resource| resource.shipped).filter_map(without_level_3).count() > 0 {
@@ -47,6 +54,14 @@ pub(super) fn fit_to_cluster(file: &mut ResourceFile, client: &AdminClient, outp
         ));
     }
     Ok(Some(level))
+}
+
+/// `None` if it has none.
+fn without_price_changes(resource: &mut ResourceEntry) -> Option<()> {
+    let mut endpoint: Value = serde_json::from_slice(&resource.body).ok()?;
+    endpoint.as_object_mut()?.shift_remove("price_changes")?;
+    resource.body = endpoint.to_string().into();
+    Some(())
 }
 
 /// Removes the settings of feature level 3 from a model or an endpoint, and the parameters that they are the prices of. `None` if it has none.

@@ -1,0 +1,120 @@
+//! `traits.toml`: what an endpoint inherits from its provider, family and model.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use tidegate_pattern::matches_pattern;
+use tidegate_routing::ParameterSet;
+
+static TRAITS: LazyLock<File> =
+    LazyLock::new(|| toml::from_str(include_str!("../traits.toml")).expect("the file is part of the build and a test reads it"));
+
+/// The file explains its fields.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    traits: Vec<Traits>,
+    reviewed: BTreeMap<String, Vec<String>>,
+    models: BTreeMap<String, Map<String, Value>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct Traits {
+    endpoints: Vec<String>,
+    has: Vec<String>,
+    lacks: Vec<String>,
+    defaults: Map<String, Value>,
+    set: Map<String, Value>,
+    announced: Option<Map<String, Value>>,
+}
+
+/// The provider and the model of each endpoint that tests send every kind of request to.
+pub fn reviewed() -> impl Iterator<Item = (&'static str, &'static str)> {
+    TRAITS.reviewed.iter().flat_map(|(provider, models)| models.iter().map(move |model| (&**provider, &**model)))
+}
+
+/// Completes the text endpoint of the listing `model@provider`, which `lacks` these parameters.
+pub(crate) fn inherit(listing: &str, lacks: &[String], endpoint: &mut Value) {
+    let named = |names: &[String]| ParameterSet::from_names(names.iter().map(String::as_str));
+    let mut lacks = named(lacks);
+    for rule in TRAITS.traits.iter().filter(|rule| rule.endpoints.iter().any(|pattern| matches_pattern(pattern, listing))) {
+        lacks = lacks.missing_from(named(&rule.has)) | named(&rule.lacks);
+        rule.defaults.iter().for_each(|(field, value)| fill(&mut endpoint[field], value));
+        for change in endpoint.get_mut("price_changes").and_then(Value::as_array_mut).into_iter().flatten() {
+            rule.defaults.get("prices").into_iter().for_each(|prices| fill(&mut change["prices"], prices));
+        }
+        patch(endpoint, &rule.set);
+        rule.announced.iter().for_each(|price| announce(endpoint, price.clone()));
+    }
+    if lacks.has_reasoning() {
+        lacks = lacks | ParameterSet::from_names(["reasoning_effort", "include_reasoning"]);
+    }
+    endpoint["parameters"] = ParameterSet::all().missing_from(lacks).names().collect();
+}
+
+fn announce(endpoint: &mut Value, mut price: Map<String, Value>) {
+    let mut change = json!({ "from": price.remove("from"), "prices": endpoint["prices"] });
+    let others = change["prices"]["overrides"].as_array().into_iter().flatten().filter(|old| old.get("when") != price.get("when"));
+    change["prices"]["overrides"] = others.cloned().chain([price.clone().into()]).collect();
+    endpoint["price_changes"] = endpoint["price_changes"].as_array().into_iter().flatten().cloned().chain([change]).collect();
+}
+
+pub(crate) fn describe(model: &str, entry: &mut Value) {
+    TRAITS.models.get(model).into_iter().for_each(|fields| patch(entry, fields));
+}
+
+/// Lists are those of conditional prices, which are told apart by their conditions.
+fn fill(own: &mut Value, default: &Value) {
+    match (own, default) {
+        (own @ Value::Null, _) => *own = default.clone(),
+        (own @ Value::Object(_), Value::Object(fields)) => fields.iter().for_each(|(field, value)| fill(&mut own[field], value)),
+        (Value::Array(own), Value::Array(more)) => {
+            let missing: Vec<Value> = more.iter().filter(|new| own.iter().all(|old| old["when"] != new["when"])).cloned().collect();
+            own.extend(missing);
+        }
+        _ => {}
+    }
+}
+
+/// JSON Merge Patch (RFC 7396). Fractions become text, as in every stored resource.
+pub fn patch(target: &mut Value, changes: &Map<String, Value>) {
+    if !target.is_object() {
+        *target = Map::new().into();
+    }
+    for (field, value) in changes {
+        match value {
+            Value::Null => drop(target.as_object_mut().and_then(|fields| fields.shift_remove(field))),
+            Value::Object(inner) => patch(&mut target[field], inner),
+            other => target[field] = with_exact_fractions(other),
+        }
+    }
+}
+
+fn with_exact_fractions(value: &Value) -> Value {
+    match value {
+        Value::Number(number) if number.is_f64() => number.to_string().into(),
+        Value::Array(items) => items.iter().map(with_exact_fractions).collect(),
+        Value::Object(fields) => fields.iter().map(|(field, value)| (field.clone(), with_exact_fractions(value))).collect(),
+        other => other.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Listings;
+
+    #[test]
+    fn every_name_in_the_file_exists() {
+        let listings = Listings::shipped();
+        let names: Vec<String> = listings.lines.iter().map(|line| format!("{}@{}", line.model, line.provider)).collect();
+        for rule in &TRAITS.traits {
+            assert!(rule.endpoints.iter().all(|pattern| names.iter().any(|name| matches_pattern(pattern, name))), "{:?}", rule.endpoints);
+            assert!(rule.has.iter().chain(&rule.lacks).all(|name| ParameterSet::from_name(name).is_some()), "{:?}", rule.endpoints);
+        }
+        reviewed().for_each(|(provider, model)| assert!(listings.find((provider, model, "")).is_some(), "{model}"));
+    }
+}
