@@ -27,6 +27,8 @@ struct Charge {
     description: String,
     /// At the configured prices.
     cost: Money,
+    /// What a negotiation takes off that.
+    discount: Money,
     billed: Money,
     /// Only for the category `Usage`.
     metered: Option<Metered>,
@@ -42,6 +44,7 @@ struct Metered {
     /// The number of units that a price is for.
     block: u32,
     price: Money,
+    contracted_price: Money,
 }
 
 pub(crate) async fn download(cx: &Context<'_>) -> Result<Response> {
@@ -87,13 +90,31 @@ pub(crate) async fn download(cx: &Context<'_>) -> Result<Response> {
 
 fn charges(totals: &UsageTotals, items: &[Row]) -> Vec<Charge> {
     let mut all: Vec<Charge> = items.iter().map(|row| of_item(&ItemName::parse(&row.facets.item), &row.totals)).collect();
+    spread_discount(&mut all);
     let rest = totals.charged - totals.fee - all.iter().map(|charge| charge.billed).sum::<Money>();
     let own_key = totals.own_key_cost - items.iter().map(|row| row.totals.own_key_cost).sum::<Money>();
     for (description, cost, billed) in [("Usage without line items", rest + own_key, rest), ("Gateway fee", totals.fee, totals.fee)] {
-        all.push(Charge { category: "Adjustment", description: description.to_owned(), cost, billed, metered: None });
+        all.push(Charge { category: "Adjustment", description: description.to_owned(), cost, billed, ..Charge::default() });
     }
     all.retain(|charge| charge.metered.is_some() || [charge.cost, charge.billed] != [Money::ZERO; 2]);
     all
+}
+
+/// In FOCUS, a negotiated discount belongs on the rows that it lowers. What rounding leaves stays a row of its own.
+fn spread_discount(all: &mut [Charge]) {
+    let Some(at) = all.iter().position(|charge| charge.description == "discount") else { return };
+    let listed: Money = all.iter().filter(|charge| charge.metered.is_some()).map(|charge| charge.cost).sum();
+    let ppm = (-all[at].cost.picodollars() as f64 / listed.picodollars() as f64 * 1e6).round() as u32;
+    let (mut cost, mut billed) = (Money::ZERO, Money::ZERO);
+    for charge in all.iter_mut().filter(|charge| charge.metered.is_some()) {
+        let of_billed = charge.billed.share_ppm(ppm);
+        (charge.discount, charge.billed) = (charge.cost.share_ppm(ppm), charge.billed - of_billed);
+        charge.metered.iter_mut().for_each(|one| one.contracted_price = one.price - one.price.share_ppm(ppm));
+        cost += charge.discount;
+        billed += of_billed;
+    }
+    all[at].cost += cost;
+    all[at].billed += billed;
 }
 
 fn of_item(name: &ItemName<'_>, totals: &UsageTotals) -> Charge {
@@ -109,6 +130,7 @@ fn of_item(name: &ItemName<'_>, totals: &UsageTotals) -> Charge {
         unit,
         block,
         price: rate.times(block.into()),
+        contracted_price: rate.times(block.into()),
     });
     let category = match &metered {
         Some(_) => "Usage",
@@ -116,7 +138,14 @@ fn of_item(name: &ItemName<'_>, totals: &UsageTotals) -> Charge {
         None => "Adjustment",
     };
     // A provider bills the requests with a client's own credential itself.
-    Charge { category, description: name.unit.replace('_', " "), cost: totals.cost, billed: totals.cost - totals.own_key_cost, metered }
+    Charge {
+        category,
+        description: name.unit.replace('_', " "),
+        cost: totals.cost,
+        billed: totals.cost - totals.own_key_cost,
+        metered,
+        discount: Money::ZERO,
+    }
 }
 
 const HEAD: [&str; 37] = [
@@ -171,7 +200,7 @@ fn row(day: u32, facets: &Facets, key_name: &str, charge: &Charge) -> [String; 3
         charge.billed.to_string(),
         charge.billed.to_string(),
         charge.cost.to_string(),
-        charge.cost.to_string(),
+        (charge.cost - charge.discount).to_string(),
         "USD".to_owned(),
         or_none(&facets.organisation),
         or_none(&facets.organisation),
@@ -191,7 +220,7 @@ fn row(day: u32, facets: &Facets, key_name: &str, charge: &Charge) -> [String; 3
         metered(&|one| Money::from_picodollars(i128::from(one.quantity) * 1_000_000_000_000 / i128::from(one.block)).to_string()),
         metered(&|one| if one.block == 1 { one.unit.to_owned() } else { format!("{} {}", one.block, one.unit) }),
         metered(&|one| one.price.to_string()),
-        metered(&|one| one.price.to_string()),
+        metered(&|one| one.contracted_price.to_string()),
         metered(&sku),
         metered(&|one| format!("{}:{}", sku(one), one.price)),
         "Tidegate".to_owned(),
@@ -205,7 +234,7 @@ fn row(day: u32, facets: &Facets, key_name: &str, charge: &Charge) -> [String; 3
         facets.key.to_string(),
         key_name.to_owned(),
         if facets.tags.is_empty() { String::new() } else { tags.to_string() },
-        (charge.cost - charge.billed).to_string(),
+        (charge.cost - charge.discount - charge.billed).to_string(),
     ]
 }
 
@@ -227,11 +256,12 @@ mod tests {
     #[test]
     fn the_billed_costs_add_up_to_what_was_charged() {
         let items =
-            [item("prompt_tokens@2000000", 1_500_000, "3", "1"), item("discount@", 0, "-0.5", "0"), item("web_search@", 2, "0", "0")];
+            [item("prompt_tokens@2000000", 1_500_000, "3", "1"), item("discount@", 0, "-0.75", "-0.25"), item("web_search@", 2, "0", "0")];
         let all = charges(&UsageTotals { charged: usd("5"), fee: usd("0.25"), own_key_cost: usd("3"), ..UsageTotals::default() }, &items);
-        assert_eq!(all.iter().map(|charge| charge.cost - charge.billed).sum::<Money>(), usd("3"));
+        assert_eq!(all.iter().map(|charge| charge.cost - charge.discount - charge.billed).sum::<Money>(), usd("3"));
+        assert_eq!(all[0].discount, usd("0.75"));
         let billed: Vec<_> = all.iter().map(|charge| (charge.category, charge.billed.to_string())).collect();
-        let expected = [("Usage", "2"), ("Credit", "-0.5"), ("Usage", "0"), ("Adjustment", "3.25"), ("Adjustment", "0.25")];
+        let expected = [("Usage", "1.5"), ("Usage", "0"), ("Adjustment", "3.25"), ("Adjustment", "0.25")];
         assert_eq!(billed, expected.map(|(category, amount)| (category, amount.to_owned())));
     }
 
