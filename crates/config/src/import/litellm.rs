@@ -77,6 +77,7 @@ pub fn convert(input: &Input<'_>) -> Result<Imported, String> {
             "there are no keys, and Tidegate requires one: import them with `--keys`, or run `tidegate key new`",
         );
     }
+    let routing = settings::routing(&cx);
     settings::drop_rest(&cx);
 
     let disabled = keys.keys.values().filter(|key| key["disabled"] == true).count();
@@ -89,6 +90,7 @@ pub fn convert(input: &Input<'_>) -> Result<Imported, String> {
         "endpoints": endpoints,
         "guardrails": guardrails.entries,
         "defaults": defaults,
+        "routing": routing,
         "organisations": keys.organisations,
         "workspaces": keys.workspaces,
         "keys": keys.keys,

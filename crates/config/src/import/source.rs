@@ -72,16 +72,25 @@ impl Source {
         Some(value)
     }
 
-    /// Reports the keys of `node` that were not taken, with the advice that `hint` has for them.
-    pub(super) fn drop_rest(&self, node: &Node, hint: fn(&str) -> (ImportOutcome, &'static str)) {
+    /// Reports the keys of `node` that were not taken, if `hint` has advice for them.
+    pub(super) fn drop_rest(&self, node: &Node, hint: fn(&str) -> Option<(ImportOutcome, &'static str)>) {
         if node.entries().is_empty() && !is_empty(node) {
             self.note(node, ImportOutcome::Dropped, format!("`{}` is {}, and should be a mapping", self.root.path_of(node), node.kind()));
         }
-        for entry in node.entries().iter().filter(|entry| !self.taken.borrow().contains(&entry.node.number) && !is_empty(&entry.node)) {
-            let (outcome, advice) = hint(&entry.key);
+        for entry in node.entries().iter().filter(|entry| self.is_left(&entry.node)) {
+            let Some((outcome, advice)) = hint(&entry.key) else { continue };
             let (file, line) = self.place(entry.key_span);
             self.note_line(file, line, outcome, format!("`{}`: {advice}", entry.key));
         }
+    }
+
+    /// The keys of `node` that were not taken, with their values.
+    pub(super) fn rest<'n>(&self, node: &'n Node) -> impl Iterator<Item = (&'n str, &'n Node)> {
+        node.entries().iter().map(|entry| (&*entry.key, &entry.node)).filter(|(_, value)| self.is_left(value))
+    }
+
+    fn is_left(&self, value: &Node) -> bool {
+        !self.taken.borrow().contains(&value.number) && !is_empty(value)
     }
 
     /// The items of the list at a key. Another kind of value is reported.

@@ -35,11 +35,11 @@ CHATS: dict[str, dict[str, Any]] = {
         "tools": [{"type": "function", "function": TOOL}],
     },
 }
-MODELS = ["gpt-4o", "gpt-4", "claude", "gemini", "team/llama", "groq/qwen/qwen3.8-27b", "flaky"]
+MODELS = ["gpt-4o", "gpt-4", "claude", "gemini", "team/llama", "House Writer (EU)", "groq/qwen/qwen3.8-27b", "flaky"]
 # What Tidegate sends differently on purpose, by model. docs/start/migration.md lists the same.
 INTENDED = {
     "claude": r"\.cacheControl: LiteLLM null",
-    "gemini": r"\.thinkingConfig: LiteLLM null|\.parameters(JsonSchema)?:|\.functionResponse\.response\.(content|output):",
+    "gemini": r"\.thinkingConfig: LiteLLM null|\.parameters(JsonSchema)?:|\.functionResponse\.response\.(content|output):|\.id: LiteLLM null",
     "groq/qwen/qwen3.8-27b": r"\.max(Completion)?Tokens: LiteLLM (100, Tidegate null|null, Tidegate 100)$",
 }
 

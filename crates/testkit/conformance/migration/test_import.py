@@ -63,6 +63,19 @@ def test_clients_keep_their_model_names_and_their_key(world):
         assert chat(url, MASTER_KEY, "gpt-4o-mini").status == 400
 
 
+def test_a_private_deployment_stays_private_and_an_unknown_key_keeps_one_off(world):
+    world.imported()
+    with serving(world.result, world.environment) as url:
+        assert chat(url, MASTER_KEY, "House Writer (EU)").status == 200
+    assert (world.seen[-1].path, world.seen[-1].body["chat_template_kwargs"]) == ("/own/v1/chat/completions", {"enable_thinking": False})
+    world.result.unlink()
+    config, findings = world.imported(MODEL + "  - {model_name: odd, litellm_params: {model: openai/gpt-4.1, proxy_base: elsewhere}}\n")
+    assert len(config["endpoints"]) == 1
+    assert re.search("todo: .*`proxy_base` is not known", findings)
+    world.result.unlink()
+    assert "a default `api_base`" in world.run(MODEL + "litellm_settings: {api_base: 'https://llm.example.org'}\n").stderr
+
+
 def test_chat_interfaces_find_their_names_and_get_the_default_parameters(world):
     deployment = "model: openai/gpt-4o, api_base: os.environ/OWN_BASE, api_key: none"
     world.imported(f"""model_list:
@@ -122,10 +135,13 @@ def test_a_wildcard_stands_for_the_vendors_with_a_key(world):
 
 
 def test_a_bedrock_guardrail_and_a_spent_model_budget_are_not_lost(world):
-    config = MODEL.replace("gpt-4o}", "gpt-4o, extra_body: {guardrailConfig: {guardrailIdentifier: g}}}")
+    config = MODEL.replace(
+        "openai/gpt-4o}",
+        "bedrock/amazon.nova-pro-v1:0, aws_region_name: us-east-1, extra_body: {guardrailConfig: {guardrailIdentifier: g}}}",
+    )
     result, report = world.imported(config, [row("a", model_max_budget={"chat": 5}, model_spend={"chat": 3.5})])
     assert "todo: `guardrailConfig`" in report
-    assert result["keys"]["a"]["limits"] == [{"spend_total": "1.5", "model": "openai/gpt-4o"}]
+    assert result["keys"]["a"]["limits"] == [{"spend_total": "1.5", "model": result["endpoints"][0]["model"]}]
 
 
 def test_what_is_not_carried_over_is_listed_by_line_and_no_secret_is_copied(world):
@@ -135,7 +151,7 @@ def test_what_is_not_carried_over_is_listed_by_line_and_no_secret_is_copied(worl
       model: openai/unlisted
       api_key: SECRET1
       extra_headers: {x-token: SECRET2}
-      invented: SECRET3
+      description: SECRET3
   - {model_name: film, litellm_params: {model: openai/sora-2}}
   - {model_name: far, litellm_params: {model: sagemaker/x}}
   - {model_name: password, litellm_params: {model: openai/x, api_base: "https://user:SECRET4@example.org"}}

@@ -6,10 +6,11 @@ use tidegate_ledger::Rate;
 use super::catalog::{Catalog, Offer};
 use super::models::Deployment;
 use super::providers::Account;
-use super::without_empty;
+use super::{REFERENCE, without_empty};
 use crate::import::ImportOutcome;
 use tidegate_spec::catalog::model_of;
 use tidegate_spec::document::Node;
+use tidegate_spec::document::json::as_written;
 use tidegate_spec::resource::provider::cloud::{AZURE, BEDROCK, FOUNDRY, MANTLE, VERTEX};
 
 /// What is known of a deployment's model, besides the deployment's own settings.
@@ -78,7 +79,7 @@ impl<'a> Deployment<'_, 'a> {
     /// The `output_modalities` of its model; null for text.
     pub(super) fn output(&self, account: &Account, known: &Known) -> Result<Value, String> {
         let mode = self.setting("mode").map(|node| self.cx.text(node)).transpose()?.or(known.in_price_list("mode").as_str());
-        let is_named = |word: &&str| known.upstream.split('/').any(|part| format!("-{part}").contains(&format!("-{word}")));
+        let is_named = |word: &&str| known.upstream.split('/').any(|part| format!("-{part}").to_lowercase().contains(&format!("-{word}")));
         let by_name = || MODES.into_iter().find(|(_, words, _)| words.iter().any(is_named)).map(|(mode, ..)| mode);
         let output = match (mode, &known.source) {
             (None, Source::Catalog(offer) | Source::Elsewhere(offer)) => offer.output_modalities.clone(),
@@ -90,6 +91,11 @@ impl<'a> Deployment<'_, 'a> {
                 }
             },
         };
+        let price = |key| self.setting(key).and_then(|node| self.cx.number(node).ok()).unwrap_or_default();
+        let pays_only_input = price("input_cost_per_token") > 0.0 && price("output_cost_per_token") == 0.0;
+        if mode.is_none() && output.is_null() && matches!(known.source, Source::Nothing) && pays_only_input {
+            self.note(ImportOutcome::Todo, "is taken for a chat model, but its output is free: for embeddings, add `mode: embedding`");
+        }
         if is_media(&output) && [BEDROCK, MANTLE, VERTEX, FOUNDRY].contains(&account.vendor) {
             return Err(format!("`{}` is not a provider of images or audio; see docs/guides/images-audio.md", account.vendor));
         }
@@ -155,7 +161,7 @@ impl<'a> Deployment<'_, 'a> {
         Ok(())
     }
 
-    fn price(&self, endpoint: &mut Value, output: &Value) -> Result<(), String> {
+    fn price(&self, endpoint: &mut Value, output: &Value, reports_cost: bool) -> Result<(), String> {
         let mut own = json!({});
         for (theirs, ours) in prices_of(output) {
             let Some(node) = self.setting(theirs) else { continue };
@@ -175,8 +181,14 @@ impl<'a> Deployment<'_, 'a> {
             }
             prices = without_empty(json!({ "prompt": prices["prompt"], "completion": prices["completion"] }));
         }
+        let is_reported = reports_cost && own.is_empty();
+        if is_reported {
+            prices["list_price"] = true.into();
+        } else if !own.is_empty() {
+            endpoint["price_changes"].take();
+        }
         own.into_iter().for_each(|(name, price)| prices[name] = price);
-        if !is_complete(&prices, output) {
+        if !is_complete(&prices, output) && !is_reported {
             self.note(
                 ImportOutcome::Todo,
                 "lacks a price, so it counts as free in budgets: set its `prices`, or import again with `--prices`",
@@ -247,8 +259,8 @@ fn set_price(prices: &mut Value, name: &str, usd: &str) -> Result<(), String> {
 const MODES: [(&str, &[&str], Option<&str>); 9] = [
     ("realtime", &["realtime"], None),
     ("video_generation", &["sora", "veo"], None),
-    ("embedding", &["embed"], Some("embeddings")),
     ("rerank", &["rerank"], Some("rerank")),
+    ("embedding", &["embed", "bge-", "gte-", "e5-", "minilm", "mpnet"], Some("embeddings")),
     ("image_generation", &["dall-e", "gpt-image", "imagen"], Some("image")),
     ("image_edit", &[], Some("image")),
     ("audio_speech", &["tts"], Some("speech")),

@@ -2,7 +2,17 @@
 
 use crate::import::ImportOutcome;
 
-pub(super) fn of(key: &str) -> (ImportOutcome, &'static str) {
+pub(super) fn of(key: &str) -> Option<(ImportOutcome, &'static str)> {
+    known(key).or(Some((ImportOutcome::Dropped, "not carried over")))
+}
+
+/// Whether a key of `litellm_params` says something about a model, and changes no request.
+pub(super) fn is_descriptive(key: &str) -> bool {
+    ["supports_", "supported_", "health_check_"].iter().any(|start| key.starts_with(start))
+        || matches!(key, "description" | "metadata" | "model_info" | "max_input_tokens" | "max_output_tokens" | "context_window")
+}
+
+pub(super) fn known(key: &str) -> Option<(ImportOutcome, &'static str)> {
     let advice = match key {
         "guardrails"
         | "guardrailConfig"
@@ -28,18 +38,18 @@ pub(super) fn of(key: &str) -> (ImportOutcome, &'static str) {
         | "max_end_user_budget"
         | "max_end_user_budget_id"
         | "global_max_parallel_requests" => {
-            return (
+            return Some((
                 ImportOutcome::Todo,
                 "this restriction is not enforced; see `limits`, `preferences` and `guardrails` in docs/reference/configuration.md",
-            );
+            ));
         }
         "store_model_in_db" => {
-            return (ImportOutcome::Todo, "models in LiteLLM's database are not imported; add them to `model_list` first");
+            return Some((ImportOutcome::Todo, "models in LiteLLM's database are not imported; add them to `model_list` first"));
         }
         "environment_variables" => {
-            return (ImportOutcome::Todo, "the values were not copied; set the variables that `tidegate check` asks for");
+            return Some((ImportOutcome::Todo, "the values were not copied; set the variables that `tidegate check` asks for"));
         }
-        "enable_jwt_auth" | "litellm_jwtauth" => return (ImportOutcome::Todo, "configure `issuers`; see docs/guides/sign-in.md"),
+        "enable_jwt_auth" | "litellm_jwtauth" => return Some((ImportOutcome::Todo, "configure `issuers`; see docs/guides/sign-in.md")),
         "rpm" | "tpm" | "itpm" | "otpm" | "weight" | "order" => {
             "endpoints are chosen by price, health and rate-limit headers; see docs/guides/routing.md"
         }
@@ -50,7 +60,7 @@ pub(super) fn of(key: &str) -> (ImportOutcome, &'static str) {
         | "background_health_checks"
         | "health_check_interval" => "circuit breakers are always on; see docs/operate/health.md",
         "timeout" | "request_timeout" | "stream_timeout" | "num_retries" | "max_retries" | "retry_policy" | "retry_after" => {
-            "`defaults.deadline` and `defaults.max_attempts` apply to all endpoints"
+            "see `first_token_timeout` of a model, and `defaults.max_attempts`"
         }
         "context_window_fallbacks" | "content_policy_fallbacks" => {
             "a model has one list of `fallbacks`; add these to it if they suit every failure"
@@ -62,14 +72,20 @@ pub(super) fn of(key: &str) -> (ImportOutcome, &'static str) {
         }
         "alerting" | "alert_types" | "alerting_threshold" => "for budget alerts, see `rules.alerts`",
         "timezone" | "budget_reset_time" => "budgets reset at midnight in UTC, unless a limit has a `time_zone`",
+        "allowed_openai_params" | "additional_drop_params" => "the `parameters` of an endpoint say what it is sent",
+        "ssl_verify" => "certificates are always verified; give the provider `tls.extra_roots`",
+        "stream" | "stream_options" | "api_version" | "aws_session_name" | "budget_duration" | "use_in_pass_through" => "not carried over",
+        "cache_control_injection_points" | "merge_reasoning_content_in_choices" | "keep_alive" | "num_ctx" => {
+            return Some((ImportOutcome::Todo, "not carried over, so responses or their cost may differ"));
+        }
         "mcp_servers" => "add each as a provider with `service: mcp`",
         "cache_params" => "see `storage` for where cached responses are kept",
         _ if key.starts_with("redis_") => "to share limits between edges, set `quota.redis`",
         _ if key.starts_with("database_") => "Tidegate needs no database; `--keys` imports the keys in it",
         _ if key.contains("cost_per") || key.contains("token_cost") => {
-            return (ImportOutcome::Todo, "this price is not charged; see `prices` of the endpoint");
+            return Some((ImportOutcome::Todo, "this price is not charged; see `prices` of the endpoint"));
         }
-        _ => "not carried over",
+        _ => return None,
     };
-    (ImportOutcome::Dropped, advice)
+    Some((ImportOutcome::Dropped, advice))
 }

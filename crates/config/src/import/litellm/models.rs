@@ -61,14 +61,13 @@ impl Models {
             }
         }
         models.choose_slugs(owners.into_keys().collect());
-        for node in cx.source.list(&cx.source.root, "model_list") {
-            if let Some(group) = models.groups.get(name_of(node)).filter(|_| !is_alias(name_of(node))) {
-                cx.source.note(
-                    node,
-                    ImportOutcome::Todo,
-                    format!("a model name cannot have a space or `@`: clients must ask for `{}`", group.slug),
-                );
-            }
+        let in_deployments = |key| cx.source.list(&cx.source.root, "model_list").iter().filter_map(move |node| node.get(key));
+        let described = in_deployments("model_info").flat_map(|info| cx.source.rest(info)).filter(|(key, _)| hints::known(key).is_none());
+        let in_params = in_deployments("litellm_params").flat_map(|own| cx.source.rest(own)).filter(|(key, _)| hints::is_descriptive(key));
+        let described: BTreeMap<&str, &Node> = described.chain(in_params).compact_collect();
+        if let Some(first) = described.values().min_by_key(|node| node.number) {
+            let keys = described.keys().copied().collect::<Vec<_>>().join("`, `");
+            cx.source.note(first, ImportOutcome::Dropped, format!("these only describe models: `{keys}`"));
         }
         models
     }
@@ -88,7 +87,7 @@ impl Models {
     pub(super) fn add_alias(&mut self, alias: &str, name: &str) -> Result<(), &'static str> {
         let group = self.groups.get(name).ok_or("its model was not imported")?;
         if !is_alias(alias) {
-            return Err("it has a space or `@`");
+            return Err("it is empty, or has `@preset/`");
         }
         if alias == name || alias == group.slug {
             return Ok(());
@@ -104,7 +103,7 @@ impl Models {
     pub(super) fn entries(&self) -> Map<String, Value> {
         let entries = self.groups.iter().map(|(name, Group { slug, fallbacks, output_modalities, default_parameters, .. })| {
             let others = self.aliases.iter().filter(|(_, meant)| *meant == name).map(|(alias, _)| alias);
-            let names: Vec<&String> = std::iter::once(name).chain(others).map(|name| if is_alias(name) { name } else { slug }).collect();
+            let names: Vec<&String> = std::iter::once(name).chain(others).collect();
             let aliases: Vec<&&String> = names.iter().filter(|alias| **alias != slug).collect();
             let entry = json!({
                 "aliases": aliases,
@@ -128,11 +127,8 @@ impl Models {
     fn choose_slugs(&mut self, mut taken: HashSet<String>) {
         for (name, group) in &mut self.groups {
             let first = group.endpoints.first().map_or("", model_of).to_owned();
-            let is_reserved = name.starts_with("auto/") || name.contains('"');
-            group.slug = if is_alias(name)
-                && !is_reserved
-                && name.split_once('/').is_some_and(|(a, b)| !a.is_empty() && !b.is_empty() && !a.contains(':'))
-            {
+            let is_reserved = name.starts_with("auto/") || name.contains(|letter: char| letter.is_whitespace() || "@\"".contains(letter));
+            group.slug = if !is_reserved && name.split_once('/').is_some_and(|(a, b)| !a.is_empty() && !b.is_empty() && !a.contains(':')) {
                 name.clone()
             } else if first != UNKNOWN && !taken.contains(&first) && group.endpoints.iter().all(|endpoint| model_of(endpoint) == first) {
                 first
@@ -148,8 +144,12 @@ impl Models {
 
 impl<'c, 'a> Deployment<'c, 'a> {
     fn of(cx: &'c Context<'a>, node: &'a Node) -> Result<Self, String> {
-        let name =
-            cx.source.take(node, "model_name").and_then(Node::text).filter(|name| !name.is_empty()).ok_or("it has no `model_name`")?;
+        let name = cx
+            .source
+            .take(node, "model_name")
+            .and_then(Node::text)
+            .filter(|name| is_alias(name))
+            .ok_or("it has no `model_name` that a client could send")?;
         let own = cx.source.take(node, "litellm_params").ok_or("it has no `litellm_params`")?;
         let info = cx.source.take(node, "model_info");
         if own.entries().iter().any(|entry| entry.key.starts_with("mock_")) {
@@ -295,7 +295,7 @@ fn name_of(deployment: &Node) -> &str {
 }
 
 fn is_alias(name: &str) -> bool {
-    !name.is_empty() && !name.contains(|letter: char| letter.is_whitespace() || letter.is_control() || letter == '@')
+    !name.is_empty() && !name.contains(char::is_control) && !name.contains("@preset/")
 }
 
 /// LiteLLM's name of a request field, and ours.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde_json::{Map, Value, json};
 use tidegate_catalog::Listings;
-use tidegate_wire_core::ProviderCatalog;
+use tidegate_wire_core::{Dialect, ProviderCatalog};
 
 use super::{Context, REFERENCE, free_slug, has, validate, without_empty};
 use crate::import::ImportOutcome;
@@ -107,7 +107,9 @@ impl<'c, 'a> Params<'c, 'a> {
     }
 
     pub(super) fn take(&self, key: &str) -> Option<&'a Node> {
-        self.layers().filter_map(|layer| self.cx.source.take(layer, key)).reduce(|first, _| first)
+        // LiteLLM lets `base_url` replace `api_base`.
+        let names = (key == "api_base").then_some("base_url").into_iter().chain([key]);
+        names.flat_map(|name| self.layers().filter_map(move |layer| self.cx.source.take(layer, name))).reduce(|first, _| first)
     }
 
     /// A setting that is no secret, or else the first of the variables that LiteLLM reads in its place.
@@ -126,6 +128,13 @@ impl<'c, 'a> Params<'c, 'a> {
 
     /// One account, except for `model: "*"`. That stands for every vendor whose API key is in the environment, or else for OpenAI's API.
     pub(super) fn accounts(&self) -> Result<Vec<Account>, String> {
+        let root = &self.cx.source.root;
+        let has_address = |node: &Node| node.get("api_base").or(node.get("base_url")).is_some();
+        let defaults = [root.get("litellm_settings"), root.get("router_settings").and_then(|router| router.get("default_litellm_params"))];
+        // LiteLLM applies such an address to some providers and not to others.
+        if defaults.into_iter().flatten().any(has_address) && !self.layers().any(has_address) {
+            return Err("the file sets a default `api_base`: move it into the `litellm_params` of the deployments that use it".to_owned());
+        }
         let model = self.text("model", &[])?.ok_or("it has no `model`")?;
         let is_set = |key| self.layers().any(|layer| has(layer, key));
         if model != "*" || is_set("custom_llm_provider") {
@@ -134,7 +143,7 @@ impl<'c, 'a> Params<'c, 'a> {
         let has_key = |prefix: &&str| self.cx.variable(&format!("{}_API_KEY", prefix.to_ascii_uppercase())).is_some();
         let mut prefixes: Vec<&str> = BY_API_KEY.split(' ').filter(has_key).collect();
         // One key or address cannot be that of several vendors.
-        if prefixes.is_empty() || is_set("api_key") || is_set("api_base") {
+        if prefixes.is_empty() || is_set("api_key") || is_set("api_base") || is_set("base_url") {
             prefixes = vec!["openai"];
         }
         prefixes.into_iter().map(|prefix| Ok(Account { wildcard_prefix: Some(prefix), ..self.account(&format!("{prefix}/*"))? })).collect()
@@ -229,7 +238,7 @@ impl<'c, 'a> Params<'c, 'a> {
     fn aws(&self, settings: &mut Value) -> Result<(), String> {
         let region = self.text("aws_region_name", &["AWS_REGION_NAME", "AWS_REGION", "AWS_DEFAULT_REGION"])?;
         settings["region"] = region.ok_or("it has no `aws_region_name`: add it, or set AWS_REGION_NAME, and import again")?.into();
-        self.without_address(&["api_base", "aws_bedrock_runtime_endpoint"])?;
+        self.without_address(&["api_base", "base_url", "aws_bedrock_runtime_endpoint"])?;
         let bearer = self.cx.variable("AWS_BEARER_TOKEN_BEDROCK").map(|_| "env:AWS_BEARER_TOKEN_BEDROCK".to_owned());
         if let Some(key) = self.secret("api_key")?.or(bearer) {
             settings["credentials"] = json!([key]);
@@ -262,7 +271,7 @@ impl<'c, 'a> Params<'c, 'a> {
         };
         settings["project"] = either("project", "VERTEXAI_PROJECT")?.ok_or("it has no `vertex_project`: add it and import again")?.into();
         settings["region"] = either("location", "VERTEXAI_LOCATION")?.ok_or("it has no `vertex_location`: add it and import again")?.into();
-        self.without_address(&["api_base"])?;
+        self.without_address(&["api_base", "base_url"])?;
         let Some(key) = self.take("vertex_credentials") else {
             self.cx.source.note(
                 self.own,

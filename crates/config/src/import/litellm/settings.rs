@@ -12,7 +12,8 @@ use tidegate_spec::document::Node;
 pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
     aliases(cx, models);
     fallbacks(cx, models);
-    let mut defaults = json!({});
+    // LiteLLM serves only the names in its file.
+    let mut defaults = json!({ "serve_new_models": false });
     if let Some(node) = cx.setting(ROUTER, "routing_strategy") {
         let mode = match node.text() {
             Some("latency-based-routing") => "latency",
@@ -35,16 +36,6 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
             ImportOutcome::Changed,
             format!("`num_retries` became `max_attempts: {attempts}`, with the first attempt and fallbacks"),
         );
-    }
-    let timeout = cx.setting(ROUTER, "timeout").or_else(|| cx.setting(ROUTER, "request_timeout"));
-    if let Some((node, seconds)) = timeout.zip(cx.or_note(timeout, Context::number)) {
-        let deadline = format!("{}s", seconds.ceil().clamp(1.0, 86_400.0));
-        cx.source.note(
-            node,
-            ImportOutcome::Changed,
-            format!("the timeout became `deadline: {deadline}`, for all attempts and the whole stream"),
-        );
-        defaults["deadline"] = deadline.into();
     }
     let cache = cx.setting(ROUTER, "cache");
     if let Some(node) = cache.filter(|_| cx.or_note(cache, Context::flag) == Some(true)) {
@@ -69,6 +60,16 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
         }
     }
     defaults
+}
+
+/// The section `routing`. LiteLLM's timeout limits silence, and not a stream that flows.
+pub(super) fn routing(cx: &Context<'_>) -> Value {
+    let timeout = cx.setting(ROUTER, "timeout").or_else(|| cx.setting(ROUTER, "request_timeout"));
+    let Some((node, seconds)) = timeout.zip(cx.or_note(timeout, Context::number)) else { return Value::Null };
+    let seconds = seconds.ceil().clamp(5.0, 3_600.0);
+    cx.source.note(node, ImportOutcome::Changed, format!("the timeout became a limit of {seconds} s on silence; see `routing`"));
+    // Outside an outage, a stream may be silent for 10 times `idle_timeout`.
+    json!({ "first_token_timeout_most": format!("{seconds}s"), "idle_timeout": format!("{}ms", seconds * 100.0) })
 }
 
 /// The budget of the whole proxy.
