@@ -288,6 +288,12 @@ impl RequestFacts {
         self.settings.hides_reasoning
     }
 
+    /// Whether a chat request has tools, a tool choice or a system prompt as another API writes them.
+    #[inline]
+    pub fn has_mixed_shapes(&self) -> bool {
+        self.settings.tools.has_flat || self.settings.has_flat_choice || self.unknown().iter().any(|name| name == "system")
+    }
+
     /// Unknown fields with their paths, such as `provider.vibe`. Those at the top level are forwarded to providers of the same dialect.
     pub fn unknown(&self) -> &[String] {
         &self.settings.unknown

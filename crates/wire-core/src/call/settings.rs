@@ -26,6 +26,8 @@ pub(super) struct Settings {
     pub(super) tools_bytes: u64,
     /// The names as written in JSON.
     pub(super) custom_tools: Vec<Box<str>>,
+    /// `tool_choice` is an object without another one inside.
+    pub(super) has_flat_choice: bool,
     pub(super) format_bytes: u64,
     pub(super) debug_echo: bool,
     pub(super) cache_marked: bool,

@@ -19,6 +19,8 @@ pub(super) struct Tools {
     pub(super) longest_name: usize,
     /// Whether a tool is of type `custom`.
     pub(super) has_custom: bool,
+    /// Whether a tool has its name beside its type, as in other APIs.
+    pub(super) has_flat: bool,
     /// Whether a tool has the field `cache_control`.
     pub(super) cache_marked: bool,
 }
@@ -51,6 +53,7 @@ impl Tools {
                 if kind == Kind::Object {
                     self.read_definition(cursor)?;
                 } else {
+                    self.has_flat |= key.is(bytes, "name");
                     cursor.skip()?;
                 }
                 continue;

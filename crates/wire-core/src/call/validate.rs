@@ -153,6 +153,7 @@ impl Value<'_> {
                 if !matches!(self.kind, Kind::String | Kind::Object) {
                     return Err(self.invalid("must be a string or an object"));
                 }
+                settings.has_flat_choice = self.kind == Kind::Object && !self.span.of(self.body)[1..].contains(&b'{');
             }
             Field::ResponseFormat => {
                 settings.response_format = Some(self.response_format()?);

@@ -6,7 +6,7 @@ use super::{Call, NativeCall, restore, tool_calls};
 use crate::{
     model::{
         api::{Api, Framing, InPath, own_name},
-        call::{ChatCall, ReadLimits},
+        call::ReadLimits,
         choice::Choice,
         completion::Completion,
         dialect::Dialect,
@@ -67,7 +67,7 @@ impl ClientApi for Api {
 
     fn read_at(self, path: &InPath, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
         match self {
-            Self::Chat => ChatCall::read(body, limits).map(Box::new).map(Call::Chat),
+            Self::Chat => super::mixed_shapes::read_chat(body, limits).map(Call::Chat),
             Self::Responses => NativeCall::read_responses(body, limits),
             Self::Messages if path.is_converse => NativeCall::read_converse(body, path, limits),
             Self::Messages => NativeCall::read_messages(body, limits),
