@@ -320,6 +320,44 @@ pub(crate) fn without_choice(schema: &str) -> Result<Option<String>, TooComplex>
     Ok(Some(Value::Object(root).to_string()))
 }
 
+/// Whether [`for_openai`] may change any schema in this JSON. That is rare, so this search is usually all that is done.
+pub(crate) fn may_change_for_openai(json: &[u8]) -> bool {
+    memchr::memmem::find(json, b"Of\"").is_some() || has_unicode_class(json)
+}
+
+fn has_unicode_class(text: &[u8]) -> bool {
+    [br"\p{", br"\P{"].iter().any(|class| memchr::memmem::find(text, *class).is_some())
+}
+
+/// [`without_choice`], and without patterns that have Unicode classes, which OpenAI rejects.
+pub(crate) fn for_openai(schema: &str) -> Result<Option<String>, TooComplex> {
+    let plain = without_choice(schema)?;
+    let schema = plain.as_deref().unwrap_or(schema);
+    let Some(mut root) = (if has_unicode_class(schema.as_bytes()) { parse(schema)? } else { None }) else { return Ok(plain) };
+    Ok(describe_unicode_patterns(&mut root).then(|| root.to_string()).or(plain))
+}
+
+/// The recursion is as deep as the JSON.
+fn describe_unicode_patterns(value: &mut Value) -> bool {
+    let mut is_found = false;
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|item| is_found |= describe_unicode_patterns(item)),
+        Value::Object(schema) => {
+            is_found = schema.get("pattern").and_then(Value::as_str).is_some_and(|pattern| has_unicode_class(pattern.as_bytes()));
+            if is_found && let Some(pattern) = schema.shift_remove_entry("pattern") {
+                describe(schema, &[pattern]);
+            }
+            let inner = schema.iter_mut().filter(|(name, _)| !["const", "default", "enum", "examples"].contains(&name.as_str()));
+            inner.for_each(|(_, inner)| is_found |= describe_unicode_patterns(inner));
+        }
+        _ => {}
+    }
+    is_found
+}
+
+/// What [`for_openai`] has changed.
+pub(crate) const RULE_IN_WORDS: &str = "a rule of a schema that this provider rejects is moved into its description";
+
 /// An `anyOf`, `oneOf` or `allOf` whose alternatives have their `$ref`s inlined.
 struct Choice {
     keyword: &'static str,

@@ -18,7 +18,7 @@ use crate::model::{
     field::Field,
     limits::SHORT_CALL_ID,
     quirks::{CallIds, Quirks, ReasoningField, ReasoningStyle, ResultMedia},
-    schema::without_choice,
+    schema::{for_openai, may_change_for_openai},
     seal,
     turn_order::ORDER_FORMAT,
 };
@@ -78,13 +78,12 @@ fn remove_order(body: &Body, at: usize, edits: &mut Edits) -> Result<(), ScanErr
     Ok(())
 }
 
-/// Rewrites tool schemas that have a choice such as `anyOf` at their top, and returns whether there were any.
-pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bool, RequestError> {
+/// Rewrites tool schemas that the vendor would reject, and returns whether there were any.
+pub(super) fn simplify_schemas(call: &ChatCall, edits: &mut Edits) -> Result<bool, RequestError> {
     let unread = |error: ScanError| RequestError::invalid(Field::Tools.name(), error.to_string());
     let body = call.outlined();
     let tools = call.json_fields().iter().find(|field| field.field == Some(Field::Tools) && field.kind == Kind::Array);
-    // `anyOf`, `oneOf` and `allOf` are rare, so this search is usually all that is done.
-    let Some(tools) = tools.filter(|tools| memchr::memmem::find(tools.value.of(body), b"Of\"").is_some()) else { return Ok(false) };
+    let Some(tools) = tools.filter(|tools| may_change_for_openai(tools.value.of(body))) else { return Ok(false) };
     let object = |at: usize, name: &str| -> Result<Option<Span>, ScanError> {
         Ok(body.fields(at)?.iter().find(|field| field.kind == Kind::Object && field.key.is(body, name)).map(|field| field.value))
     };
@@ -92,7 +91,7 @@ pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bo
     for (index, tool) in body.objects(tools.value.start).map_err(unread)?.into_iter().enumerate() {
         let Some(function) = object(tool, "function").map_err(unread)? else { continue };
         let Some(schema) = object(function.start, "parameters").map_err(unread)? else { continue };
-        if let Some(plain) = without_choice(schema.text(body)).map_err(|error| error.in_tool(index))? {
+        if let Some(plain) = for_openai(schema.text(body)).map_err(|error| error.in_tool(index))? {
             edits.replace(schema, plain);
             found = true;
         }

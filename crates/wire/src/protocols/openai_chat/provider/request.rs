@@ -15,6 +15,7 @@ use crate::model::{
     field::{Field, Treatment},
     quirks::{ChatTools, ForcedTools, MaxTokensField, Quirks},
     reasoning::Thinking,
+    schema::RULE_IN_WORDS,
     target::{Target, UpstreamRequest},
 };
 
@@ -44,8 +45,8 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
     };
     writer.write();
     let unread = |error: ScanError| RequestError::invalid(Field::Messages.name(), error.to_string());
-    if !target.quirks.schema_choices && history::spell_out_choices(call, &mut writer.edits)? {
-        writer.change(Field::Tools.name(), "a choice at the top of a schema is told in words");
+    if !target.quirks.schema_choices && history::simplify_schemas(call, &mut writer.edits)? {
+        writer.change(Field::Tools.name(), RULE_IN_WORDS);
     }
     if target.quirks.one_system {
         if history::one_system(call, writer.instruction.take(), &mut writer.edits).map_err(unread)? {

@@ -23,9 +23,9 @@ use crate::{
         event,
         facts::{Facts, Stamp},
         field::{Field, Treatment},
-        quirks::ReasoningStyle,
+        quirks::{ReasoningField, ReasoningStyle},
         reasoning::Effort,
-        schema::without_choice,
+        schema::{RULE_IN_WORDS, for_openai, may_change_for_openai},
         seal,
         target::{Target, UpstreamRequest},
         usage::RawUsage,
@@ -247,17 +247,17 @@ impl Writer<'_> {
     fn tools(&mut self, span: Span) -> Result<(), RequestError> {
         let unread = |error: ScanError| RequestError::invalid("tools", error.to_string());
         let body = &self.source.body;
-        if memchr::memmem::find(span.of(body), b"Of\"").is_none() {
+        if !may_change_for_openai(span.of(body)) {
             return Ok(());
         }
         for (index, tool) in body.objects(span.start).map_err(unread)?.into_iter().enumerate() {
             let tool = body.fields(tool).map_err(unread)?;
             let schema = tool.iter().find(|field| field.kind == Kind::Object && field.key.is(body, "parameters"));
             if let Some(schema) = schema
-                && let Some(plain) = without_choice(schema.value.text(body)).map_err(|error| error.in_tool(index))?
+                && let Some(plain) = for_openai(schema.value.text(body)).map_err(|error| error.in_tool(index))?
             {
                 self.edits.replace(schema.value, plain);
-                self.change("tools", "a choice at the top of a schema is told in words");
+                self.change("tools", RULE_IN_WORDS);
             }
         }
         Ok(())

@@ -13,7 +13,7 @@ use crate::model::dialect::Dialect;
 use crate::model::error::RequestError;
 use crate::model::quirks::{ReasoningField, ReasoningStyle};
 use crate::model::reasoning::{Effort, Thinking};
-use crate::model::schema::without_choice;
+use crate::model::schema::{RULE_IN_WORDS, for_openai};
 use crate::model::target::{Target, UpstreamRequest};
 
 /// Lowest output limit that the API accepts.
@@ -116,13 +116,13 @@ impl<'a> Encoder<'_, 'a> {
             json.key("parameters");
             let schema = function.parameters.map_or("{\"type\":\"object\",\"properties\":{}}", RawValue::get);
             match (!self.target.quirks.schema_choices)
-                .then(|| without_choice(schema))
+                .then(|| for_openai(schema))
                 .transpose()
                 .map_err(|error| error.in_tool(index))?
                 .flatten()
             {
                 Some(plain) => {
-                    self.parameters.change("tools", "a choice at the top of a schema is told in words");
+                    self.parameters.change("tools", RULE_IN_WORDS);
                     json.raw(&plain);
                 }
                 None => json.raw(schema),
