@@ -7,6 +7,7 @@
 mod body;
 mod custom;
 mod facts;
+mod generated_images;
 mod identity;
 mod known;
 mod messages;

@@ -56,5 +56,6 @@ pub use protocols::{
 pub use tidegate_wire_core::prefetch;
 pub use translate::ping::{skip_opening, write_ping};
 pub use translate::{
-    ApiTexts, Call, ClientApi, NativeCall, OfferedTools, Progress, StreamReader, adapt_to_cloud, adapter, encode, read_completion,
+    ApiTexts, Call, ClientApi, NativeCall, OfferedTools, Progress, SafetyField, StreamReader, adapt_to_cloud, adapter, encode,
+    read_completion,
 };

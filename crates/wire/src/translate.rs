@@ -20,6 +20,7 @@ pub use self::{
     api::ClientApi,
     call::{Call, NativeCall, OfferedTools},
     dialect::{adapt_to_cloud, encode, read_completion},
+    safety::SafetyField,
     stream::{Progress, StreamReader},
     visit::ApiTexts,
 };

@@ -31,6 +31,8 @@ pub struct Messages {
     ends_with_assistant: bool,
     /// Whether the result of a tool contains an image or a file.
     media_in_results: bool,
+    /// Whether a message of the assistant has an image.
+    pub(super) has_generated_images: bool,
     /// Whether a message has an empty `tool_calls`. Clients send it back, and several vendors reject it.
     pub empty_calls: bool,
     /// The spans of all role values (with quotes) that are `developer`.
@@ -122,6 +124,9 @@ impl Messages {
                 }
                 if key.is(bytes, "cache_control") && kind != Kind::Null {
                     self.cache_marked = true;
+                } else if kind == Kind::Array && key.is(bytes, "images") && !is_empty(value.of(bytes)) {
+                    self.inputs.image = true;
+                    self.media_parts += 1;
                 } else if matches!(kind, Kind::Array | Kind::Object | Kind::String) {
                     self.text_bytes += value.len() as u64;
                 }
@@ -139,6 +144,7 @@ impl Messages {
         let decoded = role.is_escaped().then(|| role.decode(bytes));
         let role_name = decoded.as_deref().map_or(role.inner.of(bytes), str::as_bytes);
         self.media_in_results |= self.media_parts > media_before && role_name == b"tool";
+        self.has_generated_images |= self.media_parts > media_before && self.inputs.image && role_name == b"assistant";
         self.ends_with_assistant = role_name == b"assistant" && !calls;
         let author = match role_name {
             b"developer" => {

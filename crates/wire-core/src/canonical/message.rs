@@ -401,7 +401,16 @@ impl<'a> DataUrl<'a> {
         if data.is_empty() || !dispatch!(Level::new(), simd => is_base64(simd, data.as_bytes())) {
             return Err("the data URL does not hold base64");
         }
-        Ok(DataUrl { media_type, data })
+        // OpenAI ignores an image's label, so clients get it wrong. Other vendors reject that.
+        let may_be_image = media_type.starts_with("image/") || matches!(media_type, "" | "application/octet-stream");
+        Ok(DataUrl { media_type: Self::image_type(data).filter(|_| may_be_image).unwrap_or(media_type), data })
+    }
+
+    /// The media type that the first bytes of an image in base64 show.
+    pub fn image_type(data: &str) -> Option<&'static str> {
+        let is_webp = data.starts_with("UklGR") && data.get(12..16) == Some("RUJQ");
+        let by_start = [("iVBORw0KGg", "image/png"), ("/9j/", "image/jpeg"), ("R0lGOD", "image/gif")];
+        by_start.into_iter().find_map(|(start, name)| data.starts_with(start).then_some(name)).or(is_webp.then_some("image/webp"))
     }
 }
 

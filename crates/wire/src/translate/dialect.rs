@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use http::HeaderValue;
 
-use super::Call;
 use super::api::field_name;
+use super::{Call, SafetyField};
 use crate::{
     model::{
         api::Api,
@@ -83,6 +83,11 @@ fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'
             "this model cannot be given the deprecated `functions`: send them as `tools`",
         ));
     }
+    if SafetyField::of(call).any(|field| field == SafetyField::Safeguards) {
+        return Err(SafetyField::Safeguards.rejection());
+    }
+    let with_images = if target.quirks.aggregator && target.dialect == Dialect::OpenaiChat { None } else { call.with_images_shown()? };
+    let call = with_images.as_ref().unwrap_or(call);
     let takes_custom = target.quirks.custom_tools && call.api() == Api::Chat;
     let with_functions = if takes_custom { None } else { call.with_functions()? };
     let edited = with_functions.as_ref().map(|(call, _)| call);
@@ -92,6 +97,9 @@ fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'
         Some(call) => translate(call, target).map(|request| UpstreamRequest { response_fits: false, ..request }),
     }
     .map_err(|error| in_words_of(call.api(), error))?;
+    if with_images.is_some() {
+        request.changed.push(Change { field: Field::Messages.name(), instead: "the assistant's images follow in a message of the user" });
+    }
     if let Some((_, true)) = with_functions {
         request.changed.push(Change { field: Field::Tools.name(), instead: GRAMMAR_IN_WORDS });
     }

@@ -9,7 +9,7 @@ use tidegate_routing::{
     Affinity, EndpointIndex, Exclusion, Intent, LimitScope, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality,
     Preferences, ReasoningEffort, TierChoice,
 };
-use tidegate_wire::{Api, BedrockGuardrail, Call, ConverseRequest, Effort, RequestError, RequiredFeatures, Task};
+use tidegate_wire::{Api, BedrockGuardrail, Call, CloudApi, ConverseRequest, Effort, RequestError, RequiredFeatures, SafetyField, Task};
 
 use super::ModelRequest;
 use crate::active_config::state::{RoutingState, Target};
@@ -86,6 +86,13 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         rejecting.insert_many(0, without_guardrail(request, guardrail)?);
     }
     let mut only_nearly = RequiredFeatures::of(call).map(|asked| only_nearly(state, models, asked)).unwrap_or_default();
+    for field in SafetyField::of(call).filter(|_| call.api().task() == Task::Converse) {
+        rejecting.extend(without_safety_check(request, field)?);
+    }
+    if call.paid_options().is_some_and(|paid| paid.speed.is_some()) {
+        let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model));
+        only_nearly.extend(endpoints.copied().filter(|endpoint| state.target(*endpoint).quirks.cloud_api != CloudApi::None));
+    }
     if let Some(converse) = call.converse() {
         prefer_converse(request, converse, &mut rejecting, &mut only_nearly)?;
     }
@@ -215,6 +222,19 @@ fn without_guardrail(request: &ModelRequest<'_>, guardrail: &BedrockGuardrail) -
         return Err(RequestError::invalid(BedrockGuardrail::FIELD, message).into());
     }
     Ok(others.into_iter().map(|endpoint| (endpoint, BedrockGuardrail::FIELD)).collect())
+}
+
+/// The endpoints that would ignore `field`. An error if that is all of them.
+#[cold]
+fn without_safety_check(request: &ModelRequest<'_>, field: SafetyField) -> Result<Vec<(EndpointIndex, &'static str)>, EdgeError> {
+    let ModelRequest { state, call, models, .. } = request;
+    let takes_it = |target: &Target| field.is_taken_by(target.dialect_for(call), &target.provider.info, &target.quirks);
+    let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
+    let (fitting, others): (Vec<_>, Vec<_>) = endpoints.partition(|one| takes_it(state.target(*one)));
+    if fitting.is_empty() {
+        return Err(field.rejection().into());
+    }
+    Ok(others.into_iter().map(|endpoint| (endpoint, field.name())).collect())
 }
 
 /// What a call needs of an endpoint.

@@ -228,10 +228,17 @@ impl Writer<'_, '_, '_> {
         }
         let blocks = blocks(self.message.part(content), path)?;
         for (at, block) in blocks.iter().enumerate() {
-            if !matches!(&*block.kind, "text" | "thinking" | "redacted_thinking" | "tool_use") && block.assistants_text().is_none() {
-                // An image here is one that a model has generated.
-                if &*block.kind == "image" { self.lost.note("messages") } else { leave_out(block, &At::Element(path, at), self.lost) }
+            if !matches!(&*block.kind, "text" | "thinking" | "redacted_thinking" | "tool_use" | "image")
+                && block.assistants_text().is_none()
+            {
+                leave_out(block, &At::Element(path, at), self.lost);
             }
+        }
+        let mut images = blocks.iter().enumerate().filter(|(_, block)| &*block.kind == "image").peekable();
+        if images.peek().is_some() {
+            self.json.array_at("images");
+            images.try_for_each(|(at, image)| self.part(image, &At::Element(path, at)))?;
+            self.json.close_array();
         }
         let texts: Vec<&Block<'_>> = blocks.iter().filter(|block| block.assistants_text().is_some()).collect();
         match texts.as_slice() {

@@ -302,7 +302,7 @@ impl<'a> Content<'a> {
                     prompt.call(block.id.string()?.len(), block.name.string()?.len(), arguments);
                 }
                 (b"text", None) => {}
-                (b"compaction", _) => return None,
+                (b"compaction" | b"image", _) => return None,
                 _ => prompt.lose(),
             }
         }

@@ -357,7 +357,7 @@ impl<'j, 'b> Conversation<'j, 'b> {
     }
 }
 
-/// The texts of the assistant. Images and other media that the model itself has made cannot be sent back to this API.
+/// The texts of the assistant.
 fn spoken<'m, 'a>(message: &'m Message<'a>) -> Vec<CachedText<'m, 'a>> {
     match &message.content {
         None => Vec::new(),

@@ -215,7 +215,7 @@ impl<'a> Reader<'a> {
                 }
                 self.count_parts(&item.content)?;
             }
-            b"item_reference" | b"compaction" | b"compaction_summary" | b"compaction_trigger" => return None,
+            b"item_reference" | b"compaction" | b"compaction_summary" | b"compaction_trigger" | b"image_generation_call" => return None,
             _ => self.prompt.lose(),
         }
         Some(())
@@ -389,7 +389,6 @@ impl<'a> Part<'a> {
             return Some(());
         }
         match self.kind.string()? {
-            b"encrypted_content" => prompt.lose(),
             b"input_image" if self.file_id.is_given() => prompt.lose(),
             b"input_file" => {
                 let data = if self.file_data.is_given() { self.file_data } else { self.file_url };

@@ -11,6 +11,7 @@ use super::{
     compaction::TRIGGER,
     tools::{flat_name, named},
 };
+use crate::model::canonical::DataUrl;
 use crate::{
     model::{at::At, call::Untranslatable, custom, error::RequestError, seal, turn_order::TurnOrder, unknown::Typed},
     protocols::openai_responses::provider::REASONING_FORMAT,
@@ -81,6 +82,8 @@ struct Item<'a> {
     tools: Option<&'a RawValue>,
     #[serde(borrow, default)]
     author: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    result: Option<&'a RawValue>,
 }
 
 /// A part of a message, of a result or of a reasoning block.
@@ -107,6 +110,8 @@ struct Part<'a> {
     #[serde(borrow, default)]
     input_audio: Option<&'a RawValue>,
     #[serde(borrow, default)]
+    encrypted_content: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
     cache_control: Option<&'a RawValue>,
 }
 
@@ -116,6 +121,8 @@ struct Turn<'a> {
     reasoning_blocks: Vec<Reasoning<'a>>,
     parts: Vec<Part<'a>>,
     calls: Vec<Call<'a>>,
+    /// In base64.
+    images: Vec<JsonStr<'a>>,
     /// Counts sealed reasoning blocks, and `parts`.
     order: TurnOrder,
     has_begun: bool,
@@ -270,7 +277,10 @@ impl<'a> Messages<'_, '_, 'a> {
             // The text after them says what was found.
             kind if VENDORS_STEPS.contains(&kind) => self.lost.note("input"),
             // An image of another vendor has an ID of the gateway, `ig_GENERATION_INDEX`. A stored conversation must be able to go on after it.
-            "image_generation_call" if item.id.is_some_and(|id| id.inner().matches('_').count() == 2) => self.lost.note("input"),
+            "image_generation_call" if item.id.is_some_and(|id| id.inner().matches('_').count() == 2) => {
+                self.turn.has_begun = true;
+                self.turn.images.push(item.result.and_then(JsonStr::from_raw).ok_or_else(|| required("result"))?);
+            }
             kind => {
                 let message = format!("only an endpoint of OpenAI's Responses API knows an item of the type `{kind:.64}`");
                 self.lost.need(format!("input[{index}]"), &message);
@@ -341,6 +351,12 @@ impl<'a> Messages<'_, '_, 'a> {
                     json.literal_at("detail", detail);
                 }
                 json.close_object();
+            }
+            // Codex takes any task for a subagent to be encrypted. OpenAI's ciphertext is a Fernet token.
+            (_, Part { encrypted_content: Some(text), .. }) if !text.inner().starts_with("gAAA") => {
+                json.open_object();
+                json.string_at("type", "text");
+                json.literal_at("text", *text);
             }
             (Some("encrypted_content"), _) => {
                 self.lost.need(path.to_string(), "only OpenAI can read a part that it has encrypted");
@@ -421,6 +437,14 @@ impl<'a> Messages<'_, '_, 'a> {
             turn.reasoning_blocks.iter().enumerate().for_each(|(index, reasoning)| reasoning.write(index, json));
             let lengths = turn.parts.iter().map(|part| part.text.or(part.refusal).map_or(0, |text| text.decode().chars().count()));
             turn.order.write_entry_by_parts(lengths, turn.reasoning_blocks.len(), json);
+            json.close_array();
+        }
+        if !turn.images.is_empty() {
+            json.array_at("images");
+            for data in turn.images.iter().map(|image| image.inner()) {
+                let media_type = DataUrl::image_type(data).unwrap_or("image/png");
+                json.raw(&format!(r#"{{"type":"image_url","image_url":{{"url":"data:{media_type};base64,{data}"}}}}"#));
+            }
             json.close_array();
         }
         if !turn.calls.is_empty() {

@@ -150,7 +150,7 @@ fn own<'m, 'a>(details: &'m [ReasoningDetail<'a>]) -> impl Iterator<Item = &'m R
     details.iter().filter(|detail| detail.is_of(REASONING_FORMAT))
 }
 
-/// Writes a message of the model. Images and other media that the model itself has made cannot be sent back to it.
+/// Writes a message of the model.
 fn write_assistant_message(json: &mut Json<'_>, message: &Message<'_>) {
     let parts = match &message.content {
         None => return,

@@ -28,7 +28,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
     let request = Request::parse(call)?;
     let mut body = call.outlined().room_for_translation();
     let mut encoder = Encoder { request: &request, target, parameters: Parameters::new(target, request.thinking()?) };
-    encoder.write(&mut Json::new(&mut body))?;
+    encoder.write(call, &mut Json::new(&mut body))?;
     let (dropped, changed) = encoder.parameters.into_notes();
     Ok(UpstreamRequest {
         path: path(target).to_owned(),
@@ -54,7 +54,7 @@ struct Encoder<'r, 'a> {
 }
 
 impl<'a> Encoder<'_, 'a> {
-    fn write(&mut self, json: &mut Json<'_>) -> Result<(), RequestError> {
+    fn write(&mut self, call: &ChatCall, json: &mut Json<'_>) -> Result<(), RequestError> {
         let request = self.request;
         json.open_object();
         json.string_at("model", self.target.model);
@@ -84,6 +84,9 @@ impl<'a> Encoder<'_, 'a> {
         self.write_text(json)?;
         self.write_sampling(json);
         self.write_account(json);
+        call.field("moderation").into_iter().for_each(|moderation| json.copy("moderation", moderation));
+        self.parameters.drop_given("store", &call.field("store").filter(|store| *store == "true"));
+        self.parameters.drop_given("audio", &call.field("audio"));
         json.close_object();
         self.note_what_has_no_word()
     }
