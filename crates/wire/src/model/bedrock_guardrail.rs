@@ -28,9 +28,9 @@ impl BedrockGuardrail {
     }
 
     /// Whether an endpoint applies it. A request has one guardrail, and a client's never replaces the one that the operator has configured.
-    pub fn fits(&self, cloud_api: CloudApi, provider: &ProviderInfo) -> bool {
+    pub fn fits(&self, dialect: Dialect, cloud_api: CloudApi, provider: &ProviderInfo) -> bool {
         let is_own = |id: &str| id == self.id && header(provider, VERSION) == Some(&self.version);
-        matches!(cloud_api, CloudApi::BedrockInvoke | CloudApi::BedrockConverse) && header(provider, IDENTIFIER).is_none_or(is_own)
+        (dialect == Dialect::BedrockConverse || cloud_api == CloudApi::BedrockInvoke) && header(provider, IDENTIFIER).is_none_or(is_own)
     }
 
     /// The `guardrailConfig` for the operator's own guardrail. InvokeModel takes that from headers, which Converse ignores.
@@ -40,7 +40,7 @@ impl BedrockGuardrail {
 
     /// Adds it to a request that was encoded for `target`.
     pub fn add_to(&self, request: &mut UpstreamRequest, target: &Target<'_>) -> Result<(), RequestError> {
-        if !self.fits(target.quirks.cloud_api, target.provider) {
+        if !self.fits(target.dialect, target.quirks.cloud_api, target.provider) {
             return Err(RequestError::invalid(Self::FIELD, "this endpoint cannot apply the request's guardrail"));
         }
         let is_relayed = target.dialect == Dialect::BedrockConverse && request.response_fits;

@@ -209,10 +209,10 @@ fn without_vendor_name(request: &ModelRequest<'_>) -> impl Iterator<Item = (Endp
 /// The endpoints that cannot apply the request's Bedrock guardrail. An error if that is all of them.
 #[cold]
 fn without_guardrail(request: &ModelRequest<'_>, guardrail: &BedrockGuardrail) -> Result<Vec<(EndpointIndex, &'static str)>, EdgeError> {
-    let ModelRequest { state, models, .. } = request;
+    let ModelRequest { state, call, models, .. } = request;
+    let fits = |target: &Target| guardrail.fits(target.dialect_for(call), target.quirks.cloud_api, &target.provider.info);
     let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
-    let (fitting, others): (Vec<_>, Vec<_>) =
-        endpoints.partition(|one| guardrail.fits(state.target(*one).quirks.cloud_api, &state.target(*one).provider.info));
+    let (fitting, others): (Vec<_>, Vec<_>) = endpoints.partition(|one| fits(state.target(*one)));
     if fitting.is_empty() {
         let model = models.first().map_or("", |model| &state.model(*model).slug);
         let message = format!(

@@ -60,13 +60,16 @@ fn take_flags(request: &mut UpstreamRequest, cloud_api: CloudApi, client_flags: 
     let mut flags = Vec::new();
     let mut has_dropped = false;
     for flag in lists.flat_map(|list| list.to_str().unwrap_or_default().split(',')).map(str::trim).filter(|flag| !flag.is_empty()) {
-        // The clouds have only this part of it, under another name.
-        let flag = if flag == "advanced-tool-use-2025-11-20" { "tool-search-tool-2025-10-19" } else { flag };
-        match accepted(cloud_api).find(|known| *known == flag) {
+        let mut names = [flag].into_iter().chain(OTHER_NAMES.iter().filter(|(name, _)| *name == flag).map(|(_, other)| *other));
+        match names.find_map(|name| accepted(cloud_api).find(|known| *known == name)) {
             Some(known) if !flags.contains(&known) => flags.push(known),
             Some(_) => {}
             None => has_dropped = true,
         }
+        // This flag also covers `input_examples`, which stays wherever the cloud has a flag for it.
+        let examples = accepted(cloud_api).find(|known| flag == OTHER_NAMES[0].0 && *known == "tool-examples-2025-10-29");
+        let has_examples = || request.body.iter().any(|segment| memchr::memmem::find(segment, b"\"input_examples\"").is_some());
+        flags.extend(examples.filter(|known| !flags.contains(known) && has_examples()));
     }
     request.headers.retain(|(name, _)| name != BETA);
     if has_dropped {
@@ -86,6 +89,12 @@ pub(crate) fn accepted(cloud_api: CloudApi) -> impl Iterator<Item = &'static str
 }
 
 const BETA: &str = "anthropic-beta";
+/// A cloud that lacks the first flag may take its fields with the second.
+const OTHER_NAMES: [(&str, &str); 3] = [
+    ("advanced-tool-use-2025-11-20", "tool-search-tool-2025-10-19"),
+    ("per-turn-control-2026-07-01", "mid-conversation-output-config-2026-07-01"),
+    ("mid-conversation-output-config-2026-07-01", "per-turn-control-2026-07-01"),
+];
 const EVERYWHERE: &[&str] = &[
     "compact-2026-01-12",
     "computer-use-2025-01-24",

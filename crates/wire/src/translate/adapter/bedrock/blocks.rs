@@ -39,8 +39,21 @@ impl<'w, 'b> Blocks<'w, 'b> {
         original: &'w [u8],
         notes: &'w mut Notes,
     ) -> Result<(), RequestError> {
+        json.array_at(name);
+        Blocks::append(list, place, json, original, notes)?;
+        json.close_array();
+        Ok(())
+    }
+
+    /// Writes them into the open list.
+    pub(super) fn append(
+        list: Checked<'_>,
+        place: Place,
+        json: &'w mut Writer<'b>,
+        original: &'w [u8],
+        notes: &'w mut Notes,
+    ) -> Result<(), RequestError> {
         let mut blocks = Self { place, json, original, notes, takes_cache_point: false };
-        blocks.json.array_at(name);
         for (index, block) in list.elements().map_err(|_| blocks.invalid("must be a list"))?.enumerate() {
             blocks.check_room(index)?;
             let mut only = None;
@@ -58,7 +71,6 @@ impl<'w, 'b> Blocks<'w, 'b> {
             }
             blocks.block(&kind, value)?;
         }
-        blocks.json.close_array();
         Ok(())
     }
 

@@ -50,7 +50,11 @@ pub(in crate::translate) fn converse_as_messages(source: &Source, path: &InPath)
         json.string_at("model", &path.model);
         json.key("stream");
         json.boolean(path.stream);
-        let mut encoder = Encoder { json, original: &source.body, notes: &mut notes, effort: null(), format: null(), schema: None };
+        let mut encoder =
+            Encoder { json, original: &source.body, notes: &mut notes, effort: null(), format: null(), schema: None, own_tools: null() };
+        if source.has("toolConfig") {
+            encoder.own_tools = source.body.checked().pick(["additionalModelRequestFields"])[0].pick(["tools"])[0];
+        }
         source.given().try_for_each(|(name, _, value)| encoder.field(&name, value))?;
         encoder.write_output_config();
         Ok(())
@@ -66,6 +70,8 @@ struct Encoder<'w, 'b, 'a> {
     effort: Checked<'a>,
     format: Checked<'a>,
     schema: Option<Body>,
+    /// Claude's own tools, which join those of `toolConfig`.
+    own_tools: Checked<'a>,
 }
 
 impl<'a> Encoder<'_, '_, 'a> {
@@ -147,6 +153,7 @@ impl<'a> Encoder<'_, '_, 'a> {
     fn models_own(&mut self, name: &str, value: Checked<'a>) -> Result<(), RequestError> {
         match name {
             "anthropic_beta" => {}
+            "tools" if value.starts_with('[') && value.get() == self.own_tools.get() => {}
             _ if is_controlled(name) => return Err(bypasses("additionalModelRequestFields", name)),
             "inferenceConfig" => each_field(value, name, |name, value| self.inference(name, value))?,
             // Open models take an effort here.
@@ -183,7 +190,10 @@ impl<'a> Encoder<'_, '_, 'a> {
             if lists > 1 { Err(RequestError::invalid("toolConfig.tools", "`tools` is given twice")) } else { Ok(()) }
         })?;
         let [tools, choice] = config.pick(["tools", "toolChoice"]);
-        Blocks::write("tools", tools, Place::Tools, self.json, self.original, self.notes)?;
+        self.json.array_at("tools");
+        self.own_tools.items().for_each(|tool| self.json.raw(&tool));
+        Blocks::append(tools, Place::Tools, self.json, self.original, self.notes)?;
+        self.json.close_array();
         let Some(choice) = given(choice) else { return Ok(()) };
         let kinds = ["auto", "any", "tool"];
         let found = kinds.into_iter().zip(choice.pick(kinds)).find(|(_, value)| *value != "null");
