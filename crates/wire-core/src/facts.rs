@@ -228,6 +228,8 @@ impl FinishReason {
             | b"network_error"
             | b"insufficient_system_resource"
             | b"server_error"
+            | b"server_timeout"
+            | b"schema_enforcement_failed"
             | b"malformed_function_call"
             | b"unexpected_tool_call"
             | b"too_many_tool_calls"

@@ -227,6 +227,8 @@ pub enum ReasoningField {
     ReasoningContent,
     /// `reasoning_content`, and a message of the assistant without it is rejected.
     ReasoningContentAlways,
+    /// A part of the type `thinking` at the start of the content.
+    ThinkingPart,
 }
 
 /// How a provider is told to reason, or not to.

@@ -136,7 +136,7 @@ fn translate(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, Re
 /// Reads a whole response. `call` is the request that it responds to, if it is still available.
 pub fn read_completion(form: impl Into<ResponseForm>, body: Bytes, call: Option<&Call>, stamp: &Stamp) -> Result<Completion, Failure> {
     match call {
-        Some(Call::Embeddings(call)) => return embeddings::read_response(body, call, stamp),
+        Some(Call::Embeddings(call)) => return embeddings::read_response(body, call, form.into().has_int8_vectors, stamp),
         Some(Call::Rerank(call)) => return rerank::read_response(body, call, stamp),
         Some(Call::Media(call)) => return media::read_response(body, call, form.into().dialect, stamp),
         Some(Call::Chat(_) | Call::Native(_)) | None => {}

@@ -152,6 +152,7 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
         }
     }
     let (body, conversation) = offload_if_large(size, move || create.request(earlier)).await;
+    let mut notices = serde_json::Map::new();
     let source = if generates {
         let call = pipeline::call(worker, Sender::Client(connection), arrived, &mut id, Request::on_behalf_of(head, [], body));
         let mut reply = Box::pin(call).await.unwrap_or_else(|error| rejection(shared, Some(Api::Responses), &error, &id, created_ms));
@@ -160,6 +161,9 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
             let retry_after = reply.headers.get("retry-after").and_then(|seconds| seconds.to_str().ok());
             return only(wrapped(reply.status.as_u16(), &body, retry_after));
         }
+        for name in ["x-tidegate-changed", "x-tidegate-unknown"] {
+            notices.extend(reply.headers.get(name).and_then(|value| Some((name.to_owned(), value.to_str().ok()?.into()))));
+        }
         reply.body
     } else {
         EdgeBody::full(warm_up(&id, created_ms))
@@ -167,7 +171,10 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
     let chunks = stream::unfold(source, |mut source| async move { Some((source.next_chunk().await?, source)) });
     let events = chunks.flat_map(|chunk| stream::iter(data_of_each(&chunk).flatten().collect::<Vec<_>>()));
     let mut held = Some((conversation, room));
-    let output = move |event: Bytes| {
+    let output = move |mut event: Bytes| {
+        if !notices.is_empty() {
+            event = [format!(r#"{{"headers":{},"#, json!(std::mem::take(&mut notices))).as_bytes(), &event[1..]].concat().into();
+        }
         let continued = |Ended { id, output, is_stored }: Ended<'_>| {
             let (conversation, _room) = held.take()?;
             Some((id.clone(), if stores && is_stored { Conversation::stored(id) } else { conversation.with(output) }))

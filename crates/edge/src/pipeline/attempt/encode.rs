@@ -96,6 +96,7 @@ pub(super) fn encode_attempt(
         fits: encoded.response_fits,
         cloud_api: quirks.cloud_api,
         total_has_more_input: quirks.total_has_more_input,
+        has_int8_vectors: matches!(call, Call::Embeddings(_)) && target.provider.info.vendor() == "perplexity",
         account_mark,
     };
     Ok((encoded, form))

@@ -47,7 +47,10 @@ pub(crate) fn is_taken(source: &Source, quirks: &Quirks) -> bool {
     let has = |name: &str, word: &[u8]| value(name).is_some_and(|value| memchr::memmem::find(value, word).is_some());
     match quirks.thinking {
         ThinkingStyle::None => value("thinking").is_none() || has("thinking", b"\"disabled\""),
-        ThinkingStyle::Budget => !has("thinking", b"\"adaptive\"") && !has("output_config", b"\"effort\""),
+        ThinkingStyle::Budget => {
+            let has_its_effort = || quirks.efforts.iter().any(|effort| has("output_config", format!("\"{}\"", effort.as_str()).as_bytes()));
+            !has("thinking", b"\"adaptive\"") && (!has("output_config", b"\"effort\"") || has_its_effort())
+        }
         ThinkingStyle::EffortOrBudget => true,
         ThinkingStyle::Effort => !has("thinking", b"\"enabled\""),
     }

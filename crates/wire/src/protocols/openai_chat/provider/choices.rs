@@ -196,7 +196,9 @@ impl Choices {
         }
         let raw = finish.outer().of(bytes);
         let mut text = Vec::with_capacity(64);
-        Json::new(&mut text).string(reason.as_str());
+        // Clients of the deprecated `functions` test for this word.
+        let is_legacy = word == "function_call" && !reading.begun.has_call(choice);
+        Json::new(&mut text).string(if is_legacy { &word } else { reason.as_str() });
         match native {
             Native { given: Some(_), .. } => {}
             Native { null: Some(span), .. } => {

@@ -70,6 +70,8 @@ struct Message<'a> {
     #[serde(borrow, default)]
     images: Option<Vec<Image<'a>>>,
     #[serde(borrow, default)]
+    audio: Option<&'a RawValue>,
+    #[serde(borrow, default)]
     annotations: Option<Vec<Cited<'a>>>,
 }
 
@@ -153,6 +155,9 @@ impl Handover {
                     ));
                 }
                 choice.message = choice.delta.take().or(choice.message.take());
+                if choice.message.as_ref().is_some_and(|message| message.audio.is_some()) {
+                    return Err(Failure::untranslated());
+                }
                 choice.modernize_call(stamp);
                 let mut write = |delta: &Delta<'_>| writer.write(stamp, choice.index, delta, out);
                 if choice.index > 0 {

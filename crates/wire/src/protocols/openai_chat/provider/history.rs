@@ -287,6 +287,7 @@ impl History<'_> {
     fn move_reasoning(&mut self, fields: &[JsonField], removed: &mut Removed) {
         let (wanted, other) = match self.quirks.thoughts {
             ReasoningField::AsSent => return,
+            ReasoningField::ThinkingPart => return self.prepend_thinking(fields),
             ReasoningField::Reasoning => (REASONING, REASONING_CONTENT),
             ReasoningField::ReasoningContent | ReasoningField::ReasoningContentAlways => (REASONING_CONTENT, REASONING),
         };
@@ -311,6 +312,26 @@ impl History<'_> {
             let mut field = Vec::with_capacity(thoughts.len() + 32);
             Json::continuing(&mut field).string_at(wanted, &thoughts);
             self.edits.insert(last.value.end, field);
+        }
+    }
+
+    /// A client that has the vendor's own parts keeps them.
+    fn prepend_thinking(&mut self, fields: &[JsonField]) {
+        let body = self.body;
+        let field = |name: &str| fields.iter().find(|field| field.key.is(body, name));
+        let text = |name| tidegate_json::from_str::<String>(field(name)?.value.text(body)).ok().filter(|text| !text.is_empty());
+        let thinking =
+            text(REASONING).or_else(|| text(REASONING_CONTENT)).or_else(|| reasoning_of(field(REASONING_DETAILS)?.value.of(body)));
+        let Some(thinking) = thinking else { return };
+        let part = serde_json::json!({ "type": "thinking", "thinking": [{ "type": "text", "text": thinking }] });
+        match field("content").map(|content| (content.value, content.value.text(body))) {
+            None => fields.last().into_iter().for_each(|last| self.edits.insert(last.value.end, format!(r#","content":[{part}]"#))),
+            Some((span, text)) if matches!(text, "null" | "\"\"") || (text.starts_with('[') && is_empty(text.as_bytes())) => {
+                self.edits.replace(span, format!("[{part}]"));
+            }
+            Some((span, text)) if text.starts_with('"') => self.edits.replace(span, format!(r#"[{part},{{"type":"text","text":{text}}}]"#)),
+            Some((span, parts)) if !parts.contains("\"thinking\"") => self.edits.insert(span.start + 1, format!("{part},")),
+            Some(_) => {}
         }
     }
 

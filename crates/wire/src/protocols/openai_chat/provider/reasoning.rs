@@ -87,6 +87,8 @@ pub(super) fn translate(call: &ChatCall, thinking: Thinking, quirks: &Quirks) ->
         ReasoningStyle::TemplateKwargs => fields.push(("chat_template_kwargs", format!("{{\"enable_thinking\":{on}}}"))),
         ReasoningStyle::Object | ReasoningStyle::ReasoningConfig | ReasoningStyle::None => {}
     }
+    let has_level = call.raw(Field::ReasoningEffort).is_some() || call.raw(Field::Reasoning).is_some_and(|raw| raw.contains("\"effort\""));
+    translated.changed |= on && has_level && !fields.is_empty() && fields.iter().all(|field| field.0 != "reasoning_effort");
     // If the client already uses the vendor's own spelling, that one stays: the client knows better, and no field may come twice.
     fields.retain(|field| field.0 == "reasoning_effort" || call.field(field.0).is_none());
     translated

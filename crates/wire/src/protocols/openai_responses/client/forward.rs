@@ -148,6 +148,8 @@ impl Writer<'_> {
         let rejected = quirks.rejects(name, || self.call.thinking());
         match (name, field) {
             ("model" | "input" | "stream" | "instructions", _) => true,
+            // It is false, which is sent anyway.
+            ("store", _) => true,
             ("user", _) => quirks.user && self.target.user.is_some() && !rejected,
             // Codex writes this for its own use. OpenAI's own API rejects it.
             ("client_metadata", _) => false,
@@ -226,7 +228,10 @@ impl Writer<'_> {
             let seal = value("encrypted_content").filter(|seal| seal.len() > 2 && *seal != "null" && !seal::is_marked(seal));
             let end = item.last().map_or(start + 1, |field| field.value.end);
             let end = end + body[end..].iter().position(|byte| *byte == b'}').map_or(0, |at| at + 1);
-            if !is_reasoning || (reads && seal.is_some()) {
+            let is_plain = self.target.quirks.thoughts != ReasoningField::AsSent
+                && value("content").is_some()
+                && value("encrypted_content").is_none_or(|seal| seal == "null");
+            if !is_reasoning || (reads && (seal.is_some() || is_plain)) {
                 kept = Some(end);
                 continue;
             }
@@ -243,7 +248,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Rewrites schemas with a choice at their top, such as `anyOf`, which the vendor rejects for functions.
+    /// Rewrites the schemas that the vendor rejects for functions.
     fn tools(&mut self, span: Span) -> Result<(), RequestError> {
         let unread = |error: ScanError| RequestError::invalid("tools", error.to_string());
         let body = &self.source.body;

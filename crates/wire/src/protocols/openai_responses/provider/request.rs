@@ -62,7 +62,10 @@ impl<'a> Encoder<'_, 'a> {
         let sealed = match self.target.quirks.thoughts {
             _ if !self.parameters.supports("reasoning_details") => Sealed::LeftOut,
             ReasoningField::AsSent => Sealed::GivenBack,
-            ReasoningField::Reasoning | ReasoningField::ReasoningContent | ReasoningField::ReasoningContentAlways => Sealed::WithPlain,
+            ReasoningField::Reasoning
+            | ReasoningField::ReasoningContent
+            | ReasoningField::ReasoningContentAlways
+            | ReasoningField::ThinkingPart => Sealed::WithPlain,
         };
         input::write(request, sealed, json)?;
         json.close_array();

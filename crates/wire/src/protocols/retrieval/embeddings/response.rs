@@ -103,7 +103,7 @@ impl<'a> ProviderResponse<'a> {
 }
 
 /// Reads a response that came with a success status.
-pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -> Result<Completion, Failure> {
+pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, is_int8: bool, stamp: &Stamp) -> Result<Completion, Failure> {
     let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
     let mut response: ProviderResponse<'_> = tidegate_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
     if let Some(error) = response.error {
@@ -111,6 +111,8 @@ pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -
     }
     let tokens = response.tokens();
     let vectors = response.vectors().ok_or_else(|| malformed("it has no vectors"))?;
+    let widened: Vec<_> = vectors.iter().filter(|_| is_int8).filter_map(|vector| vector.int8_as_numbers()).collect();
+    let vectors = if widened.is_empty() { vectors } else { widened.iter().map(|numbers| Vector::Numbers(numbers)).collect() };
     let wanted = call.input.count();
     if vectors.len() != wanted {
         return Err(malformed(&format!("{} vectors for {wanted} texts", vectors.len())));

@@ -23,6 +23,12 @@ impl<'a> Vector<'a> {
         inner('[', ']').map(|numbers| Self::Numbers(numbers.trim_ascii())).or_else(base64)
     }
 
+    /// The text for [`Self::Numbers`], of base64 that has a signed byte for each.
+    pub(super) fn int8_as_numbers(self) -> Option<String> {
+        let Self::Base64(text) = self else { return None };
+        Some(STANDARD.decode(text).ok()?.into_iter().map(|byte| byte.cast_signed().to_string()).collect::<Vec<_>>().join(","))
+    }
+
     /// How many numbers it has.
     pub(super) fn dimensions(self) -> usize {
         match self {
