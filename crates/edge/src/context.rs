@@ -12,7 +12,7 @@ use tidegate_wire::{Api, BedrockGuardrail, InPath, PaidOptions};
 
 use crate::active_config::auth::Principal;
 use crate::active_config::hash;
-use crate::active_config::state::{RoutingState, VendorName, workspace_id};
+use crate::active_config::state::{RoutingState, Target, VendorName, workspace_id};
 use crate::forecast::Forecast;
 use crate::hints::Hints;
 pub(crate) use live::{Billed, Live, Placement, Remainder, Seen};
@@ -63,6 +63,11 @@ pub(crate) enum RoutePrice {
 }
 
 impl RequestContext {
+    /// The name for which the prices of `target` are only a guess.
+    pub(crate) fn unpriced_at(&self, target: &Target) -> Option<&VendorName> {
+        self.unpriced_name.as_deref().filter(|name| name.applies_to(target))
+    }
+
     /// Of a request that has no body for the gateway to read.
     pub(crate) fn plain(state: &Arc<RoutingState>, principal: &Arc<Principal>, arrived: Arrived, model: ModelIndex) -> Self {
         Self {

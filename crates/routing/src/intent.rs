@@ -33,6 +33,8 @@ pub struct Intent {
     pub lowers_output: bool,
     /// Health learns nothing from its attempts, and they go only to endpoints that are plainly open.
     pub is_unobserved: bool,
+    /// The endpoints of this model are asked for a newer one, so their health learns nothing.
+    pub stand_in: Option<ModelIndex>,
     /// The conversation it belongs to, if any.
     pub affinity: Option<Affinity>,
     /// `None` for every request of a client.
@@ -71,6 +73,7 @@ impl Intent {
             last_resort: Vec::new(),
             lowers_output: false,
             is_unobserved: false,
+            stand_in: None,
             affinity: None,
             probe: None,
             mode: Mode::default(),

@@ -307,7 +307,7 @@ impl Plan {
         }
         let in_flight = running.slot.in_flight();
         let mut watch = running.watch;
-        if self.intent.is_unobserved {
+        if !self.observes(attempt) {
             return;
         }
         if !self.disputed.is_empty() {
@@ -338,7 +338,7 @@ impl Plan {
         if outcome.end != AttemptEnd::Success || self.intent.probe.is_some() || !self.disputed.is_empty() {
             self.classify(&running, snapshot, health, attempt, outcome, now);
         }
-        if !self.intent.is_unobserved {
+        if self.observes(attempt) {
             self.observe(&mut running, snapshot, health, attempt, outcome, now);
         }
         let mut choices = self.decision.attempts.iter_mut().rev();
@@ -346,6 +346,18 @@ impl Plan {
             choice.end = Some(outcome.end);
         }
         self.step(snapshot, health, attempt, outcome, now);
+    }
+
+    fn observes(&self, attempt: &AttemptPlan) -> bool {
+        !self.intent.is_unobserved && self.intent.stand_in != Some(attempt.model)
+    }
+
+    /// The newer model has failed, and the client accepts [`Intent::stand_in`] itself.
+    pub fn end_stand_in(&mut self, attempt: &AttemptPlan) {
+        (self.intent.stand_in, self.over, self.skips_retry_budget) = (None, false, true);
+        self.max_attempts = self.max_attempts.saturating_add(1);
+        self.candidates.iter_mut().filter(|one| one.endpoint == attempt.endpoint).for_each(|one| one.state = CandidateState::Untried);
+        self.reopen(attempt.endpoint, attempt.credential);
     }
 
     /// What the request needs.

@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
+use super::state::{RoutingState, Target};
+
 /// Troubles with which an edge can go on, and since when each lasts.
 #[derive(Debug, Default)]
 pub(crate) struct StatusProblems {
@@ -20,9 +22,32 @@ pub(crate) struct StatusProblems {
     pub(crate) unknown_key: Since,
     /// What the process around the edge has found, by kind.
     reported: Mutex<BTreeMap<&'static str, String>>,
+    /// The unknown models that a vendor has served, each with a sentence for the operator.
+    new_models: Mutex<BTreeMap<String, String>>,
 }
 
+const MOST_NEW_MODELS: usize = 16;
+
 impl StatusProblems {
+    pub(crate) fn note_new_model(&self, slug: String, relative: &Target) {
+        let mut known = self.new_models.lock();
+        if known.len() < MOST_NEW_MODELS || known.contains_key(&slug) {
+            let note = format!(
+                "`{slug}` is served at the estimated price of `{0}`. Check the vendor's price, and confirm it with `{slug}: {{like: {0}}}` in \
+                     the `catalog` of the provider `{1}`.",
+                relative.model, relative.provider.info.slug
+            );
+            known.insert(slug, note);
+        }
+    }
+
+    /// Asks the operator to confirm those that are still a guess.
+    pub(crate) fn new_models(&self, state: &RoutingState) -> Vec<String> {
+        let mut known = self.new_models.lock();
+        known.retain(|slug, _| matches!(state.resolve(slug), Some((_, Some(name))) if name.is_new_model()));
+        known.values().cloned().collect()
+    }
+
     /// `None` ends the problem of this kind.
     pub(crate) fn report(&self, kind: &'static str, message: Option<String>) {
         match message {

@@ -9,6 +9,7 @@ mod credential;
 mod experiment;
 mod model;
 mod names;
+mod new_model;
 mod pools;
 mod provider;
 mod snapshot;
@@ -60,7 +61,9 @@ pub(crate) struct RoutingState {
     pub(crate) providers: HashMap<String, Arc<Provider>>,
     /// Those that are inference servers.
     pub(crate) servers: HashMap<String, Arc<Provider>>,
-    /// If there are any: the whole configuration without what was discovered.
+    /// When an announced price begins, in Unix seconds.
+    pub(crate) next_prices_at: Option<u64>,
+    /// With either of those: the whole configuration without what was discovered.
     pub(crate) declared: Option<Box<MeshConfig>>,
     /// The servers that guardrails and alerts call.
     pub(crate) services: Services,

@@ -124,7 +124,7 @@ pub(crate) async fn run(
     // The rare paths are boxed, because every request's future would carry their state.
     let result = if matches!(ask.call, Call::Embeddings(_)) {
         let outcome = Box::pin(resend::send(generation, ask, attempt, Adaptation::default())).await;
-        settle(generation, attempt, outcome)
+        settle(generation, ask, attempt, outcome)
     } else {
         let prepared = prepare(generation, ask, attempt, Adaptation::default()).await.map_err(|failed| (attempt, failed))?;
         let mut exchange = prepared.start(&generation.worker, ask);
@@ -138,7 +138,7 @@ pub(crate) async fn run(
             Some(_) => None,
         };
         match on_time {
-            Some(outcome) => settle(generation, attempt, outcome),
+            Some(outcome) => settle(generation, ask, attempt, outcome),
             None => Box::pin(race::wait(generation, ask, (attempt, exchange), hedge_after, failures)).await,
         }
     };
@@ -158,10 +158,17 @@ pub(crate) async fn reserve(generation: &mut Generation) -> Result<(), Box<Attem
 /// What a finished exchange means for the generation.
 pub(crate) fn settle(
     generation: &mut Generation,
+    ask: &AttemptInput,
     attempt: AttemptPlan,
     outcome: Result<Found, Box<AttemptFailure>>,
 ) -> Result<UpstreamResponse, Failed> {
     match outcome {
+        Ok(found)
+            if let Some(refusal) = failure::refusal(&ask.call, &found.response)
+                && generation.leave_model(&attempt) =>
+        {
+            Err((attempt, refusal))
+        }
         Ok(found) => {
             generation.record_first_response(found.at);
             Ok(found.response)
@@ -188,6 +195,7 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
         ..AttemptDetails::default()
     };
     generation.end_attempt(failed.end, details);
+    generation.fall_back_to_relative(&attempt);
     let provider = &state.target(attempt.endpoint).provider;
     if let Some(reason) = state.health.block_reason(attempt.credential).filter(|reason| known != Some(*reason)) {
         let provider = &provider.info.slug;

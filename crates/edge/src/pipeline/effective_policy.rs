@@ -97,7 +97,7 @@ impl EffectivePolicy {
 
     /// The vendor's name that the request has for the model of `target`.
     pub(crate) fn vendor_name(&self, target: &Target) -> Option<&VendorName> {
-        self.vendor_names.iter().find(|name| *name.model == *target.model)
+        self.vendor_names.iter().find(|name| name.applies_to(target))
     }
 
     pub(crate) fn narrow(&mut self, asked: Preferences) {

@@ -169,7 +169,7 @@ impl Generation {
     pub(crate) fn stamp(&self, target: &Target) -> Stamp {
         Stamp {
             generation_id: Arc::clone(&self.context.arrived.id),
-            model: Arc::clone(&target.model),
+            model: self.context.unpriced_at(target).and_then(|name| name.new_slug()).map_or_else(|| Arc::clone(&target.model), Arc::from),
             provider: Arc::clone(&target.provider.name),
             created: self.context.arrived.created_ms / 1000,
         }

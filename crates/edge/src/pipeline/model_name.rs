@@ -61,14 +61,16 @@ pub(crate) fn unknown_model(state: &RoutingState, slug: &str) -> EdgeError {
 /// Known slugs that look like the unknown one, best first.
 pub(crate) fn similar(state: &RoutingState, unknown: &str) -> Vec<String> {
     let wanted = unknown.rsplit('/').next().unwrap_or(unknown).to_ascii_lowercase();
-    let mut scored: Vec<(usize, &str)> = state
+    let mut scored: Vec<((usize, usize), &str)> = state
         .models()
         .iter()
         .filter_map(|model| {
             let name = model.slug.rsplit('/').next().unwrap_or(&model.slug).to_ascii_lowercase();
             let shared = name.bytes().zip(wanted.bytes()).take_while(|(a, b)| a == b).count();
             let near = shared * 2 >= wanted.len().max(1) || name.contains(&wanted) || wanted.contains(&name);
-            near.then_some((shared, model.slug.as_ref()))
+            let same_end =
+                name.bytes().rev().zip(wanted.bytes().rev()).take_while(|pair| pair.0 == pair.1 || *pair == (b'.', b'-')).count();
+            near.then_some(((shared, same_end), model.slug.as_ref()))
         })
         .collect();
     scored.compact_sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));

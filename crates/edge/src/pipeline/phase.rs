@@ -25,7 +25,7 @@ use tidegate_wire::{Call, RequestError, Task};
 
 use self::filter::ResponseFilter;
 use crate::active_config::auth::{Account, Principal};
-use crate::active_config::state::{NameKind, RoutingState};
+use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Live, RequestContext, Retention};
 use crate::error::EdgeError;
 use crate::forecast::Forecast;
@@ -214,7 +214,7 @@ impl ModelRequest<'_> {
             is_internal: matches!(self.part.as_deref(), Some(Part::Copy { .. })),
             is_recorded: is_traced || self.part.as_deref().is_some_and(Part::is_recorded),
             retention,
-            unpriced_name: self.policy.vendor_names.iter().find(|name| name.kind == NameKind::Unpriced).cloned().map(Box::new),
+            unpriced_name: self.policy.vendor_names.iter().find(|name| name.is_unpriced()).cloned().map(Box::new),
             route_price: None,
             live: Live::default(),
             state: self.state,

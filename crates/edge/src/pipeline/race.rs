@@ -47,7 +47,7 @@ pub(crate) async fn wait(
                 continue;
             }
             None => match before(hedge_at.map_or(next_check, |at| at.min(next_check)), &mut first.1).await {
-                Some(outcome) => return settle(generation, first.0, outcome),
+                Some(outcome) => return settle(generation, ask, first.0, outcome),
                 None => continue,
             },
         };
@@ -63,7 +63,7 @@ pub(crate) async fn wait(
                 generation.make_current(other.0.number);
                 generation.end_attempt(AttemptEnd::Cancelled, AttemptDetails::default());
                 generation.context.live.serving(ended.0.endpoint, ended.0.credential);
-                return settle(generation, ended.0, outcome);
+                return settle(generation, ask, ended.0, outcome);
             }
         }
     }

@@ -151,6 +151,7 @@ impl Shared {
             .then(|| format!("Changes of `{}` in the configuration file need a restart.", file.restart.join("`, `")));
         let edge = self.config.control.as_ref().map(|control| control.edge.clone()).unwrap_or_default();
         let messages = rejected.into_iter().chain(restart).chain(self.problems.reported().into_values());
+        let messages = messages.chain(self.problems.new_models(&self.state.load()));
         messages.map(|message| ProcessProblem { edge: edge.clone(), message }).collect()
     }
 

@@ -112,7 +112,7 @@ impl Bill {
                 .filter(|usage| usage.prompt_tokens > 0)
                 .unwrap_or(Usage { prompt_tokens: delivered.prompt_tokens.into(), ..Usage::default() })
         };
-        let (mut usage, estimated) =
+        let (mut usage, mut estimated) =
             media.as_ref().map_or_else(|| delivered.usage(ending, likely_prompt), |media| (media.usage, media.estimated));
         let is_charged = match delivered.task {
             Task::Converse => {
@@ -138,7 +138,8 @@ impl Bill {
             let metered = media.as_ref().map(|media| &media.metered[..]);
             invoice =
                 Served { state: &context.state, target, usage: &usage, metered, asked, changes, service_tier, extras, time }.invoice();
-            if let Some(unpriced) = context.unpriced_name.as_ref().filter(|name| *name.model == *target.model) {
+            if let Some(unpriced) = context.unpriced_at(target) {
+                estimated |= unpriced.is_new_model();
                 invoice.itemization.note_unpriced(format!("model={}", unpriced.name));
             }
             if let Some(percent) = target.provider.batch_price.filter(|_| context.hints.is_native_batch) {

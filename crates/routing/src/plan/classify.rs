@@ -29,7 +29,7 @@ impl Plan {
         let waited = now.since(running.watch.since);
         let sign = match self.intent.probe {
             Some(_) => sign_of_probe(outcome, waited),
-            None if self.intent.is_unobserved => return,
+            None if !self.observes(attempt) => return,
             None => sign_of(outcome.end, running.first_token_known, waited >= LEAST_SILENCE && !running.watch.is_in_doubt),
         };
         if let Some(sign) = sign {

@@ -75,6 +75,16 @@ impl Plan {
         }
     }
 
+    /// Gives up the model of `attempt`, if another one is left to try.
+    pub fn leave_model(&mut self, attempt: &AttemptPlan) -> bool {
+        let Some(model) = self.candidates.iter().find(|one| one.endpoint == attempt.endpoint).map(|one| one.model) else { return false };
+        let has_other = self.candidates.iter().any(|one| one.model != model && one.state == CandidateState::Untried);
+        if has_other {
+            self.close_model(model);
+        }
+        has_other
+    }
+
     /// Gives an exhausted plan one more attempt where one has failed in passing, as an SDK's retry would. Returns the pause before it.
     pub fn start_over(&mut self, retry_after: Option<Duration>, now: Timestamp) -> Option<Duration> {
         let backoff = FIRST_BACKOFF * (1 << self.restarts);

@@ -197,8 +197,8 @@ impl Plan {
         let check = match progress {
             Progress::Queued | Progress::Waiting if left.is_zero() => Check::Abandon(Abandoned::Timeout),
             Progress::Queued => Check::Wait(RECHECK),
-            Progress::Waiting if self.intent.is_unobserved => Check::Wait(left),
-            Progress::Streaming { last_chunk, idle_timeout } if self.intent.is_unobserved => {
+            Progress::Waiting if !self.observes(attempt) => Check::Wait(left),
+            Progress::Streaming { last_chunk, idle_timeout } if !self.observes(attempt) => {
                 let left = idle_timeout.saturating_mul(LONE_STALL).saturating_sub(now.since(last_chunk));
                 return if left.is_zero() { Check::Abandon(Abandoned::Stalled) } else { Check::Wait(left) };
             }

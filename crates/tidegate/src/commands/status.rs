@@ -29,6 +29,8 @@ struct Edge {
     failing: Vec<Failing>,
     #[serde(default)]
     problems: Vec<String>,
+    #[serde(default)]
+    notes: Vec<String>,
     requests: u64,
     counters: Counters,
     ledger: Ledger,
@@ -222,6 +224,7 @@ impl Edge {
         lines.extend(self.overrides.iter().map(|forced| format!("  {}", super::overrides::sentence(forced))));
         let reminder = self.control_plane.as_ref().and_then(|plane| super::control::finalize::reminder(&plane.feature_level));
         lines.extend(reminder.map(|reminder| format!("  {reminder}")));
+        lines.extend(self.notes.iter().map(|note| format!("  {note}")));
         lines.extend(self.counters.eviction_policy.iter().map(|policy| {
             format!(
                 "  Redis may evict counters ({policy}): set `maxmemory-policy noeviction`, or give it enough memory (docs/guides/quotas.md)"

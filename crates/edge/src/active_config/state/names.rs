@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidegate_routing::ModelIndex;
 use tidegate_spec::catalog::{author_of, is_repriced, moving_name};
@@ -33,13 +35,15 @@ impl BareNames {
 }
 
 /// A vendor's name for one version of a model. The model's lists, limits and prices apply, and the vendor gets the name.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct VendorName {
     /// The slug of the model.
     pub(crate) model: Box<str>,
     /// Without an author.
     pub(crate) name: Box<str>,
     pub(crate) kind: NameKind,
+    /// `Some` if the request names the model itself as the fallback of a new one.
+    pub(crate) has_fallen_back: Option<Arc<AtomicBool>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,13 +56,32 @@ pub(crate) enum NameKind {
     Moving,
     /// A moving name whose model is unknown. The model is only the most similar one.
     Unpriced,
+    /// A later version that the catalog lacks. The model is its relative, whose traits and prices are a guess for it.
+    NewModel,
 }
 
 impl VendorName {
+    /// Whether the request means this name when it goes to `target`.
+    pub(crate) fn applies_to(&self, target: &Target) -> bool {
+        *self.model == *target.model && !self.has_fallen_back.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn is_new_model(&self) -> bool {
+        self.kind == NameKind::NewModel
+    }
+
+    /// Whether the model's prices are only a guess for it.
+    pub(crate) fn is_unpriced(&self) -> bool {
+        matches!(self.kind, NameKind::Unpriced | NameKind::NewModel)
+    }
+
     /// The name for `target`; `None` if it is no endpoint of the model's author for this name.
     pub(crate) fn at(&self, target: &Target) -> Option<String> {
         if *target.model != *self.model || !is_at_author(target) {
             return None;
+        }
+        if self.is_new_model() {
+            return Some(self.name.replace('.', if self.model.starts_with("anthropic/") { "-" } else { "." }));
         }
         let Some((stem, date)) = split_date(&self.name) else { return Some(self.name.to_string()) };
         // The operator may have put another model behind this one's name.
@@ -78,6 +101,12 @@ impl RoutingState {
         self.exactly_named(name).or_else(|| self.bare_names.get(split_date(name).filter(|(_, date)| !date.contains('-'))?.0))
     }
 
+    /// Like [`RoutingState::resolve`], without the guess for a new model.
+    pub(crate) fn listed(&self, name: &str) -> Option<ModelIndex> {
+        let resolved = || self.resolve(name).filter(|(_, version)| !version.as_ref().is_some_and(VendorName::is_new_model));
+        self.named(name).or_else(|| Some(resolved()?.0))
+    }
+
     fn exactly_named(&self, name: &str) -> Option<ModelIndex> {
         self.snapshot.model(name).or_else(|| self.bare_names.get(name))
     }
@@ -93,14 +122,16 @@ impl RoutingState {
         if name.len() > MAX_NAME || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte)) || is_repriced(name) {
             return None;
         }
-        let (model, kind) = match split_date(name) {
+        let known = match split_date(name) {
             Some((stem, date)) => {
-                (self.bare_names.get(stem)?, if date.contains('-') { NameKind::Snapshot } else { NameKind::OnlySnapshot })
+                self.bare_names.get(stem).zip(Some(if date.contains('-') { NameKind::Snapshot } else { NameKind::OnlySnapshot }))
             }
-            None => self.moving(name)?,
+            None => self.moving(name),
         };
+        let is_taken = || self.bare_names.0.contains_key(&bare(name));
+        let (model, kind) = known.or_else(|| Some((self.relative_of(name).filter(|_| !is_taken())?, NameKind::NewModel)))?;
         let slug = &self.model(model).slug;
-        let version = VendorName { model: (**slug).into(), name: name.into(), kind };
+        let version = VendorName { model: (**slug).into(), name: name.into(), kind, has_fallen_back: None };
         let is_served = self.snapshot.endpoints_of(model).iter().any(|endpoint| version.is_served_by(self.target(*endpoint)));
         let has_author = author.is_none_or(|author| slug.split('/').next() == Some(author));
         (has_author && (is_served || kind == NameKind::OnlySnapshot)).then_some((model, Some(version)))
@@ -130,7 +161,7 @@ impl RoutingState {
     }
 }
 
-fn is_at_author(target: &Target) -> bool {
+pub(super) fn is_at_author(target: &Target) -> bool {
     let author = target.model.split('/').next().unwrap_or_default();
     AUTHORS_PROVIDERS.contains(&(author, target.provider.info.vendor()))
 }
@@ -150,12 +181,12 @@ const AUTHORS_PROVIDERS: [(&str, &str); 10] = [
 ];
 
 /// The name of a model without its author, in one common spelling: some write `4-5` for `4.5`.
-fn bare(slug: &str) -> String {
+pub(super) fn bare(slug: &str) -> String {
     slug.rsplit('/').next().unwrap_or(slug).to_ascii_lowercase().replace('.', "-")
 }
 
 /// Splits off `-20251001` or `-2024-08-06`.
-fn split_date(name: &str) -> Option<(&str, &str)> {
+pub(super) fn split_date(name: &str) -> Option<(&str, &str)> {
     ["-20######", "-20##-##-##"].into_iter().find_map(|form| {
         let (stem, date) = name.split_at_checked(name.len().checked_sub(form.len())?)?;
         let fits = date.bytes().zip(form.bytes()).all(|(byte, wanted)| if wanted == b'#' { byte.is_ascii_digit() } else { byte == wanted });

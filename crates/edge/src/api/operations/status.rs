@@ -30,6 +30,8 @@ pub(super) struct EdgeStatus {
     failing: Vec<Failing>,
     /// Further problems of the process, for people.
     problems: Vec<String>,
+    /// What an operator should confirm.
+    notes: Vec<String>,
     /// Requests in flight.
     requests: usize,
     counters: QuotaStoreStatus,
@@ -146,6 +148,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     Json(EdgeStatus {
         failing: failing.collect(),
         problems: problems.reported().into_values().collect(),
+        notes: problems.new_models(&shared.state.load()),
         version: env!("CARGO_PKG_VERSION"),
         region: shared.region.to_string(),
         revision: state.snapshot.revision(),

@@ -9,13 +9,13 @@ use secrecy::{ExposeSecret, SecretString};
 use smallvec::SmallVec;
 use tidegate_routing::{AttemptPlan, Endpoint, ParameterSet};
 use tidegate_wire::{
-    Api, Call, CloudApi, Dialect, ErrorType, Quirks, RequestError, ResponseForm, Task, UpstreamRequest, adapt_to_cloud, encode,
+    Api, Call, CloudApi, Dialect, ErrorType, ModelName, Quirks, RequestError, ResponseForm, Task, UpstreamRequest, adapt_to_cloud, encode,
     keep_readable_reasoning, to_text_completion,
 };
 
 use super::failure::not_encodable;
 use super::{Prepared, media};
-use crate::active_config::state::{RoutingState, Target};
+use crate::active_config::state::{RoutingState, Target, VendorName};
 use crate::health::failure::AttemptFailure;
 use crate::net::offload::{LARGE_DOCUMENT, offload};
 use crate::net::upstream::{Outgoing, SegmentBody};
@@ -80,7 +80,10 @@ pub(super) fn encode_attempt(
     adaptation: Adaptation,
 ) -> Result<(UpstreamRequest, ResponseForm), RequestError> {
     let target = state.target(attempt.endpoint);
-    let corrected = shared.learned_quirks.corrected(target, || shared.clock.unix_seconds());
+    let corrected = match ask.policy.vendor_name(target).and_then(|name| name.new_slug().zip(name.at(target))) {
+        Some((slug, upstream)) => Some(target.provider.info.quirks_of(ModelName { slug: &slug, upstream: &upstream })),
+        None => shared.learned_quirks.corrected(target, || shared.clock.unix_seconds()),
+    };
     let quirks = corrected.as_ref().unwrap_or(&target.quirks);
     let endpoint = state.endpoint(attempt.endpoint);
     let for_fallback = ask.policy.for_fallback(endpoint.model(), &ask.call, state);
@@ -133,7 +136,11 @@ fn encode_for(
         quirks,
         supports: &supports,
         context_length: Some(endpoint.context_length),
-        max_output: output_limit(call, endpoint, dialect, adaptation),
+        max_output: if is_guessed && call.max_output().is_some() {
+            adaptation.max_output
+        } else {
+            output_limit(call, endpoint, dialect, adaptation)
+        },
         user: ask.user.as_deref(),
         stream: call.stream(),
     };

@@ -11,6 +11,7 @@ use tidegate_wire::{Call, Dialect, Facts, Failure, FailureKind, StreamReader, cl
 use super::failure::{billed, empty, not_sent, over_own_limit, with_details};
 use super::response_body::{Collect, ERROR_BYTES, collect, read_up_to};
 use super::{Found, OpenStream, Prepared, UpstreamResponse, balanced, media, signed};
+use crate::active_config::state::VendorName;
 use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
 use crate::net::cohorts::{next_stage, next_stage_with};
 use crate::net::memory::Urgency;
@@ -38,7 +39,7 @@ pub(super) async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared:
     let rate = rate_limits(&*head.fields, target.provider.info.rate_limits, now)
         .map(|limits| RateHint { remaining_ratio: limits.remaining_ratio, reset: limits.reset });
     if !head.status.is_success() {
-        let names_model = ask.policy.vendor_name(target).is_some_and(|name| name.at(target).is_some());
+        let names_model = ask.policy.vendor_name(target).filter(|name| name.at(target).is_some());
         return Err(Box::pin(read_failure(head, body, now, rate, names_model)).await);
     }
     if !ask.call.stream() {
@@ -180,11 +181,18 @@ async fn read_whole(
 }
 
 /// If the client `names_model` for the provider, a model that is not found says nothing about the endpoint.
-async fn read_failure(head: ResponseHead, body: ResponseBody, now: u64, rate: Option<RateHint>, names_model: bool) -> Box<AttemptFailure> {
+async fn read_failure(
+    head: ResponseHead,
+    body: ResponseBody,
+    now: u64,
+    rate: Option<RateHint>,
+    names_model: Option<&VendorName>,
+) -> Box<AttemptFailure> {
     let bytes = read_up_to(body, ERROR_BYTES).await;
     let mut failure = classify(head.status.as_u16(), &*head.fields, &bytes, now);
-    if names_model && failure.kind == FailureKind::ModelNotFound {
-        failure = Failure { status: Some(400), ..seen(FailureKind::InvalidRequest, failure.message) };
+    if let Some(VendorName { name, model, .. }) = names_model.filter(|_| failure.kind == FailureKind::ModelNotFound) {
+        let message = format!("The provider has no model `{name}`. Did you mean `{model}`? It says: {}", failure.message);
+        failure = Failure { status: Some(400), ..seen(FailureKind::InvalidRequest, message) };
     }
     let end = end_of(&failure);
     with_details(failure, end, rate)

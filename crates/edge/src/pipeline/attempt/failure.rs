@@ -3,8 +3,9 @@
 use std::sync::atomic::Ordering;
 
 use tidegate_routing::{AttemptEnd, RateHint};
-use tidegate_wire::{Facts, Failure, FailureKind, RequestError};
+use tidegate_wire::{Call, Facts, Failure, FailureKind, FinishReason, RequestError};
 
+use super::UpstreamResponse;
 use crate::active_config::state::Target;
 use crate::health::failure::{AttemptFailure, seen};
 use crate::net::upstream::SendError;
@@ -60,6 +61,22 @@ pub(super) fn over_own_limit(failure: Failure, rate: Option<RateHint>) -> Box<At
     let mut failed = with_details(failure, AttemptEnd::Rejected(502), rate);
     failed.details.billed = Some(Box::default());
     failed
+}
+
+/// With Anthropic's `fallbacks`, a refusal is a failure of the model, as long as the client has got nothing.
+#[inline]
+pub(super) fn refusal(call: &Call, response: &UpstreamResponse) -> Option<Box<AttemptFailure>> {
+    let facts = match response {
+        UpstreamResponse::Stream(stream) => stream.reader.facts(),
+        UpstreamResponse::Complete(complete) => complete.0.facts(),
+    };
+    // Other reasons include the operator's own filters, which no fallback may bypass.
+    let is_refusal = facts.finish_reason == Some(FinishReason::ContentFilter) && facts.native_finish_reason.as_deref() == Some("refusal");
+    (is_refusal && call.setting("fallbacks").is_some()).then(|| {
+        let mut failed = failed(AttemptEnd::Rejected(400), seen(FailureKind::ContentPolicy, "the model has refused the request"));
+        failed.details.billed = Some(Box::new(facts.clone()));
+        failed
+    })
 }
 
 pub(super) fn empty(facts: &Facts, rate: Option<RateHint>) -> Box<AttemptFailure> {

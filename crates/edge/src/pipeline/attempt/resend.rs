@@ -51,7 +51,7 @@ pub(super) async fn after(
         match send(generation, ask, attempt, adaptation).await {
             Ok(found) => {
                 target.provider.needs_version.fetch_or(adaptation.adds_version, Ordering::Relaxed);
-                return settle(generation, attempt, Ok(found));
+                return settle(generation, ask, attempt, Ok(found));
             }
             Err(next) => failed = next,
         }

@@ -1,6 +1,6 @@
 //! Starts the next attempt or a hedged attempt of a generation, and reports the result of each.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use http::HeaderValue;
@@ -248,6 +248,23 @@ impl Generation {
             self.held_by_last = current.held;
         }
         self.attempts.push(note);
+    }
+
+    /// False if no other model is left.
+    pub(crate) fn leave_model(&mut self, attempt: &AttemptPlan) -> bool {
+        self.relatives_turn(attempt).is_some() || self.plan.as_mut().is_some_and(|plan| plan.leave_model(attempt))
+    }
+
+    /// A new model and its relative share their endpoints, so the plan cannot tell that one is the other's fallback.
+    pub(crate) fn fall_back_to_relative(&mut self, attempt: &AttemptPlan) {
+        if let Some(flag) = self.relatives_turn(attempt) {
+            flag.store(true, Ordering::Relaxed);
+            self.plan.iter_mut().for_each(|plan| plan.end_stand_in(attempt));
+        }
+    }
+
+    fn relatives_turn(&self, attempt: &AttemptPlan) -> Option<&AtomicBool> {
+        self.context.unpriced_at(self.context.state.target(attempt.endpoint))?.has_fallen_back.as_deref()
     }
 }
 

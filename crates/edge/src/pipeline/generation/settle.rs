@@ -247,6 +247,9 @@ impl Generation {
             if !bill.itemization.unpriced.is_empty() {
                 self.worker.shared.metrics.unpriced(&target.provider.info.slug, &target.model);
             }
+            if let Some(slug) = self.context.unpriced_at(target).and_then(|name| name.new_slug()) {
+                self.worker.shared.problems.note_new_model(slug, target);
+            }
             if bill.itemization.cost_mismatch {
                 self.worker.shared.metrics.cost_mismatch(&target.provider.info.slug, &target.model);
             }

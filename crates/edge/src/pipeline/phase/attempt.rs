@@ -51,7 +51,9 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptIn
                 let shared = &generation.worker.shared;
                 let context = &generation.context;
                 let target = context.state.target(tried.endpoint);
-                shared.learned_quirks.learn_from(target, &ask.call, context.principal.salt, failure, shared.clock.unix_seconds());
+                if context.unpriced_at(target).is_none() {
+                    shared.learned_quirks.learn_from(target, &ask.call, context.principal.salt, failure, shared.clock.unix_seconds());
+                }
                 attempt::note(&mut generation, &mut failures, failed);
                 failures.is_final |= generation.stopped_attempt().is_some() && generation.now() < generation.deadline();
                 generation.release_separate();

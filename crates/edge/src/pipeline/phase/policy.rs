@@ -14,7 +14,7 @@ use tidegate_routing::{ModelIndex, Preferences, SortBy};
 use tidegate_wire::{Call, RequestError, Task};
 
 use super::ModelRequest;
-use crate::active_config::state::RoutingState;
+use crate::active_config::state::{RoutingState, VendorName};
 use crate::error::EdgeError;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::model_name::{ModelName, unknown_model};
@@ -34,7 +34,7 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
     if !state.config.policies.fallbacks.is_empty() && call.api().task() == Task::Converse {
         add_fallbacks(&mut request.models, policy, state);
     }
-    if !state.experiments.is_empty() {
+    if !state.experiments.is_empty() && !policy.vendor_names.iter().any(VendorName::is_new_model) {
         experiment::enroll(request);
     }
     let ModelRequest { call, policy, state, .. } = request;
@@ -136,6 +136,10 @@ fn models_of(
         if !found.contains(&index) {
             found.push(index);
             policy.vendor_names.extend(vendor_name);
+        } else if let Some(new) = policy.vendor_names.iter_mut().find(|name| name.is_new_model() && *name.model == *model.slug)
+            && !vendor_name.is_some_and(|name| name.is_new_model())
+        {
+            new.has_fallen_back = Some(Default::default());
         }
     }
     if found.len() > 1 && matches!(task, Task::Embed | Task::Rerank | Task::Tools) {

@@ -79,8 +79,10 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
     if defaults.refuse_unpriced {
         rejecting.extend(unpriced(request)?);
     }
+    let mut needs = needs_of(call);
     if !request.policy.vendor_names.is_empty() {
         rejecting.extend(without_vendor_name(request));
+        leave_to_vendor(request, &mut needs);
     }
     if let Some(guardrail) = &request.policy.bedrock_guardrail {
         rejecting.insert_many(0, without_guardrail(request, guardrail)?);
@@ -100,13 +102,14 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         models: models.clone(),
         variant_sort: *variant_sort,
         preferences: Arc::clone(request.policy.preferences()),
-        needs: needs_of(call),
+        needs,
         only_nearly,
         rejecting,
         poor: Vec::new(),
         last_resort: Vec::new(),
         lowers_output: false,
         is_unobserved: false,
+        stand_in: request.policy.vendor_names.iter().find(|name| name.is_new_model()).and_then(|name| state.snapshot.model(&name.model)),
         affinity: None,
         probe: None,
         mode: request.principal.mode().unwrap_or(defaults.mode),
@@ -204,6 +207,19 @@ fn without_vendor_name(request: &ModelRequest<'_>) -> impl Iterator<Item = (Endp
     let lacks_it = |target: &Target| policy.vendor_name(target).is_some_and(|name| !name.is_served_by(target));
     let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
     endpoints.filter(move |endpoint| lacks_it(state.target(*endpoint))).map(|endpoint| (endpoint, "model"))
+}
+
+/// The traits of a new model are a guess, so they reject nothing.
+#[cold]
+fn leave_to_vendor(ModelRequest { state, models, policy, .. }: &ModelRequest<'_>, needs: &mut Needs) {
+    for index in models.first().into_iter().flat_map(|model| state.snapshot.endpoints_of(*model)) {
+        let (endpoint, target) = (state.endpoint(*index), state.target(*index));
+        if policy.vendor_name(target).is_some_and(|name| name.is_new_model() && name.is_served_by(target)) {
+            needs.prompt_tokens = needs.prompt_tokens.min(endpoint.context_length);
+            needs.parameters = needs.parameters.intersection(endpoint.parameters);
+            needs.inputs = if endpoint.inputs.contains(needs.inputs) { needs.inputs } else { ModalitySet::TEXT };
+        }
+    }
 }
 
 /// The endpoints that cannot apply the request's Bedrock guardrail. An error if that is all of them.

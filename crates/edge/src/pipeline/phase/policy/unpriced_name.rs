@@ -1,13 +1,14 @@
-//! A moving name whose model is unknown could be any model of its author, at any price.
+//! The rules for names whose price is a guess: a new model, and a moving name that could be any model of its author.
 
-use tidegate_routing::ModelIndex;
+use tidegate_pattern::matches_pattern;
+use tidegate_routing::{DataCollection, ModelIndex};
 use tidegate_wire::RequestError;
 
 use crate::active_config::state::NameKind;
 use crate::error::EdgeError;
 use crate::pipeline::phase::ModelRequest;
 
-/// Rejects such a name unless the key may use all of the author's models, and nothing depends on the price.
+/// Rejects such a moving name unless the key may use all of the author's models, and nothing depends on the price.
 #[cold]
 pub(super) fn check(request: &ModelRequest<'_>) -> Result<(), EdgeError> {
     let ModelRequest { policy, state, account, .. } = request;
@@ -29,5 +30,29 @@ pub(super) fn check(request: &ModelRequest<'_>) -> Result<(), EdgeError> {
             return Err(RequestError::invalid("model", message).into());
         }
     }
-    Ok(())
+    policy
+        .vendor_names
+        .iter()
+        .filter_map(|name| Some((name.new_slug()?, &name.model)))
+        .try_for_each(|(slug, like)| check_new(request, slug, like))
+}
+
+fn check_new(ModelRequest { policy, state, account, .. }: &ModelRequest<'_>, slug: String, relative: &str) -> Result<(), EdgeError> {
+    if !policy.restrictions.model_lists().all(|list| list.iter().any(|entry| matches_pattern(entry, &slug))) {
+        return Err(EdgeError::ModelNotAllowed { model: slug });
+    }
+    let preferences = policy.preferences();
+    let needs_facts = [
+        (account.credits.is_some(), "prepaid credits need its price"),
+        (state.config.defaults.refuse_unpriced, "this gateway rejects what it cannot price"),
+        (preferences.max_price.is_some(), "`max_price` needs its price"),
+        (preferences.zdr || preferences.enforce_distillable_text, "its data policy is unknown"),
+        (preferences.data_collection == Some(DataCollection::Deny), "its data policy is unknown"),
+    ];
+    let Some((_, why)) = needs_facts.into_iter().find(|(applies, _)| *applies) else { return Ok(()) };
+    Err(RequestError::invalid(
+        "model",
+        format!("`{slug}` is not in the catalog, and {why}. Use `{relative}`, or ask the operator to add it"),
+    )
+    .into())
 }

@@ -83,6 +83,8 @@ pub(crate) fn encode(
                 // The vendor would choose a model that neither the key's policy nor the price table knows.
                 if json_field.kind == Kind::String {
                     dropped.push(GATEWAY);
+                } else if super::request::has_own_settings(body.checked().at(json_field.value)) {
+                    changed.push(Change { field: GATEWAY, instead: super::request::SAME_SETTINGS });
                 }
                 false
             }

@@ -153,6 +153,9 @@ impl<'a> Writer<'_, 'a> {
                 }
                 let models: Vec<Fallback<'_>> = tidegate_json::from_str(value)
                     .map_err(|_| RequestError::invalid(name, "`fallbacks` must be `default` or a list of objects with a `model`"))?;
+                if has_own_settings(checked) {
+                    self.lost.change("fallbacks", SAME_SETTINGS);
+                }
                 self.json.array_at("models");
                 models.iter().for_each(|fallback| self.json.literal(fallback.model));
                 self.json.close_array();
@@ -246,6 +249,17 @@ impl<'a> Writer<'_, 'a> {
         Ok(())
     }
 }
+
+/// Whether an entry of `fallbacks` has more than its model.
+pub(super) fn has_own_settings(fallbacks: Checked<'_>) -> bool {
+    let mut is_found = false;
+    for entry in fallbacks.items() {
+        let _ = entry.each_field(|name, _| is_found |= name != "model");
+    }
+    is_found
+}
+
+pub(super) const SAME_SETTINGS: &str = "a fallback gets the settings of the request, and not those of its entry";
 
 /// The start of the string `json`, or of any other value. The provider checks it.
 fn word(json: &str) -> String {
