@@ -124,7 +124,7 @@ pub(super) fn model_data(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 fn one<'a>(reading: &Reading<'a>) -> Result<Model<'a>, EdgeError> {
     let state = reading.state;
     let slug = reading.model_name();
-    match state.named(&slug) {
+    match state.listed(&slug) {
         Some(index) => Ok(describe_as(state, shown_as(state, index, &slug))),
         None => Err(EdgeError::NoSuchModel { similar: similar(state, &slug), model: slug }),
     }

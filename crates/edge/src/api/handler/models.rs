@@ -1,6 +1,9 @@
 //! Model lists in the formats of Google's and Anthropic's SDKs, which use the same path as OpenAI's.
 
+mod codex;
+
 use serde_json::{Value, json};
+use tidegate_compact::CompactSort;
 use tidegate_ledger::UnixMillis;
 use tidegate_routing::{ModelIndex, ParameterSet};
 use tidegate_wire::{Api, Task};
@@ -17,6 +20,7 @@ pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let response = match reading.api {
         Api::Gemini => googles_list(reading)?,
         Api::Messages => anthropics_list(reading)?,
+        _ if reading.query.get("client_version").is_some() => codex::list(reading.state, &served(reading)?),
         Api::Chat
         | Api::Responses
         | Api::Completions
@@ -51,7 +55,7 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     };
     let state = reading.state;
     let slug = reading.model_name();
-    let Some(index) = state.resolve(&slug).map(|(model, _)| model) else {
+    let Some(index) = state.listed(&slug) else {
         return Err(EdgeError::NoSuchModel { similar: similar(state, &slug), model: slug });
     };
     Ok(json_response(&show(reading, shown_as(state, index, &slug))).public())
@@ -103,6 +107,14 @@ fn googles(reading: &Reading<'_>, shown: Shown<'_>) -> Value {
 
 fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     let found = served(reading)?;
+    let is_claude_code = reading.fields.text("user-agent").is_some_and(|agent| agent.starts_with("claude-c"));
+    let names: Vec<_> = found.iter().map(|shown| is_claude_code.then(|| anthropics_name(reading.state, shown)).flatten()).collect();
+    let mut found: Vec<_> =
+        found.iter().zip(&names).map(|(shown, name)| Shown { name: name.as_deref().unwrap_or(shown.name), ..*shown }).collect();
+    if is_claude_code {
+        // It takes the first model of a family for the newest.
+        found.compact_sort_by(|a, b| claude_version(b.name).cmp(&claude_version(a.name)));
+    }
     let size = size(reading, "limit", ANTHROPICS_PAGE)?;
     let place = |name| {
         let id = reading.query.get(name);
@@ -127,6 +139,15 @@ fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
         "first_id": id(page.first()),
         "last_id": id(page.last()),
     }))
+}
+
+/// Claude Code ignores models whose names it does not know.
+fn anthropics_name(state: &RoutingState, shown: &Shown<'_>) -> Option<String> {
+    Some(shown.name.strip_prefix("anthropic/")?.replace('.', "-")).filter(|name| state.named(name) == Some(shown.index))
+}
+
+fn claude_version(name: &str) -> Option<Vec<u8>> {
+    Some(name.strip_prefix("claude-")?.split('-').filter_map(|word| word.parse().ok()).collect())
 }
 
 fn anthropics(reading: &Reading<'_>, shown: Shown<'_>) -> Value {
