@@ -122,6 +122,8 @@ class Setup:
     # More settings of the provider and of the API key.
     provider: Object = field(default_factory=dict)
     key: Object = field(default_factory=dict)
+    # Short names of the catalog's models that are left out, because the file has other models of these names.
+    removed: Collection[str] = ()
 
     def name_of(self, one: Exchange) -> str:
         return declared_name(one.model) if one.model in self.declared else one.model
@@ -138,13 +140,14 @@ class Setup:
         if (self.vendor, self.api) == ("google-ai-studio", "chat"):
             provider["dialect"] = "openai-chat"
         endpoint = {"provider": self.vendor, "context_length": 1_000_000, "inputs": ["text", "image", "file", "audio", "video"]}
-        endpoint["prices"] = {"prompt": 1, "completion": 1, "list_price": True}
+        endpoint["prices"] = {"prompt": 1, "completion": 1, "cache_read": 1, "cache_write": 1, "list_price": True}
         return {
             "catalog": "shipped",
             "providers": {self.vendor: provider | self.provider},
             "models": {
                 declared_name(model): {"output_modalities": ["embeddings"]} if self.api == "embeddings" else {} for model in self.declared
-            },
+            }
+            | {f"removed/{name}": {} for name in self.removed},
             "endpoints": [{**endpoint, "model": declared_name(model), "upstream_model": model} for model in self.declared],
             "keys": {"replay": {"digest": "sha256:" + hashlib.sha256(KEY.encode()).hexdigest(), **self.key}},
             "storage": {"secret": "env:MADE_UP", "directory": "storage"},
@@ -208,6 +211,9 @@ class Edge:
         frames = read_frames(raw) if raw.startswith(b"\0\0") else None
         response = whole(api, is_stream and status == 200, raw.decode(errors="replace"), frames)
         return Reply(status, fields, raw, response, self.stand_in.received)
+
+    def models(self) -> list[str]:
+        return [model["id"] for model in json.loads(self.call("/v1/models")[2])["data"] if model["pricing"]]
 
     def record(self, reply: Reply) -> Object | None:
         return loads(self.call("/v1/generation?id=" + reply.headers.get("x-generation-id", "none"))[2], {}).get("data")
