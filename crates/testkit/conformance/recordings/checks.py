@@ -9,6 +9,7 @@ import re
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
 import genai_prices
 from gateway import Edge, Reply
@@ -20,7 +21,7 @@ from values import Object, changes, short
 
 CHECKS = {
     "accepted": "The request, which the vendor accepted, reaches the provider",
-    "request": "It arrives unchanged, or `x-tidegate-changed` reports the change",
+    "request": "No field is dropped, and `x-tidegate-changed` names each one that is changed",
     "response": "A client of the same API gets the same text, reasoning, signatures, calls, sources, ending and usage",
     "translated": "The official SDKs of the other APIs get the same text, reasoning, calls, ending and usage",
     "turn two": "What they send back reaches the provider with the signatures, reasoning, calls, IDs and order of the recorded second turn",
@@ -30,6 +31,7 @@ CHECKS = {
     "price list": "Otherwise its cost is within 1 % of what genai-prices calculates",
     "inspected": "The inspector of response quality finds no defect, except the true ones that are listed",
     "masking": "With all built-in detectors masking, an exchange without a finding stays as it is",
+    "unlisted": "A family's newest model is accepted, answered and counted alike when the catalog lacks it",
 }
 
 
@@ -95,11 +97,17 @@ def request_differences(one: Exchange, request: Object, reply: Reply) -> list[st
         return set((header or "").replace(" ", "").split(",")) - {""}
 
     sent = reply.received[0]
-    changed = changes(in_one_spelling(request), in_one_spelling(sent.body))
+    named = tuple(f".{name}." for name in flags(",".join(reply.headers.get_all("x-tidegate-changed", []))))
+    named += (".limit.",) if ".max_tokens." in named else ()
+    named += (".reasoning_effort.",) if ".reasoning." in named else ()
+    changed = [
+        change
+        for change in changes(in_one_spelling(request), in_one_spelling(sent.body))
+        if change.kind == "lost" or not f"{change.path}.".replace("[]", "").startswith(named)
+    ]
     # Some recorders replace IDs by text that their vendor would reject.
     found = [str(change) for change in changed if not OWN_IN_REQUEST.match(change.path) and "call_REDACTED" not in str(change.old)[:20]]
-    found += [f"anthropic-beta lost: {flag}" for flag in sorted(flags(one.beta) - flags(sent.beta))]
-    return [] if reply.headers.get("x-tidegate-changed") else found
+    return found + [f"anthropic-beta lost: {flag}" for flag in sorted(flags(one.beta) - flags(sent.beta))]
 
 
 def response_differences(one: Exchange, reply: Reply) -> list[str]:
@@ -132,10 +140,12 @@ def billing(one: Exchange, is_listed: bool, record: Object) -> Iterator[Result]:
         is_equal = abs(cost - theirs) <= theirs / 1000 + 1e-9
         yield Result("vendor's cost", one.name, [] if is_equal else [f"cost: {theirs} -> {cost} for {record['model']}, of {usage}"])
     # A moving name may have meant another model when it was recorded.
-    elif is_listed and one.vendor != "openrouter" and not one.model.endswith("-latest") and (listed := listed_costs(one)):
+    elif (
+        is_listed and one.vendor != "openrouter" and not one.model.endswith("-latest") and (listed := listed_cost(one, record)) is not None
+    ):
         # genai-prices sees only the totals of `usage`: not the searches of most vendors, nor additional model calls.
         cost -= sum(item["amount"] for item in items if item["source"] or ("search" in item["unit"] and one.api != "messages"))
-        is_equal = any(abs(cost - theirs) <= theirs / 100 + 1e-9 for theirs in listed)
+        is_equal = abs(cost - listed) <= listed / 100 + 1e-9
         charged = {item["unit"]: item["amount"] for item in items}
         yield Result("price list", one.name, [] if is_equal else [f"cost of {one.model}: {listed} -> {cost} {charged}, of {usage}"])
 
@@ -152,12 +162,14 @@ def reported_cost(one: Exchange) -> float | None:
 
 PRICE_LIST_NAMES = {"google-ai-studio": "google", "google-vertex": "google", "amazon-bedrock": "aws", "xai": "x-ai"}
 PRICE_LIST_NAMES |= {"moonshot": "moonshotai", "z-ai": "zai"}
-# The package's prices change by date. These are the time of the recordings, and the day of the catalog's prices, at DeepSeek's peak and off it.
-PRICE_DAYS = [datetime.datetime(2026, month, 28, hour, tzinfo=datetime.UTC) for month, hour in ((6, 12), (12, 7), (12, 12))]
+CATALOG = Path(__file__).parents[3] / "catalog/generated.jsonl"
+PRICE_DAY = datetime.datetime.fromisoformat(re.findall(r"\d{4}-\d\d-\d\d", CATALOG.read_text()[:500])[0] + "T00:00Z")
 
 
-def listed_costs(one: Exchange) -> list[float]:
-    """genai-prices reads the recorded usage by itself. Empty if it does not know the model or the response."""
+def listed_cost(one: Exchange, record: Object) -> float | None:
+    """genai-prices reads the recorded usage by itself. `None` if it does not know the model or the response."""
+    # In the week of the catalog's prices, on the weekday and at the hour of the request.
+    when = PRICE_DAY + (datetime.datetime.fromisoformat(record["created_at"]) - PRICE_DAY) % datetime.timedelta(weeks=1)
     provider = PRICE_LIST_NAMES.get(one.vendor, one.vendor)
     response = {**one.response, "model": one.model, "modelVersion": one.model}
     tier = response.get("service_tier") or (response.get("usage") or {}).get("service_tier")
@@ -165,10 +177,8 @@ def listed_costs(one: Exchange) -> list[float]:
     for flavor in ("anthropic" if one.api == "messages" else one.api, "default"):
         with contextlib.suppress(LookupError, ValueError):
             usage = genai_prices.extract_usage(response, provider_id=provider, api_flavor=flavor).usage
-            return [
-                float(genai_prices.calc_price(usage, one.model, genai_request_timestamp=day, **options).total_price) for day in PRICE_DAYS
-            ]
-    return []
+            return float(genai_prices.calc_price(usage, one.model, genai_request_timestamp=when, **options).total_price)
+    return None
 
 
 def masking(one: Exchange, plain: Reply, masked: Reply, findings: collections.Counter[str]) -> Result:

@@ -19,6 +19,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import gateway
+from families import versioned
 from gateway import Setup, StandIn
 
 import checks
@@ -32,7 +33,8 @@ from values import shape
 HERE = Path(__file__).parent
 MANUAL = HERE.parents[3] / "docs/internals/recordings.md"
 TABLE = re.compile(r"^\| Vendor \| API \|.*\n(?:\|.*\n)+", re.MULTILINE)
-PARTS = ("same", "masking", "errors", "translated", "inspected")
+PARTS = ("same", "masking", "errors", "translated", "inspected", "unlisted")
+AUTHORS = ("anthropic", "openai", "google-ai-studio", "xai")
 # An edge samples no more of one endpoint at once.
 INSPECTED_AT_ONCE = 190
 
@@ -51,6 +53,23 @@ class Group:
         with gateway.start(self.setup, self.stand_in) as edge:
             models = sorted({one.model for one in self.exchanges})
             self.setup.declared = [model for model in models if not edge.send(self.setup.api, model, request).received]
+            self.listed = {model.split("/")[-1]: name for model in edge.models() if (name := versioned(model))}
+
+    def unlisted(self) -> Iterator[Result]:
+        """Leaves out the newest recorded model of each family that has an older one, and all later ones."""
+        served = [
+            one for one in self.exchanges if one.status == 200 and not one.content.error and "conversation" not in (one.request or {})
+        ]
+        names = sorted(filter(None, {versioned(one.model) for one in served}))
+        newest = {name.family: name for name in names if any(old.family == name.family and old < name for old in self.listed.values())}
+        removed = [model for model, name in self.listed.items() if name.family in newest and name >= newest[name.family]]
+        with gateway.start(replace(self.setup, removed=removed), self.stand_in) as edge:
+            response_ids: dict[str, str] = {}
+            for one in served:
+                name = versioned(one.model)
+                if name and name in newest.values() and (sent := checks.send_recorded(edge, one, name.unlisted_name, response_ids)):
+                    results = [result for result in checks.same_api(edge, one, False, *sent) if result.check != "request"]
+                    yield Result("unlisted", one.name, [difference for result in results for difference in result.differences])
 
     def same_api(self, masks: bool) -> Iterator[Result]:
         served = [one for one in self.exchanges if one.status == 200]
@@ -134,15 +153,16 @@ def stand_in() -> StandIn:
     return StandIn()
 
 
-def measure(exchanges: list[Exchange], parts: list[str], per_shape: int) -> list[Result]:
+def measure(exchanges: list[Exchange], parts: list[str], per_shape: int) -> tuple[Setup, list[Result]]:
     warnings.simplefilter("ignore")
     group = Group(Setup(exchanges[0].vendor, exchanges[0].api), exchanges, stand_in())
     results = list(group.same_api("masking" in parts)) if {"same", "masking"} & set(parts) else []
     results += group.inspected() if "inspected" in parts else []
     results += group.errors() if "errors" in parts else []
     results += group.translated(per_shape) if "translated" in parts else []
+    results += group.unlisted() if "unlisted" in parts and group.setup.vendor in AUTHORS else []
     print(f"{group.setup.vendor} {group.setup.api}: {len(exchanges)} exchanges", file=sys.stderr, flush=True)
-    return results
+    return group.setup, results
 
 
 def main() -> int:
@@ -165,7 +185,8 @@ def main() -> int:
     score = Score(read_accepted(HERE / "accepted.toml"))
     with ProcessPoolExecutor(options.jobs) as pool:
         longest_first = sorted(groups.values(), key=len, reverse=True)
-        for results in pool.map(functools.partial(measure, parts=options.parts, per_shape=options.per_shape), longest_first):
+        for setup, results in pool.map(functools.partial(measure, parts=options.parts, per_shape=options.per_shape), longest_first):
+            score.models[f"{setup.vendor} {setup.api}"] = len(setup.declared), len({one.model for one in groups[setup.vendor, setup.api]})
             for result in results:
                 score.add(result)
 

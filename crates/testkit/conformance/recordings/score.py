@@ -38,6 +38,8 @@ class Score:
     misses: list[Result] = field(default_factory=list)
     # By row (`None` for the total), check and verdict.
     counts: collections.Counter[tuple[str | None, str, str]] = field(default_factory=collections.Counter)
+    # By row: the models that the replay has had to declare itself, and all.
+    models: dict[str, tuple[int, int]] = field(default_factory=dict)
 
     def add(self, result: Result) -> None:
         entries = [next((entry for entry in self.accepted if entry.covers(result, one)), None) for one in result.differences]
@@ -57,9 +59,16 @@ class Score:
     def table(self) -> str:
         """A cell has the matches, and in parentheses the accepted differences."""
         rows = sorted({row for row, _, _ in self.counts if row})
-        lines = [["Vendor", "API", *(check.capitalize() for check in CHECKS)], ["---"] * 2 + ["--:"] * len(CHECKS)]
-        lines += [[*row.split(), *(self.cell(row, check) for check in CHECKS)] for row in rows]
-        lines.append(["**All**", "", *(self.cell(None, check) for check in CHECKS)])
+        lines = [["Vendor", "API", "Declared models", *(check.capitalize() for check in CHECKS)], ["---"] * 2 + ["--:"] * (1 + len(CHECKS))]
+        lines += [[*row.split(), "{} of {}".format(*self.models[row]), *(self.cell(row, check) for check in CHECKS)] for row in rows]
+        lines.append(
+            [
+                "**All**",
+                "",
+                "{} of {}".format(*map(sum, zip(*self.models.values(), strict=True))),
+                *(self.cell(None, check) for check in CHECKS),
+            ]
+        )
         return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 
     def faults_of_list(self) -> list[str]:
