@@ -87,11 +87,26 @@ fn change(endpoint: &mut Value, mut changes: Map<String, Value>, provider: &str)
     }
     let model = model_of(endpoint).to_owned();
     patch(endpoint, &changes);
+    if changes.contains_key("price_changes") {
+        complete_later_prices(endpoint);
+    }
     let Err(report) = parse("the entry", json!({ "models": { model: {} }, "endpoints": [endpoint] }).to_string(), &[provider]) else {
         return Ok(());
     };
     let error = report.problems.into_iter().find(|problem| problem.severity == Severity::Error);
     error.map_or(Ok(()), |problem| Err((problem.message, problem.help.join("; "))))
+}
+
+/// In a patch, each later price names only what differs from the one before.
+fn complete_later_prices(endpoint: &mut Value) {
+    let mut prices = endpoint["prices"].clone();
+    let changes = endpoint.get_mut("price_changes").and_then(Value::as_array_mut).into_iter().flatten();
+    for later in changes.filter_map(|change| change.get_mut("prices")) {
+        let Some(fields) = later.as_object() else { continue };
+        fields.iter().for_each(|(name, price)| scale_overrides(&mut prices, name, price));
+        patch(&mut prices, fields);
+        later.clone_from(&prices);
+    }
 }
 
 /// Tiers and long prompts keep their ratio to the price `name`.
