@@ -48,6 +48,12 @@ def test_a_failing_new_model_falls_back_to_its_relative_and_does_not_pause_it(st
     assert [one.body["model"] for one in reply.received] == [NEW, relative.split("/")[1].replace(".", "-")]
 
 
+@pytest.mark.parametrize(("vendor", "arrives"), [("groq", False), ("deepinfra", True)])
+def test_an_extension_reaches_only_the_apis_that_have_it(start, vendor, arrives):
+    reply = start(vendor, "chat").send("chat", "gpt-oss-120b", {"messages": HELLO, "top_k": 40}, chat())
+    assert ("top_k" in reply.received[0].body, reply.headers.get("x-tidegate-changed")) == (arrives, None if arrives else "top_k")
+
+
 def test_a_patch_keeps_the_other_prices_and_a_discount_applies_to_all(start):
     def amounts(edge, model, **tier):
         usage = {"prompt_tokens": 2000, "completion_tokens": 1000, "prompt_tokens_details": {"cached_tokens": 1000}}
@@ -69,6 +75,8 @@ def test_a_price_begins_on_its_day_and_extra_fields_win(start):
     edge = start("openai", "chat", provider={"catalog": {"openai/gpt-4.1": patch}})
     reply = edge.send("chat", "gpt-4.1", {"messages": HELLO, "seed": 2}, chat())
     assert (edge.record(reply)["total_cost"], reply.received[0].body["seed"], reply.received[0].body["house"]) == (0.01, 1, True)
+    cached = chat(usage={"prompt_tokens": 1000, "completion_tokens": 1, "prompt_tokens_details": {"cached_tokens": 1000}})
+    assert edge.record(edge.send("chat", "gpt-4.1", {"messages": HELLO}, cached))["total_cost"] == 0.0005
 
 
 def test_each_client_finds_the_models_as_it_names_them(start):
