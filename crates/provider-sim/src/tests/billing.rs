@@ -142,7 +142,7 @@ async fn anthropic_bills_every_iteration_at_the_rates_of_its_model() {
 async fn gemini_bills_grounding_per_query_or_per_prompt() {
     let sim = vendor("google-ai-studio");
     let request = json!({"contents": [{"parts": [{"text": "hello"}]}], "tools": [{"googleSearch": {}}], "serviceTier": "priority"});
-    for (model, input, output, fee) in [("gemini-3.8-flash", 1_350_000, 6_750_000, 42), ("gemini-2.5-flash", 540_000, 4_500_000, 35)] {
+    for (model, input, output, fee) in [("gemini-3.8-flash", 2_700_000, 13_500_000, 42), ("gemini-2.5-flash", 540_000, 4_500_000, 35)] {
         let response = post_with(&sim, &format!("/v1beta/models/{model}:generateContent"), &[], &request).await.json();
         let usage = &response["usageMetadata"];
         assert_eq!(usage["serviceTier"], "priority");
