@@ -170,6 +170,8 @@ def listed_cost(one: Exchange, record: Object) -> float | None:
     """genai-prices reads the recorded usage by itself. `None` if it does not know the model or the response."""
     # In the week of the catalog's prices, on the weekday and at the hour of the request.
     when = PRICE_DAY + (datetime.datetime.fromisoformat(record["created_at"]) - PRICE_DAY) % datetime.timedelta(weeks=1)
+    # genai-prices cannot express that DeepSeek's weekends are off-peak.
+    when = when.replace(hour=12) if when.weekday() >= 5 else when
     provider = PRICE_LIST_NAMES.get(one.vendor, one.vendor)
     response = {**one.response, "model": one.model, "modelVersion": one.model}
     tier = response.get("service_tier") or (response.get("usage") or {}).get("service_tier")
