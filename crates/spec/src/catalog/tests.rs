@@ -42,7 +42,7 @@ providers:
     catalog:
       anthropic/claude-opus-5.5: {prices: {prompt: 3.5, discount: 0}}
       anthropic/claude-opus-9.1:
-        like: anthropic/claude-opus-5.5
+        like: anthropic/claude-opus-5
         price_changes: [{from: 2020-01-01, prices: {prompt: 6, completion: 7}}, {from: 2200-01-01, prices: {prompt: 8, completion: 9}}]
 ";
     let mesh = mesh(text, &["ANTHROPIC_API_KEY"]);
