@@ -65,7 +65,7 @@ def test_the_whole_cost_is_reserved_first(start, vendor):
     created = create(edge, map(line, range(9)))
     until(lambda: vendor.polls)
     request = json.loads(line(0))["body"]
-    assert edge.post("/v1/chat/completions", request).status == 402
+    assert edge.post("/v1/chat/completions", request).status == 429
     vendor.ends_batches = True
     ended(edge, created)
     until(lambda: edge.post("/v1/chat/completions", request).status == 200)

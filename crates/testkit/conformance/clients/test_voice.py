@@ -191,7 +191,7 @@ def test_responses_side_by_side_are_each_reserved(start, vendors):
     with realtime(gateway) as connection:
         for _ in range(3):
             connection.send(RESPOND)
-        assert until_event(connection, "error")["error"]["code"] == "insufficient_quota"
+        assert until_event(connection, "error")["error"]["code"] == "rate_limit_exceeded"
         until(lambda: len(vendors[0].frames) == 2)
     assert [frame["type"] for frame in vendors[0].frames].count("response.create") == 2
 
@@ -280,7 +280,7 @@ def test_another_error_does_not_release_a_response(start, vendors):
         connection.send(json.dumps({"type": "session.update", "session": {"voice": "nobody"}}))
         until_event(connection, "error")
         connection.send(RESPOND)
-        assert until_event(connection, "error")["error"]["code"] == "insufficient_quota"
+        assert until_event(connection, "error")["error"]["code"] == "rate_limit_exceeded"
 
 
 def test_a_session_opens_under_the_lowest_rate_limit(start):
