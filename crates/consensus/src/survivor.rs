@@ -51,7 +51,8 @@ impl Node {
         let state = log.get_log_state().await?;
         let mut tail = RaftTail { last_log_id: state.last_log_id.map(|id| id.to_proto()), entries: Vec::new() };
         if state.last_purged_log_id.is_none_or(|purged| purged.index <= after) {
-            let (mut reader, mut bytes) = (log.get_log_reader().await, 0);
+            let mut reader = log.get_log_reader().await;
+            let mut bytes = 0;
             for index in after + 1..=state.last_log_id.map_or(0, |last| last.index) {
                 let mut read = RaftLogReader::<Tokio>::try_get_log_entries(&mut reader, index..=index).await?;
                 let Some(entry) = read.pop().filter(|_| bytes < TAIL_BYTES) else { break };

@@ -63,7 +63,9 @@ impl Learned {
 
 impl Standing {
     pub(crate) fn own(&self) -> NodeDescription {
-        let (status, instance, state) = (self.consensus.status(), self.consensus.instance(), self.published.load());
+        let status = self.consensus.status();
+        let instance = self.consensus.instance();
+        let state = self.published.load();
         NodeDescription {
             name: instance.name,
             region: instance.region,
@@ -80,7 +82,8 @@ impl Standing {
     /// Why this node must serve neither edges nor changes. It keeps its data, and its vote.
     pub(crate) fn fence(&self) -> Option<String> {
         let status = self.consensus.status();
-        let (own, configured) = (&status.cluster_id, &self.configured_id);
+        let own = &status.cluster_id;
+        let configured = &self.configured_id;
         if let Some(successor) = &self.learned.lock().successor {
             return Some(format!(
                 "cluster `{own}` was replaced by `{successor}`: run `tidegate control rejoin` against a node of `{successor}`"
@@ -98,7 +101,8 @@ impl Standing {
 
     /// The clusters of the edges that this node turns away. After a restore, those may follow an earlier restore whose nodes are lost.
     pub(crate) fn clusters_of_rejected_edges(&self) -> Vec<ClusterIdentity> {
-        let (own, mut clusters) = (self.own(), self.learned.lock().followed.at(Instant::now()));
+        let own = self.own();
+        let mut clusters = self.learned.lock().followed.at(Instant::now());
         let is_known = |cluster: &ClusterIdentity| own.cluster.iter().chain(&own.predecessors).any(|known| known == cluster);
         clusters.retain(|cluster| !own.predecessors.is_empty() && cluster.uid != 0 && !is_known(cluster));
         clusters
@@ -134,8 +138,10 @@ impl Standing {
     }
 
     async fn survey_of(&self, addresses: Vec<String>) -> Survey {
-        let (own, own_address) = (self.own(), self.consensus.instance().address);
-        let (mut seen, expected) = (BTreeSet::from([own_address.clone(), String::new()]), self.expected_addresses());
+        let own = self.own();
+        let own_address = self.consensus.instance().address;
+        let mut seen = BTreeSet::from([own_address.clone(), String::new()]);
+        let expected = self.expected_addresses();
         let mut asked = JoinSet::new();
         for address in addresses.into_iter().filter(|address| seen.insert(address.clone())) {
             let is_invited = own.has_leader && expected.contains(&address) && self.fence().is_none();

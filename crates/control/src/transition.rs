@@ -84,7 +84,8 @@ mod tests {
     #[test]
     fn a_second_start_continues_and_leaves_the_new_clusters_data_in_place() {
         let folder = tempfile::tempdir().unwrap();
-        let (directory, transition) = (folder.path(), Transition::Rejoin { peers: vec!["a:1".to_owned()] });
+        let directory = folder.path();
+        let transition = Transition::Rejoin { peers: vec!["a:1".to_owned()] };
         fs::write(directory.join("log.redb"), "old").unwrap();
         transition.save(directory).unwrap();
         assert_eq!(Transition::resume(directory, directory, 0).unwrap().as_ref(), Some(&transition));

@@ -32,7 +32,10 @@ pub(crate) struct ProviderRecord {
 impl ProviderRecord {
     pub(crate) fn settle(&mut self, second: u64) {
         let mut is_up = false;
-        let (mut down, mut down_since, mut saved, mut lost) = (0.0, 0, 0, 0);
+        let mut down = 0.0;
+        let mut down_since = 0;
+        let mut saved = 0;
+        let mut lost = 0;
         for endpoint in self.endpoints.values_mut() {
             let (status, signs) = endpoint.settle(second);
             is_up |= status.state.is_uptime() == Some(true);

@@ -216,7 +216,7 @@ impl Streak {
         self.is_outage |= self.failures() >= if self.last - self.since >= LEAST_SPAN { IN_A_ROW } else { IN_A_BURST };
     }
 
-    /// One error of a probe may be chance, and does not make failures of long thoughts.
+    /// One error of a probe may be chance, and does not make failures of long reasoning.
     fn failures(&self) -> u64 {
         match (self.probe_errors, self.probe_silences) {
             (1, 0) if self.errors >= IN_A_BURST => self.errors + 1,
@@ -260,7 +260,7 @@ mod tests {
             ("an error and two probes", &[(1, Failed, 1), (6, ProbeFailed, 1), (16, ProbeFailed, 1)], Some(1)),
             ("errors beside slow successes", &[(1, Failed, 4), (1, Finished, 200), (9, Failed, 4), (9, Finished, 200)], None),
             ("ejected within a second", &[(1, Served, 50), (1, Failed, 5), (6, ProbeFailed, 1)], Some(1)),
-            ("thoughts and a probe's error", &[(1, Silent, 6), (12, ProbeFailed, 1)], None),
+            ("reasoning and a probe's error", &[(1, Silent, 6), (12, ProbeFailed, 1)], None),
             ("a hang", &[(1, Silent, 2), (12, ProbeSilent, 1)], Some(1)),
             ("stalls", &[(1, Stalled, 1), (4, Responded, 1), (5, Stalled, 1), (12, ProbeSilent, 1)], Some(1)),
             ("a blip", &[(1, Failed, 6), (6, ProbeServed, 1)], None),

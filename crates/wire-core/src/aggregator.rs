@@ -28,7 +28,8 @@ impl UpstreamRequest {
     pub fn overwrite<'a>(&mut self, extra: impl Iterator<Item = (&'a String, &'a Value)>) {
         let body = self.contiguous_body();
         let Ok(present) = crate::call::fields(&body, 0) else { return };
-        let (mut edits, mut missing) = (Edits::default(), Vec::new());
+        let mut edits = Edits::default();
+        let mut missing = Vec::new();
         for (name, value) in extra {
             match present.iter().find(|field| field.key.is(&body, name)) {
                 Some(field) => edits.replace(field.value, value.to_string()),

@@ -143,7 +143,8 @@ impl Admin {
             Some((store, dump)) => Some(store.stage_restore(dump).await.map_err(of_storage)?),
             None => None,
         };
-        let (new_id, is_mesh) = (cluster_id.clone(), self.embedded.is_none());
+        let new_id = cluster_id.clone();
+        let is_mesh = self.embedded.is_none();
         consensus.restore_from(&cluster_id, snapshot, Box::new(move |old| succeed(old, &new_id, is_mesh))).await.map_err(failed)?;
         staged.into_iter().for_each(StagedRestore::keep);
         let audited = self.note(context, Audit::restore_action(&cluster_id, time_of(&self.parts.published.load()))).await;

@@ -79,7 +79,8 @@ pub(super) async fn reinstate(
 
 impl Admin {
     async fn may_have_revoked(&self, state: &State, id: &str) -> Result<bool> {
-        let (audit, key) = (state.audit(), Some(ResourceId { kind: Kind::Key.as_str().to_owned(), name: id.to_owned() }));
+        let audit = state.audit();
+        let key = Some(ResourceId { kind: Kind::Key.as_str().to_owned(), name: id.to_owned() });
         let is_audited = audit.entries().flat_map(|entry| &entry.changes).any(|change| change.id == key);
         // Without a recent restore, nothing but a revocation explains a missing key.
         if is_audited || (audit.dropped() > 0 && audit.restores().next().is_none()) {

@@ -424,7 +424,8 @@ pub(super) async fn confirm(admin: &Admin, applied: &Applied, wait: Wait) -> Key
     let confirmation = match wait {
         Wait::None => None,
         Wait::All => {
-            let (expected, state) = (admin.regions_that_may_serve().await, admin.parts.published.load());
+            let expected = admin.regions_that_may_serve().await;
+            let state = admin.parts.published.load();
             let Confirmed { edges, missing, lost, unreachable, regions } =
                 admin.parts.edges.confirmed(applied.revision, &expected, state.cluster(), CONFIRM).await;
             Some(Confirmation {

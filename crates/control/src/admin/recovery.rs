@@ -42,7 +42,8 @@ pub(super) async fn recover(admin: Admin, Write(context, body): Write<Recover>) 
     let survey = standing.survey().await;
     let is_replaced = standing.learned.lock().successor.is_some();
     obstacle(&survey, &body.cluster_id, is_replaced).map_or(Ok(()), |why| Err(refused(why)))?;
-    let (status, state) = (standing.consensus.status(), admin.parts.published.load());
+    let status = standing.consensus.status();
+    let state = admin.parts.published.load();
     let heard_ms = status.millis_since_leader.map_or(0, |age| admin.parts.clock.unix_millis().saturating_sub(age));
     let write = admin.backup(true).await?;
     if body.confirm {

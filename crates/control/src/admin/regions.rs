@@ -42,7 +42,7 @@ pub(super) async fn remove(admin: Admin, Write(context, RemoveRegion { region, .
     }
     let voters = staying.iter().filter(|member| member.voter);
     match (voters.clone().count(), voters.filter(|voter| survey.responds(voter)).count()) {
-        (0, _) => admin.change_members_patiently(Change::Promote(survey.own.node_id)).await?,
+        (0, _) => admin.change_members_with_retries(Change::Promote(survey.own.node_id)).await?,
         (all, responding) if 2 * responding <= all => {
             return Err(refused(format!(
                 "without region {region}, {responding} of {all} voters would respond: remove the lost ones first"
@@ -54,10 +54,10 @@ pub(super) async fn remove(admin: Admin, Write(context, RemoveRegion { region, .
     leaving.compact_sort_by_key(|member| (member.voter, survey.responds(member)));
     if standing.consensus.status().leader_member().is_some_and(|leader| leader.instance.region == region) {
         let successor = staying.iter().find(|member| member.voter && survey.responds(member));
-        admin.change_members_patiently(Change::TransferLeader(successor.map_or(survey.own.node_id, |member| member.id))).await?;
+        admin.change_members_with_retries(Change::TransferLeader(successor.map_or(survey.own.node_id, |member| member.id))).await?;
     }
     for member in &leaving {
-        admin.change_members_patiently(Change::Remove(member.id)).await?;
+        admin.change_members_with_retries(Change::Remove(member.id)).await?;
     }
     admin.edit_cluster(&context, EditCluster { removed_region: region.clone(), ..EditCluster::default() }).await?;
     admin.note(&context, format!("remove region {region}")).await;
@@ -66,7 +66,7 @@ pub(super) async fn remove(admin: Admin, Write(context, RemoveRegion { region, .
 
 impl Admin {
     /// Leadership moves while members leave.
-    async fn change_members_patiently(&self, change: Change) -> Result<()> {
+    async fn change_members_with_retries(&self, change: Change) -> Result<()> {
         for _ in 0..RETRIES {
             match self.change_members(change).await {
                 Err(error) if error.code == "no_leader" => tokio::time::sleep(RETRY_AFTER).await,
@@ -79,7 +79,8 @@ impl Admin {
     /// The regions whose edges may serve without being known to any member: those that have not joined since a recovery, and those where an edge
     /// has reported usage within a day and has not said that it stops.
     pub(super) async fn regions_that_may_serve(&self) -> BTreeSet<String> {
-        let (state, members) = (self.parts.published.load(), self.parts.proposer.agreement().status().members);
+        let state = self.parts.published.load();
+        let members = self.parts.proposer.agreement().status().members;
         let record = state.cluster();
         let mut edges = match self.parts.usage.as_ref().filter(|_| self.embedded.is_none()) {
             Some(usage) => usage.report(|store| store.edges()).await.unwrap_or_default(),

@@ -23,8 +23,10 @@ pub(crate) enum Kinship {
 }
 
 pub(crate) fn kinship(own: &NodeDescription, other: &NodeDescription) -> Kinship {
-    let (ours, theirs) = (own.cluster.clone().unwrap_or_default(), other.cluster.clone().unwrap_or_default());
-    let (has_replaced, is_replaced) = (own.predecessors.contains(&theirs), other.predecessors.contains(&ours));
+    let ours = own.cluster.clone().unwrap_or_default();
+    let theirs = other.cluster.clone().unwrap_or_default();
+    let has_replaced = own.predecessors.contains(&theirs);
+    let is_replaced = other.predecessors.contains(&ours);
     match () {
         () if own.node_id == 0 || other.node_id == 0 => Kinship::Unrelated,
         // A new member has no UID until it has the state.

@@ -171,7 +171,9 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
 fn of_providers(shared: &Shared) -> [Series; 3] {
     let [mut uptime, mut coverage, mut time] = [&OVERALL_UPTIME, &OVERALL_COVERAGE, &OVERALL_SECONDS].map(Series::of);
     for provider in shared.state.load().snapshot.providers() {
-        let (id, slug, region) = (provider_id(provider.slug()), provider.slug(), &*shared.region);
+        let id = provider_id(provider.slug());
+        let slug = provider.slug();
+        let region = &*shared.region;
         let (up_share, known_share) = shared.uptime().windows(id);
         for (series, shares) in [(&mut uptime, up_share), (&mut coverage, known_share)] {
             shares.known().for_each(|(window, share)| series.add([slug, region, window.label()], share));

@@ -80,7 +80,8 @@ impl Known {
             self.has_resumed = self.heard.is_some();
         }
         for summary in view.summaries.iter().filter(|summary| !summary.state_ms.is_empty()) {
-            let (id, times) = (EndpointId(summary.endpoint), StateTimes::of_known(&summary.state_ms));
+            let id = EndpointId(summary.endpoint);
+            let times = StateTimes::of_known(&summary.state_ms);
             // What the node had counted before this edge listened is no growth.
             let is_new = times.seconds().map(|(_, seconds)| seconds).sum::<f64>() <= now.since(self.heard_since).as_secs_f64();
             let before = self.state_times.insert(id, times).unwrap_or(if is_new { StateTimes::default() } else { times });

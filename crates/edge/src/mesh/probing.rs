@@ -46,7 +46,8 @@ pub(crate) async fn run(shared: Arc<Shared>, workers: Arc<Workers>, stop: Shutdo
                 let hosts = look(&shared, &workers, &state, &mut turns, &mut paid, now);
                 while host_probes.try_join_next().is_some() {}
                 if settings.probe_hosts && !hosts.is_empty() {
-                    let (shared, pool) = (Arc::clone(&shared), Arc::clone(&pool));
+                    let shared = Arc::clone(&shared);
+                    let pool = Arc::clone(&pool);
                     host_probes.spawn(async move { host::ask(&shared, &state, &pool, hosts).await });
                 }
             } => {}

@@ -171,7 +171,8 @@ pub(super) fn run(args: &ControlArgs, global: &Global, output: &mut Output) -> a
         return cluster::run(command, output);
     }
     let Some(path) = &args.config else { bail!("give a configuration: `tidegate control --config control.yaml`") };
-    let (mut log, mut admin_socket) = (None, None);
+    let mut log = None;
+    let mut admin_socket = None;
     loop {
         // The watch begins before the file is read, so that a change in between is noticed.
         let watch = Watch::new(path);

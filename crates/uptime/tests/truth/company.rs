@@ -161,7 +161,7 @@ impl Company {
             _ => 0.0,
         };
         let is_escape = rng.f64() < 0.05;
-        let patience = if is_escape {
+        let client_timeout = if is_escape {
             15.0 * rng.f64()
         } else if is_agent {
             600.0
@@ -174,7 +174,7 @@ impl Company {
             plan: Plan::new(&self.snapshot, intent).unwrap(),
             thought,
             writing: 0.5 + 7.0 * rng.f64(),
-            leaves_at: at(start + patience),
+            leaves_at: at(start + client_timeout),
             is_mistake: rng.f64() < 0.03,
             attempt: None,
         };
@@ -211,7 +211,8 @@ impl Company {
         let mut doubts = self.recorder.doubts();
         self.schedule.keep_due(&mut doubts, if self.scenario.has_probes { 64 } else { 0 }, EPOCH + second);
         for endpoint in doubts.iter().map(|doubt| self.edges[0].0.endpoint_known_as(doubt.endpoint).unwrap()) {
-            let (start, model) = (at(second as f64 + 1.0), snapshot.endpoint(endpoint).model());
+            let start = at(second as f64 + 1.0);
+            let model = snapshot.endpoint(endpoint).model();
             let credential = snapshot.provider(snapshot.endpoint(endpoint).provider()).credentials().map(|(index, _)| index).next();
             let intent = Intent {
                 probe: Some(Probe { endpoint, credential }),
@@ -237,7 +238,8 @@ impl Company {
 
     /// Returns the time of the request's next step.
     fn step(&mut self, request: &mut Request, now: Timestamp) -> Option<Timestamp> {
-        let (snapshot, health) = (&self.snapshot, &self.edges[request.edge].0);
+        let snapshot = &self.snapshot;
+        let health = &self.edges[request.edge].0;
         let Some(attempt) = &mut request.attempt else {
             let Next::Attempt(plan) = request.plan.next(snapshot, health, now) else { return None };
             request.attempt = Some(self.script(request, plan));

@@ -43,7 +43,8 @@ fn report(archive: &Archive) -> Option<ReportedProvider> {
 
 #[test]
 fn downtime_is_within_20_seconds_or_5_percent_of_the_truth() {
-    let (mut compared, mut misses) = (0, Vec::new());
+    let mut compared = 0;
+    let mut misses = Vec::new();
     for seed in runs(40) {
         let mut rng = Rng::with_seed(!seed);
         let scale = if seed % 10 == 9 { 100 } else { 1 };
@@ -54,7 +55,8 @@ fn downtime_is_within_20_seconds_or_5_percent_of_the_truth() {
         let endpoints = [0, 1, 2].map(|model| (EndpointId::of(&format!("m{model}@a")), company.met_at[model]));
         let provider = only_model.is_none().then(|| (provider_id("a"), company.met_at.into_iter().flatten().reduce(f64::min)));
         for (number, (id, met_at)) in endpoints.into_iter().chain(provider).enumerate() {
-            let (truth, counted) = (met_at.map_or(0.0, |at| scenario.during.end - at), seconds_down(&company, id));
+            let truth = met_at.map_or(0.0, |at| scenario.during.end - at);
+            let counted = seconds_down(&company, id);
             compared += usize::from(met_at.is_some());
             let bound = (truth / 20.0).max(20.0);
             // After a failover only probes see the end of an outage, and they may be one interval late.

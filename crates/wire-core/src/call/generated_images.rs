@@ -22,7 +22,8 @@ impl ChatCall {
     #[cold]
     fn move_images(&self) -> Result<Edits, ScanError> {
         let body = &self.body;
-        let (mut edits, mut waiting) = (Edits::default(), String::new());
+        let mut edits = Edits::default();
+        let mut waiting = String::new();
         let shown = |parts: String| format!(r#"{{"role":"user","content":[{{"type":"text","text":"{CAPTION}"}}{parts}]}}"#);
         for start in body.objects(self.messages.span.start)? {
             let [role] = body.checked().at(body.span(start)?).pick(["role"]).map(Checked::text);

@@ -105,7 +105,8 @@ fn spread_discount(all: &mut [Charge]) {
     let Some(at) = all.iter().position(|charge| charge.description == "discount") else { return };
     let listed: Money = all.iter().filter(|charge| charge.metered.is_some()).map(|charge| charge.cost).sum();
     let ppm = (-all[at].cost.picodollars() as f64 / listed.picodollars() as f64 * 1e6).round() as u32;
-    let (mut cost, mut billed) = (Money::ZERO, Money::ZERO);
+    let mut cost = Money::ZERO;
+    let mut billed = Money::ZERO;
     for charge in all.iter_mut().filter(|charge| charge.metered.is_some()) {
         let of_billed = charge.billed.share_ppm(ppm);
         (charge.discount, charge.billed) = (charge.cost.share_ppm(ppm), charge.billed - of_billed);

@@ -73,9 +73,11 @@ impl Paid {
             ..worker.shared.config.quota.clone()
         };
         let Some((question, payer)) = question.zip(payer(state.snapshot.settings(), &quota)) else { return false };
-        let (worker, state) = (Arc::clone(worker), Arc::clone(state));
+        let worker = Arc::clone(worker);
+        let state = Arc::clone(state);
         let asking = async move {
-            let (target, id) = (Arc::clone(state.target(endpoint)), state.endpoint(endpoint).id());
+            let target = Arc::clone(state.target(endpoint));
+            let id = state.endpoint(endpoint).id();
             let has_responded =
                 request(&worker, state, Probe { endpoint, credential }, question, Arc::new(payer)).await.unwrap_or_else(|error| {
                     // The day's money is spent, or the edge has no room for more than its clients.

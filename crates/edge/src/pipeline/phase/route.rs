@@ -213,7 +213,8 @@ fn without_vendor_name(request: &ModelRequest<'_>) -> impl Iterator<Item = (Endp
 #[cold]
 fn leave_to_vendor(ModelRequest { state, models, policy, .. }: &ModelRequest<'_>, needs: &mut Needs) {
     for index in models.first().into_iter().flat_map(|model| state.snapshot.endpoints_of(*model)) {
-        let (endpoint, target) = (state.endpoint(*index), state.target(*index));
+        let endpoint = state.endpoint(*index);
+        let target = state.target(*index);
         if policy.vendor_name(target).is_some_and(|name| name.is_new_model() && name.is_served_by(target)) {
             needs.prompt_tokens = needs.prompt_tokens.min(endpoint.context_length);
             needs.parameters = needs.parameters.intersection(endpoint.parameters);

@@ -47,7 +47,8 @@ pub(super) fn table(health: &Value, unusable: &[Unusable]) -> anyhow::Result<Str
     rows.retain(|row| row.provider.is_some());
     rows.compact_sort_by(|a, b| (&a.provider, &a.region).cmp(&(&b.provider, &b.region)));
     let lines = rows.chunk_by(|a, b| (&a.provider, &a.region) == (&b.provider, &b.region)).map(|same| {
-        let (provider, region) = (same[0].provider.clone().unwrap_or_default(), same[0].region.clone());
+        let provider = same[0].provider.clone().unwrap_or_default();
+        let region = same[0].region.clone();
         let worst = same.iter().map(|row| row.state_and_reason(unusable)).min_by_key(|(state, reason)| (*state, reason.is_none()));
         let (state, reason) = worst.unwrap_or_default();
         let is_named = reason.is_some() && state != ProviderState::Blocked;

@@ -98,7 +98,8 @@ impl KeyPass<'_> {
         for name in declared.keys() {
             records.entry(name.clone()).or_default();
         }
-        let (mut outcome, mut failure) = (KeyOutcome::default(), None);
+        let mut outcome = KeyOutcome::default();
+        let mut failure = None;
         for (name, record) in records.iter_mut().filter(|(_, record)| !self.only_repairs || record.is_of_another(&cluster)) {
             let reason = self.reason.or(format!("tidegate kubernetes keys: {name}"));
             let mut key = ManagedKey { control: self.control, name, reason, record, changes: Vec::new() };

@@ -53,7 +53,8 @@ impl Location {
     }
 
     fn send_parts(&self, upload: &mut dyn MultipartUpload, backup: Chunks<'_>) -> anyhow::Result<usize> {
-        let (mut part, mut bytes) = (Vec::new(), 0);
+        let mut part = Vec::new();
+        let mut bytes = 0;
         for chunk in backup {
             let chunk = chunk.context("read the backup")?;
             bytes += chunk.len();
