@@ -43,6 +43,8 @@ struct Line {
     user: String,
     /// A table from before 0.3.0 lacks it.
     api_type: Option<String>,
+    /// The same before 0.6.0.
+    client_address: Option<String>,
     streamed: bool,
     ending: String,
     error_type: String,
@@ -172,7 +174,7 @@ impl From<Line> for Archived {
             cached: line.provider == RESPONSE_CACHE,
             guardrail_actions: Vec::new(),
             cause: None,
-            client_address: None,
+            client_address: line.client_address.and_then(|address| address.parse().ok()),
             created_ms: number(0).unwrap_or_default(),
             attempts: number(1).unwrap_or_default() as usize,
             first_token_ms: number(2).map(|micros| micros as f64 / 1e3),
@@ -208,7 +210,8 @@ fn failed(reason: &str) -> AdminError {
     )
 }
 
-const COLUMNS: &str = "id, region, model, endpoint, provider, key, organisation, workspace, app, user, COLUMNS('^api_type$'), streamed, ending, error_type, \
+const COLUMNS: &str = "id, region, model, endpoint, provider, key, organisation, workspace, app, user, streamed, ending, error_type, \
+    COLUMNS('^(api_type|client_address)$'), \
     [toString(created_ms), toString(attempts), toString(first_token_us), toString(prompt_tokens), \
     toString(completion_tokens), toString(charged_picodollars)] AS numbers, \
     arrayMap(item -> [item.unit, toString(item.quantity), toString(item.amount_picodollars)], line_items) AS items";
