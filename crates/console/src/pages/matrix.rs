@@ -186,8 +186,12 @@ impl Cell {
         charts::strip(&self.bars, history.start_ms, history.span.bar_ms(), now)
     }
 
-    pub(super) fn figures(&self) -> String {
-        format::or_dash(self.uptime, |uptime| format!("{} ({} known)", format::uptime(uptime), format::percent(self.coverage)))
+    /// Each is an item of its own, so that a narrow cell breaks its lines between them.
+    pub(super) fn figures(&self) -> Markup {
+        html! {
+            span.num { (format::or_dash(self.uptime, format::uptime)) }
+            @if self.uptime.is_some() { " " span.num { "(" (format::percent(self.coverage)) " known)" } }
+        }
     }
 
     /// A cell of a table.
@@ -197,10 +201,8 @@ impl Cell {
                 (self.strip(history))
                 p {
                     (self.label())
-                    span.num {
-                        (self.figures())
-                        @if let Some(millis) = self.first_token_p50_ms { " · TTFT " (format::latency(millis)) }
-                    }
+                    (self.figures())
+                    @if let Some(millis) = self.first_token_p50_ms { " " span.num { "TTFT " (format::latency(millis)) } }
                 }
             }
         }

@@ -222,7 +222,7 @@ fn shares(data: &Rankings) -> Markup {
     let note = dearest.map(|row| format!("{} has {} of tokens and {} of spend", row.name, share(row.token_share), share(row.spend_share)));
     let scale = rows.first().map_or(1.0, |row| larger(row).max(f64::MIN_POSITIVE));
     let table = html! {
-        thead { tr { th { span.hidden { "Name" } } th { (charts::swatch(0)) "Tokens " (charts::swatch(1)) "Spend" } th.num title="Spend share divided by token share" { "Premium" } } }
+        thead { tr { th { span.hidden { "Name" } } th { span { (charts::swatch(0)) "Tokens" } " " span { (charts::swatch(1)) "Spend" } } th.num title="Spend share divided by token share" { "Premium" } } }
         tbody.dense {
             @for row in &rows {
                 tr {

@@ -6,7 +6,7 @@ import AxeBuilder from "@axe-core/playwright";
 import { chromium } from "playwright-core";
 import { TIMEOUT_MS } from "./processes.mjs";
 
-export const DESKTOP = { viewport: { width: 1360, height: 860 } };
+export const DESKTOP = { viewport: { width: 1280, height: 860 } };
 export const PHONE = { viewport: { width: 390, height: 844 } };
 
 /** The name and path of each kind of page. */

@@ -29,7 +29,7 @@ async function assertNothingFailed() {
   for (const group of Object.values(await clients())) assert.ok(group.served > 0 && group.failed === 0, JSON.stringify(group));
 }
 
-/** What makes a picture unreadable: text that is small, cut or overlapping, and lines that miss their boxes. */
+/** What makes a picture unreadable: text that is small, cut or overlapping, and lines that are crowded or miss their boxes. */
 function flaws() {
   const rectangle = (element) => element.getBoundingClientRect();
   const found = document.documentElement.scrollWidth > innerWidth ? ["the page is too wide"] : [];
@@ -45,6 +45,7 @@ function flaws() {
     const other = labels.slice(at + 1).find((other) => overlap(rectangle(one), rectangle(other)));
     if (other) found.push(`overlap: ${one.textContent} and ${other.textContent}`);
   }
+  if (innerWidth > 1000 && rectangle(document.querySelector(".routes")).width < 80) found.push("the routes are crowded");
   const rows = [...document.querySelectorAll("[aria-label=Providers] a:not(:first-child)")];
   for (const [at, path] of [...document.querySelectorAll(".routes path")].entries()) {
     const end = path.getPointAtLength(path.getTotalLength()).matrixTransform(path.getScreenCTM());
