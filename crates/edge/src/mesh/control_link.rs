@@ -24,6 +24,7 @@ use tidegate_runtime::mesh::Dial;
 pub use crate::active_config::auth::ReadPolicy;
 use crate::config::{Defaults, MeshConfig, Policies};
 pub(crate) use follow::{Attached, Link, Offload, RunQuery};
+pub use last_good::CRASH_LOOP_MARKER;
 pub(super) use nodes::Nodes;
 pub use replica::{Divergence, Replica, Taken};
 pub use validation::{check_resources, compile_resources};

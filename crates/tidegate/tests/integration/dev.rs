@@ -4,7 +4,7 @@ use std::process::Command;
 
 use tidegate_testkit::wait::blocking::until;
 
-use crate::dev_mesh::{Dev, complete_with, fault, free_ports, is_free, port_of};
+use crate::dev_mesh::{Dev, complete_with, exchange, fault, free_ports, is_free, port_of};
 
 fn complete(edge: &(u16, String)) -> String {
     complete_with(edge, "")
@@ -74,4 +74,14 @@ fn a_killed_mesh_leaves_no_process_and_starts_again_after_changes() {
     let mut mesh = Dev::mesh(folder.path(), port);
     let far = mesh.far_edge();
     assert!(far.1 != revoked && complete(&far).starts_with("HTTP/1.1 200"));
+    let blames_a_change = || std::fs::read_to_string(folder.path().join("edge-us-1.log")).unwrap().contains("exited soon after loading");
+    assert!(!blames_a_change());
+
+    let post = |query: &str| exchange(port, &format!("POST /demo?{query} HTTP/1.1\r\nhost: demo\r\nconnection: close\r\n\r\n"));
+    let listens = || std::net::TcpStream::connect(("127.0.0.1", far.0)).is_ok();
+    post("kind=stop&target=edge-us-1");
+    until("the edge to stop", || !listens());
+    post("kind=stop&target=edge-us-1&end=true");
+    until("the edge to serve again", || listens() && complete(&far).starts_with("HTTP/1.1 200"));
+    assert!(!blames_a_change());
 }

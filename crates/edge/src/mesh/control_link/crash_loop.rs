@@ -7,6 +7,8 @@
 use tidegate_proto::ResourceMap;
 use tidegate_proto::v1::{ResourceId, Trial, TriedResource};
 
+use super::CRASH_LOOP_MARKER;
+
 /// What must not be tried again.
 #[derive(Debug, Default)]
 pub(super) struct BootGuard {
@@ -31,7 +33,8 @@ impl BootGuard {
             return Ok(());
         }
         Err(format!(
-            "the process that tried revision {} exited within a minute; it is rejected until what it changed is changed again ({})",
+            "the previous process crashed or was killed within a minute of loading revision {}. Change {} again, or restart this edge without the \
+             file `{CRASH_LOOP_MARKER}` in its `state_dir`",
             trial.index,
             named(&trial.changes)
         ))

@@ -67,18 +67,18 @@ impl Store {
 
     /// The note of a trial.
     pub(super) fn trial(&self) -> Result<Option<Trial>, StoreError> {
-        self.read(TRIAL)
+        self.read(CRASH_LOOP_MARKER)
     }
 
     /// Notes a trial, durably: it has to be there when the process is not any more.
     pub(super) fn begin_trial(&self, trial: &Trial) -> Result<(), StoreError> {
-        let path = self.directory.join(TRIAL);
+        let path = self.directory.join(CRASH_LOOP_MARKER);
         tidegate_durable::replace(&path, &framed(trial), Readers::Owner).map_err(|source| StoreError::Io { path, source })
     }
 
     /// The trial went well, or is over in another way.
     pub(super) fn end_trial(&self) -> Result<(), StoreError> {
-        let path = self.directory.join(TRIAL);
+        let path = self.directory.join(CRASH_LOOP_MARKER);
         match fs::remove_file(&path) {
             Ok(()) => self.synchronise(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -142,7 +142,8 @@ const MAGIC: &[u8] = b"tidegate-edge-1\n";
 const DIGEST: usize = 32;
 const NEWEST: &str = "last-good";
 const BEFORE: &str = "last-good.before";
-const TRIAL: &str = "trial";
+/// The file in `state_dir` that tells a process which revision its predecessor had just loaded.
+pub const CRASH_LOOP_MARKER: &str = "trial";
 
 #[cfg(test)]
 mod tests {

@@ -289,6 +289,7 @@ impl Mesh<'_> {
     fn start_edges(&mut self) -> anyhow::Result<()> {
         let edges = self.plan.edges();
         for edge in &edges {
+            self.plan.forget_crash(&edge.name);
             self.start("edge", &edge.name, edge.region)?;
         }
         for edge in &edges {

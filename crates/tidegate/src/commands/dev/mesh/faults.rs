@@ -112,6 +112,7 @@ impl Faults {
         match (kind, self.provider(&fault.target)) {
             (FaultKind::Hang, Some(provider)) => provider.handle.set_faults(Vec::from_iter((!end).then(|| FaultRule::always(Fault::Hang)))),
             (FaultKind::Stop, _) if end => {
+                self.plan.forget_crash(&fault.target);
                 processes.start_again(&fault.target).map_err(|error| AdminError::unavailable("start_failed", format!("{error:#}")))?;
             }
             (FaultKind::Stop, _) => processes.kill_after(&fault.target, LAST_RESPONSE),

@@ -107,6 +107,12 @@ impl Plan {
         Ok(path)
     }
 
+    /// Call it before a process starts. An edge that the demo has killed soon after a change would blame that change, and reject it.
+    pub(super) fn forget_crash(&self, process: &str) {
+        // Most have none. If it stays, the map shows the rejection.
+        let _ = std::fs::remove_file(self.path(process).join(tidegate_edge::control_link::CRASH_LOOP_MARKER));
+    }
+
     /// The `console` section of a control node.
     fn console(&self, node: u16) -> String {
         if let Some(section) = self.console.as_ref().filter(|_| node == 1) {

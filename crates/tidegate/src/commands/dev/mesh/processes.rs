@@ -89,7 +89,7 @@ impl Processes {
         ended
     }
 
-    /// Asks all processes to stop, and kills those that take too long: a sudden end does no harm to any of them.
+    /// Asks all processes to stop, and kills those that take too long.
     pub(super) fn stop(&mut self) {
         for child in self.all.iter().filter_map(|process| process.child.as_ref()) {
             // It may have ended this moment.
