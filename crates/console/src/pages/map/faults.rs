@@ -20,9 +20,7 @@ fn fault(class: &'static str, message: String) -> Fault {
 
 /// Those of the gateway first. Few requests can fail before any state says so.
 pub(super) fn of(mesh: &Mesh, failing: &[FailingRequests]) -> Vec<Fault> {
-    let has_nodes = mesh.regions.iter().any(|region| !region.nodes.is_empty());
-    let no_leader = (has_nodes && mesh.leader().is_none())
-        .then(|| fault("bad", "This control node reaches no leader. Edges keep serving, but nothing can be changed.".to_owned()));
+    let no_leader = of_cluster(mesh).map(|why| fault("bad", format!("{why}. Edges keep serving, but nothing can be changed.")));
     let cuts = mesh.links.iter().filter_map(|link| {
         let ([one, other], via) = (&link.regions, link.via.as_ref()?);
         Some(fault("warn", format!("The link between {one} and {other} is cut. Control traffic goes through {via}.")))
@@ -30,6 +28,16 @@ pub(super) fn of(mesh: &Mesh, failing: &[FailingRequests]) -> Vec<Fault> {
     let of_regions = mesh.regions.iter().flat_map(of_region);
     let of_clients = failing.iter().take(MOST_FAILING).map(|one| fault("bad", format!("{} {}", one.sentence, one.extent())));
     no_leader.into_iter().chain(of_regions).chain(cuts).chain(mesh.providers.iter().flat_map(of_provider)).chain(of_clients).collect()
+}
+
+/// A leader that has lost its quorum still calls itself the leader.
+fn of_cluster(mesh: &Mesh) -> Option<String> {
+    let voters = || mesh.regions.iter().flat_map(|region| &region.nodes).filter(|node| node.voter);
+    match (voters().filter(|node| node.responds).count(), voters().count()) {
+        (_, 0) => None,
+        (heard, all) if 2 * heard <= all => Some(format!("This control node reaches only {heard} of {all} votes, which is no quorum")),
+        _ => mesh.leader().is_none().then(|| "This control node reaches no leader".to_owned()),
+    }
 }
 
 fn of_region(region: &Region) -> Vec<Fault> {

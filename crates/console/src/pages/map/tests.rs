@@ -108,7 +108,7 @@ impl World {
 #[test]
 fn each_fault_is_told_once_and_where_it_is() {
     type Case = (fn(&mut World), &'static [&'static str]);
-    let cases: [Case; 8] = [
+    let cases: [Case; 9] = [
         (|_| {}, &[]),
         (|world| world.set_state("vendor-02", "us", "down"), &["VENDOR-02 is down in us."]),
         (|world| world.lose_edge("edge-eu-2"), &["Edges that have disconnected without notice in eu: edge-eu-2."]),
@@ -121,6 +121,14 @@ fn each_fault_is_told_once_and_where_it_is() {
                 "This control node reaches no leader. Edges keep serving, but nothing can be changed.",
                 "Control nodes that do not respond in ap: control-ap.",
                 "Without a control node, the states of providers are unknown in ap.",
+            ],
+        ),
+        (
+            |world| ["eu", "us"].into_iter().for_each(|region| world.cut_off(region)),
+            &[
+                "This control node reaches only 1 of 3 votes, which is no quorum. Edges keep serving, but nothing can be changed.",
+                "No control node or edge of eu responds. Its edges may still serve their clients.",
+                "No control node or edge of us responds. Its edges may still serve their clients.",
             ],
         ),
         (
