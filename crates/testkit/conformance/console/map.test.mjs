@@ -87,11 +87,14 @@ test("the link opens the map, every region has traffic, and each part leads to i
 });
 
 test("a stopped edge appears in its region without a reload", async () => {
+  await page.goto(`${url}/map?region=us`);
   await cause("Stop an edge", "edge-us-2");
+  assert.equal(page.url(), `${url}/map?region=us`);
   await box("us").getByText("edge-us-2").waitFor();
   assert.match(await page.locator(".faults").innerText(), /disconnected without notice in us: edge-us-2/);
   await repair();
   await box("us").getByText("2 edges", { exact: true }).waitFor();
+  await page.goto(`${url}/map`);
 });
 
 test("a region that is cut off keeps serving, and is seen from the others", async () => {

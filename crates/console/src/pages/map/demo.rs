@@ -14,7 +14,7 @@ use super::mesh::Mesh;
 use crate::access::Right;
 use crate::context::Context;
 use crate::demo::controls::{ClientCounts, DemoFault, DemoState, FaultKind, PATH};
-use crate::params::query_string;
+use crate::params::{Link, query_string};
 use crate::ui::{self, format};
 
 /// `None` outside of the demo.
@@ -26,7 +26,12 @@ pub(super) async fn state(cx: &Context<'_>) -> Option<DemoState> {
 pub(crate) async fn change(cx: &Context<'_>) -> Result<Response> {
     let query = query_string(cx.form.iter().filter(|(name, _)| ["kind", "target", "end"].contains(name)));
     call(cx, Method::POST, query).await?;
-    Ok(cx.redirect(&cx.link("/map")))
+    Ok(cx.redirect(&with_region(cx, "/map")))
+}
+
+/// A fault keeps the region that is chosen.
+fn with_region(cx: &Context<'_>, path: &str) -> Link {
+    cx.query.get("region").into_iter().fold(cx.link(path), |link, region| link.with("region", region))
 }
 
 async fn call(cx: &Context<'_>, method: Method, query: String) -> Result<DemoState> {
@@ -55,7 +60,7 @@ pub(super) fn panel(cx: &Context<'_>, state: &DemoState, mesh: &Mesh) -> Markup 
 fn controls(cx: &Context<'_>, state: &DemoState, mesh: &Mesh) -> Markup {
     let is_edge = |name: &str| name.starts_with("edge-");
     let is_leader = |name: &str| mesh.leader().is_some_and(|(_, leader)| leader.name == name);
-    let action = cx.link("/map/faults");
+    let action = with_region(cx, "/map/faults");
     let form = |kind: FaultKind, label: &str, wanted: &dyn Fn(&str) -> bool| {
         let targets: Vec<&str> =
             state.possible.iter().filter(|fault| fault.kind == kind && wanted(&fault.target)).map(|fault| &*fault.target).collect();
