@@ -37,6 +37,13 @@ impl LocalGateway {
     /// See [`LocalServer::find`]. It fails if nothing runs on the flag's directory. The variable is also set in containers that run only an edge.
     pub(crate) fn find(&self, default: &str) -> anyhow::Result<Option<LocalServer>> {
         let found = LocalServer::find(self.data_dir.as_deref(), default);
+        if found.is_none()
+            && self.data_dir.is_none()
+            && let Some(hint) = DataDir::dev_hint()
+            && TcpStream::connect(default.trim_start_matches("http://")).is_err()
+        {
+            bail!(hint);
+        }
         match self.data_dir.as_ref().filter(|path| std::env::var_os("TIDEGATE_DATA_DIR").is_none_or(|variable| variable != **path)) {
             Some(path) if found.is_none() => bail!("no gateway runs on {}", path.display()),
             _ => Ok(found),

@@ -132,7 +132,7 @@ impl DataDir {
     /// Says how to reach a running demo that [`Self::find_dev`] has passed over.
     pub(crate) fn dev_hint() -> Option<String> {
         let path = Self::of_demos().find(|path| Self::find_dev(Some(path)).is_some())?;
-        Some(format!("`tidegate serve` is not running. For the running demo of `tidegate dev`, set TIDEGATE_DATA_DIR={}", path.display()))
+        Some(format!("`tidegate serve` is not running. For the running demo, add --data-dir {}", path.display()))
     }
 
     /// The running demo of the `named` directory, or else of a default one. Where a server has data, only a named one counts: a backup or a

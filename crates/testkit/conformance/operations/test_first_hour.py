@@ -24,8 +24,7 @@ def test_commands_find_dev(server):
         for command in ["control backup --output backup", "console link"]:
             done = server.attempt(*command.split(), "--timeout", "0")
             assert done.returncode == 1 and "is not running" in done.stderr, done
-        server.environment["TIDEGATE_DATA_DIR"] = done.stderr.strip().split("TIDEGATE_DATA_DIR=")[1]
-        assert server.run("keys", "list")
+        assert server.run("keys", "list", "--data-dir", done.stderr.strip().split("--data-dir ")[1])
 
 
 def test_keys_have_names_and_teams(server):

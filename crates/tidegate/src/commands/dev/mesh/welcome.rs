@@ -8,6 +8,7 @@ use super::files::{Plan, PlannedEdge};
 use super::ports::Listener;
 use crate::commands::dev::DEFAULT_MODEL;
 use crate::commands::program;
+use crate::data_dir::DataDir;
 
 pub(super) struct Welcome<'a> {
     pub(super) plan: &'a Plan,
@@ -42,6 +43,9 @@ impl Welcome<'_> {
         let node = |(node, region)| row(region, &Plan::node_name(node), plan.admin(node), plan.ports.of_node(node, Listener::Operations));
         let edge = |edge: PlannedEdge| row(edge.region, &edge.name, url(edge.port) + "/v1", edge.port + 1);
         let processes: String = plan.nodes().map(node).chain(plan.edges().into_iter().map(edge)).collect();
+        // Not the variable: a later `tidegate serve` in that shell would put its data into the demo's directory.
+        let is_found = DataDir::find_dev(None).is_some_and(|found| found.addresses.admin == plan.admin(1));
+        let data_dir = if is_found { String::new() } else { format!(" --data-dir '{}'", plan.folder.display()) };
         format!(
             "
   region  process       listens at                  operations port
@@ -53,9 +57,8 @@ impl Welcome<'_> {
 
   Use the command line:
 
-    export TIDEGATE_DATA_DIR='{folder}'
-    {program} control status
-    {program} console link    # another link to the console
+    {program} control status{data_dir}
+    {program} console link{data_dir}    # another link to the console
 
   Start a Prometheus, if you have one. Grafana's dashboards are in {folder}/dashboards:
 
