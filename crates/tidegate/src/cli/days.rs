@@ -34,7 +34,11 @@ impl Days {
             let first = first.with_context(|| format!("`{month}` is not a month, such as 2026-11"))?;
             return Ok((Some(number_of(first)), Some(number_of(first + Months::new(1)))));
         }
-        Ok((self.since.as_deref().map(day).transpose()?, self.until.as_deref().map(day).transpose()?.map(|last| last + 1)))
+        let (first, last) = (self.since.as_deref().map(day).transpose()?, self.until.as_deref().map(day).transpose()?);
+        if first.zip(last).is_some_and(|(first, last)| last < first) {
+            bail!("the last day is before the first one");
+        }
+        Ok((first, last.map(|last| last + 1)))
     }
 
     /// With only `--until`, there are as many days as `default` has.
@@ -77,5 +81,6 @@ mod tests {
         assert_eq!(range(["", "1970-02-27", ""]), Some(57..58));
         assert_eq!(range(["", "", "1970-01-20"]), Some(13..20));
         assert_eq!([["1970-13", "", ""], ["", "soon", ""], ["", "1970-01-03", "1970-01-02"]].map(range), [None, None, None]);
+        assert!(Days { month: None, since: Some("1970-01-03".to_owned()), until: Some("1970-01-02".to_owned()) }.bounds().is_err());
     }
 }
