@@ -206,10 +206,7 @@ impl Admin {
                 return Err(SubmitError::Removed(status.cluster_id).into());
             }
             let help = "Try again, and see `tidegate control status`. In the admin API, `?stale=true` reads this node's own copy";
-            return Err(AdminError::unavailable(
-                "no_leader",
-                format!("no leader has confirmed that this node's data is current ({error}). {help}"),
-            ));
+            return Err(AdminError::unavailable("no_leader", format!("this control node may be out of date: {error}. {help}")));
         }
         Ok(self.parts.published.load())
     }

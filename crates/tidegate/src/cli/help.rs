@@ -22,6 +22,7 @@ const GROUPS: &[(&str, &[&str])] = &[
 /// Words that people try as commands, and the commands that they mean.
 const MEANT: &[(&str, &[&str])] = &[
     ("mesh", &["`tidegate dev mesh` runs a demo of a mesh", "`tidegate control status` shows the regions, links and leader of a mesh"]),
+    ("map", &["`tidegate console link` opens the console, which has the map"]),
     ("uptime", &["`tidegate health` shows the uptime of providers, and with `--month` the report of a month"]),
     ("audit", &["`tidegate control audit` shows the audit log"]),
 ];

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::{Args, ValueHint};
-use http::{Method, Request, header};
+use http::{Method, Request, StatusCode, header};
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -129,6 +129,9 @@ fn ask(client: &BlockingClient, url: &str, args: &AskArgs) -> anyhow::Result<Rec
     let response = client.send(request, "/chat/completions", body.to_string().into())?;
     let status = response.status();
     let response = parse::<Completion>(response.body()).with_context(|| format!("{url} is no API for models: {status}"))?;
+    if status == StatusCode::UNAUTHORIZED && args.key.is_none() {
+        bail!("{status}: the gateway needs an API key. Set TIDEGATE_KEY to one, which `tidegate keys create` makes");
+    }
     if !status.is_success() {
         let why = response.error.as_ref().map_or("no reason was given", |error| &error.message);
         bail!("{status}: {why}");

@@ -281,7 +281,9 @@ fn stored_key(data: &Path) -> anyhow::Result<ApiKey> {
     match std::fs::read_to_string(&path) {
         Ok(text) => match ApiKey::parse(text.trim()) {
             Ok(key) => return Ok(key),
-            Err(error) => tracing::warn!(path = %path.display(), %error, "the stored key is not usable; a new one takes its place"),
+            Err(error) => {
+                tracing::warn!(path = %path.display(), %error, "the demo's saved API key is invalid; use the new one that it prints")
+            }
         },
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         Err(error) => return Err(error).with_context(|| format!("read {}", path.display())),

@@ -42,6 +42,7 @@ async fn the_demo_shows_three_regions_and_keeps_serving_without_its_leader() {
     }
 
     assert!(!machine.output("status --data-dir elsewhere").status.success());
+    assert!(String::from_utf8_lossy(&machine.output("ask Hello").stderr).contains("TIDEGATE_KEY"));
     assert!(demo.process.signal("INT").success());
     for url in demo.ready["edges"].as_array().unwrap().iter().map(|edge| &edge["http"]).chain([&demo.ready["control"]]) {
         assert!(std::net::TcpStream::connect(address(url)).is_err(), "{url} still listens");

@@ -26,7 +26,7 @@ impl Drop for Cleanup {
         if let Err(error) =
             LockedDataDir::open(&self.0, Duration::ZERO).and_then(|directory| directory.as_ref().map_or(Ok(()), LockedDataDir::clear))
         {
-            tracing::warn!(error = format!("{error:#}"), "the server's data was not deleted");
+            tracing::warn!(error = format!("{error:#}"), "cannot delete the demo's data; its next start deletes it");
         }
     }
 }
