@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_proto::FeatureLevel;
-use tidegate_proto::v1::{CredentialOut, FieldRejection, FleetExchange, HealthReport, HostCheck, UptimeCount};
+use tidegate_proto::v1::{CredentialOut, EdgeDoubts, FieldRejection, FleetExchange, HealthReport, HostCheck, UptimeCount};
 use tidegate_routing::{
     Durations, EndpointId, EndpointIds, FailureRate, FailureRates, Paces, RegionBreakers, Settings, Tally, TimedOut, Timestamp,
 };
@@ -76,6 +76,8 @@ pub struct Fleet {
     observed_at: u64,
     /// What each edge is to probe.
     doubts: BTreeMap<Arc<str>, Vec<Doubt>>,
+    /// The same as the region's other nodes see it, with the time at which each said so.
+    doubts_of_peers: BTreeMap<u64, (Vec<EdgeDoubts>, Timestamp)>,
     /// The failure domain of every declared endpoint.
     domains: BTreeMap<EndpointId, u64>,
     /// It decides what the log may carry.
@@ -190,6 +192,7 @@ impl Fleet {
             reach: reach::Reach::default(),
             observed_at: epoch / 1_000,
             doubts: BTreeMap::new(),
+            doubts_of_peers: BTreeMap::new(),
             began: None,
             concludes: false,
             agreed: Agreed::default(),
@@ -235,14 +238,16 @@ impl Fleet {
         for report in exchange.reports.iter().filter(|report| report.cells.len() <= MOST_ENDPOINTS) {
             self.merge(&report.edge, report, now);
         }
+        self.doubts_of_peers.insert(exchange.node_id, (exchange.doubts.clone(), now));
     }
 
-    /// What this node's edges have reported since the last call, for the other nodes of the region.
+    /// What this node's edges have reported since the last call, and what it wants probed, for the other nodes of the region.
     pub fn exchange(&mut self) -> FleetExchange {
         FleetExchange {
             region: self.region.clone(),
             node_id: self.node_id,
             reports: std::mem::take(&mut self.outbox),
+            doubts: self.doubts_for_peers(),
             ..FleetExchange::default()
         }
     }

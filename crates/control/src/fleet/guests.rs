@@ -87,6 +87,7 @@ impl Guests {
                 reports: std::mem::take(&mut region.outbox),
                 guests: region.edges.keys().cloned().collect(),
                 heard: region.heard,
+                doubts: Vec::new(),
             };
             forwards.push(Forward { region: name.clone(), host, others, exchange });
             true

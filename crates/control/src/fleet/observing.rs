@@ -1,11 +1,11 @@
 //! Feeds the region's record of uptime with what its edges have observed, and chooses the edges that probe.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_proto::FeatureLevel;
-use tidegate_proto::v1::HealthReport;
+use tidegate_proto::v1::{self, EdgeDoubts, HealthReport};
 use tidegate_routing::{EndpointId, Observation, Observations, ObservedState, Sign, Status, Timestamp};
 use tidegate_uptime::{Configured, Doubt, SETTLED_AFTER, StateTimes};
 
@@ -39,6 +39,7 @@ impl Fleet {
         }
         self.take_states(now);
         self.doubts = self.assign(self.uptime.doubts(), now);
+        self.doubts_of_peers.retain(|_, (_, heard)| now.since(*heard) <= EDGE_SILENT);
     }
 
     fn take_states(&mut self, now: Timestamp) {
@@ -63,7 +64,7 @@ impl Fleet {
         }
     }
 
-    /// All nodes of the region choose the same edge for an endpoint. One that may be faulty is passed over.
+    /// Nodes that know the same choose the same edge for an endpoint. One that may be faulty is passed over.
     fn assign(&self, doubts: Vec<Doubt>, now: Timestamp) -> BTreeMap<Arc<str>, Vec<Doubt>> {
         let is_able = |edge: &Edge| edge.probes && !edge.suspect && now.since(edge.seen) <= EDGE_SILENT;
         let able: Vec<_> = self.edges.known.iter().filter(|(_, edge)| is_able(edge)).map(|(name, _)| name).collect();
@@ -75,6 +76,22 @@ impl Fleet {
             assigned.entry(Arc::clone(edge)).or_default().push(doubt);
         }
         assigned
+    }
+
+    pub(super) fn doubts_for_peers(&self) -> Vec<EdgeDoubts> {
+        let of_edge = |(edge, doubts): (&Arc<str>, &Vec<Doubt>)| EdgeDoubts {
+            edge: edge.to_string(),
+            doubts: doubts.iter().map(|doubt| (*doubt).into()).collect(),
+        };
+        self.doubts.iter().map(of_edge).collect()
+    }
+
+    /// What any node of the region wants an edge to probe. Nodes that disagree could each choose an edge that follows the other.
+    pub(super) fn doubts_for(&self, edge: &str) -> Vec<v1::Doubt> {
+        let own = self.doubts.get(edge).into_iter().flatten().map(|doubt| v1::Doubt::from(*doubt));
+        let of_peers = self.doubts_of_peers.values().flat_map(|(all, _)| all).filter(|one| one.edge == edge);
+        let mut seen = BTreeSet::new();
+        own.chain(of_peers.flat_map(|one| one.doubts.iter().copied())).filter(|doubt| seen.insert(doubt.endpoint)).collect()
     }
 
     /// Takes in the report of an edge that trusts itself.

@@ -281,6 +281,16 @@ fn one_edge_probes_a_failure_whatever_the_clock_of_its_witness_says() {
         fleet.observe(&configured(false), UNIX_MS + 6_000, at(6_000));
         let doubts = ["a", "b"].map(|edge| fleet.view_for(edge, &mut ViewCursor::default(), at(6_000)).unwrap().doubts).concat();
         assert_eq!(doubts, [v1::Doubt { endpoint: acme, age_seconds: 6, route }]);
+
+        // A node that has started after the failure passes the doubt on to its edges, for as long as the other one has it.
+        let mut new = Fleet::new(fleet.region(), 9, UNIX_MS + 6_000);
+        let exchange = FleetExchange { reports: Vec::new(), ..fleet.exchange() };
+        new.take_exchange(&exchange, at(6_000));
+        fleet.take_exchange(&FleetExchange { node_id: 9, ..exchange }, at(6_000));
+        let of_both = |fleet: &Fleet| ["a", "b"].map(|edge| fleet.doubts_for(edge)).concat();
+        assert_eq!([of_both(&new), of_both(&fleet)], [doubts.clone(), doubts]);
+        new.observe(&configured(false), UNIX_MS + 30_000, at(30_000));
+        assert_eq!(of_both(&new), []);
     }
 }
 

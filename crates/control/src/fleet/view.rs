@@ -67,7 +67,7 @@ impl Fleet {
             reach: self.concludes.then(|| self.reach.view.clone()),
             paces: (cursor.paces != paces).then(|| (&self.paces.0).into()),
             timed_out: self.timed_out.0.iter().take((self.timed_out.1 - cursor.timed_out) as usize).copied().collect(),
-            doubts: self.doubts.get(edge).into_iter().flatten().map(|doubt| (*doubt).into()).collect(),
+            doubts: self.doubts_for(edge),
             outages: open.iter().map(|(scope, opening)| OutageCell::of(*scope, opening, now)).collect(),
             failure_rates: self.failing.0.iter().map(|rate| FailureRateCell { scope: rate.scope, percent: rate.percent.into() }).collect(),
         };

@@ -862,6 +862,16 @@ pub struct FleetExchange {
     /// Number of the newest such answer that the sender took; after another one everything is told anew.
     #[prost(uint64, tag = "6")]
     pub heard: u64,
+    /// What the sender wants each edge of the region to probe. A node that has just started knows less, and would choose another edge or none.
+    #[prost(message, repeated, tag = "8")]
+    pub doubts: ::prost::alloc::vec::Vec<EdgeDoubts>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EdgeDoubts {
+    #[prost(string, tag = "1")]
+    pub edge: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub doubts: ::prost::alloc::vec::Vec<Doubt>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FleetExchanged {

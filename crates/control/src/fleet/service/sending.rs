@@ -15,7 +15,7 @@ impl Inner {
         let exchange = self.fleet.lock().exchange();
         let neighbours = (self.peers.nodes_of)(&self.region);
         clients.keep_only(&neighbours);
-        if exchange.reports.is_empty() {
+        if exchange.reports.is_empty() && exchange.doubts.is_empty() {
             return;
         }
         let calls = neighbours.into_iter().map(|address| {
