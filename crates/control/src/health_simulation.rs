@@ -42,10 +42,11 @@ fn a_faulty_edge_takes_no_healthy_endpoint_from_the_others() {
                 // Honest ones meet the usual noise.
                 world.faults.push(Fault { endpoint: None, ..Fault::of(0, 0, 0.03) });
                 world.regions[0].edges.iter_mut().take(faulty).for_each(|edge| edge.lie = Some(lie));
-                // Nothing contradicts them until another edge has been served.
+                // Nothing contradicts them until another edge has been served. If its first trial meets the noise, that takes a second one.
+                let is_held = |world: &World| (0..3).any(|endpoint| world.is_open(0, edges - 1, endpoint));
                 world.run_until(8_000, |_| false);
-                let ejected = world
-                    .run_until(28_000, |world| world.moved(0, edges - 1) && (0..3).any(|endpoint| world.is_open(0, edges - 1, endpoint)));
+                assert!(world.run_until(60_000, |world| !is_held(world)), "{faulty} of {edges} by {lie:?} were never contradicted");
+                let ejected = world.run_until(world.now_ms + 20_000, |world| world.moved(0, edges - 1) && is_held(world));
                 assert!(!ejected, "{faulty} of {edges} by {lie:?} ejected a healthy endpoint after {} ms", world.now_ms);
             }
         }

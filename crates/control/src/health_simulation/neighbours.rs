@@ -8,7 +8,8 @@ use super::world::{Fault, Shape, World};
 /// What was seen of two nodes.
 #[derive(Debug, Default)]
 struct Seen {
-    /// The longest time for which one said out and the other in.
+    /// The longest time for which one said out and the other in, once both had taken it out. Before, the order in which reports arrive may leave
+    /// one of them a failure short until the first probe.
     disagreed_ms: u64,
     /// From the fault until both had taken it out, and until both had taken it back; 0 if they did not within a minute.
     out_ms: u64,
@@ -38,7 +39,7 @@ impl Watch {
         let out: Vec<bool> = world.is_down_at_nodes(0, 0);
         let all = out.iter().all(|out| *out);
         let any = out.iter().any(|out| *out);
-        if all != any {
+        if all != any && self.seen.out_ms > 0 {
             let since = *self.since.get_or_insert(world.now_ms);
             self.seen.disagreed_ms = self.seen.disagreed_ms.max(world.now_ms - since);
         } else {
@@ -53,7 +54,7 @@ impl Watch {
         self.everybody_knew |= knows;
         self.seen.was_let_in |= self.everybody_knew && all && !knows;
         let in_log = world.log.cell(world.id(0), "region-0").is_some_and(|(cell, _)| cell.verdict() == Verdict::Ejected);
-        if std::mem::replace(&mut self.was_out_in_log, in_log) && !in_log {
+        if std::mem::replace(&mut self.was_out_in_log, in_log) && !in_log && self.seen.out_ms > 0 {
             self.seen.agreed_back += 1;
         }
         let over = self.seen.out_ms > 0 && !any && !in_log && !edges.clone().any(|edge| world.is_down(0, edge, 0));

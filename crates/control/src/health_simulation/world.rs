@@ -18,7 +18,7 @@ use tidegate_consensus::Room;
 use tidegate_proto::v1::{FleetExchange, HealthBatch, HealthReport, HealthView, RegionDigest};
 use tidegate_routing::{
     AttemptEnd, AttemptOutcome, BreakerState, CredentialSpec, Decision, EndpointId, EndpointIndex, EndpointSpec, Intent, MeasuredBy,
-    ModelSpec, Next, ObservedState, Plan, Preferences, Price, ProviderSpec, Settings, Snapshot, SnapshotSpec, Timestamp,
+    ModelSpec, Next, ObservedState, Plan, Preferences, Price, ProviderSpec, Settings, Sign, Snapshot, SnapshotSpec, Timestamp,
 };
 
 use crate::health_batch::HealthBatcher;
@@ -334,6 +334,10 @@ impl World {
             sick.seen.push((self.now_ms, attempt.endpoint.get(), worked));
             sick.moved_ms = self.now_ms;
             sick.bad += u32::from(!worked);
+            // Attempts take no time here, so the plan cannot see the silence before a timeout.
+            if outcome.end == AttemptEnd::FirstTokenTimeout {
+                sick.health.note(attempt.endpoint, Sign::Silent, now, None);
+            }
             plan.ended(&snapshot, &sick.health, &attempt, &outcome, now);
             sick.hurry(self.now_ms);
         }

@@ -202,6 +202,7 @@ impl World {
             let sign = match self.attempt(region, edge, index.get()).end {
                 AttemptEnd::Success => Sign::ProbeServed,
                 AttemptEnd::RateLimited => Sign::ProbeRejected,
+                AttemptEnd::FirstTokenTimeout => Sign::ProbeSilent,
                 _ => Sign::ProbeFailed,
             };
             self.regions[region].edges[edge].health.note(index, sign, now, None);
