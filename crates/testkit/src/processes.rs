@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -51,6 +52,15 @@ pub struct Processes {
 struct Running {
     process: Process,
     said: Arc<Mutex<Vec<String>>>,
+    reader: JoinHandle<()>,
+}
+
+impl Running {
+    /// All its output, once the process has ended.
+    fn last_words(self) -> String {
+        self.reader.join().expect("the reader does not panic");
+        self.said.lock().join("\n")
+    }
 }
 
 /// A response as it came over the wire.
@@ -217,7 +227,7 @@ impl Processes {
         let said = Arc::new(Mutex::new(Vec::new()));
         let keep = Arc::clone(&said);
         // This thread keeps reading, or the process would wait for space in the pipe.
-        std::thread::spawn(move || {
+        let reader = std::thread::spawn(move || {
             for line in lines.map_while(Result::ok) {
                 let mut kept = keep.lock();
                 if kept.len() < KEPT_LINES || line.contains("\"WARN\"") || line.contains("\"ERROR\"") {
@@ -225,7 +235,7 @@ impl Processes {
                 }
             }
         });
-        let before = self.running.lock().insert(name.to_owned(), Running { process, said });
+        let before = self.running.lock().insert(name.to_owned(), Running { process, said, reader });
         assert!(before.is_none(), "{name} runs already");
     }
 
@@ -241,7 +251,7 @@ impl Processes {
         let asked = Instant::now();
         let code = running.process.signal("TERM").code();
         let took = asked.elapsed();
-        let said = running.said.lock().join("\n");
+        let said = running.last_words();
         self.last_words.lock().insert(name.to_owned(), said);
         (code, took)
     }
@@ -257,9 +267,7 @@ impl Processes {
     pub fn ended(&self, name: &str) -> Option<(Option<i32>, String)> {
         let mut running = self.running.lock();
         let code = running.get_mut(name)?.process.exit_status()?.code();
-        let process = running.remove(name)?;
-        let said = process.said.lock().join("\n");
-        Some((code, said))
+        Some((code, running.remove(name)?.last_words()))
     }
 
     /// Output of a role that is running or was told to stop, for the message of a failing test.
