@@ -22,19 +22,21 @@ fn a_server_moves_into_a_mesh_with_its_keys_usage_and_credentials() {
     mesh.at_server(&["keys", "revoke", &revoked[8..18]]);
 
     assert_eq!(mesh.chat(SERVER, &open), 200);
-    let mut served = 1;
-    for key in &exhausted {
-        until("the money to run out", || {
-            let status = mesh.chat(SERVER, key);
-            served += u64::from(status == 200);
-            status == 402
-        });
-    }
     // One model, so one row.
     let report = ["usage", "--period", "all", "--json"];
     let totals = |row: &Value| ["requests", "prompt_tokens", "completion_tokens", "charged_usd"].map(|field| row[field].clone());
     let usage = || totals(&serde_json::from_str::<Value>(&mesh.at_server(&report)).unwrap()[0]);
-    until("the server's usage totals", || usage()[0] == served);
+    let mut served = 1;
+    for key in &exhausted {
+        let mut is_settled = false;
+        // A first 402 may be for the reservation of the request before.
+        until("the money to run out", || {
+            let status = mesh.chat(SERVER, key);
+            served += u64::from(status == 200);
+            let was_settled = std::mem::replace(&mut is_settled, status == 402 && usage()[0] == served);
+            was_settled && is_settled
+        });
+    }
     let usage = usage();
     let keys = [&open, &exhausted[0], &exhausted[1]];
     let budgets = keys.map(|key| spent(&mesh, SERVER, key));
@@ -59,7 +61,7 @@ fn a_server_moves_into_a_mesh_with_its_keys_usage_and_credentials() {
     for edge in EDGES {
         until(format_args!("the budgets at {edge}"), || keys.map(|key| spent(&mesh, edge, key)) == budgets);
         let statuses = [&exhausted[0], &exhausted[1], &revoked].map(|key| mesh.chat(edge, key));
-        assert_eq!(statuses, [402, 402, 401], "{edge}");
+        assert_eq!(statuses, [402, 402, 401], "{edge}, after {budgets:?}");
     }
     // The provider accepts only the credential that the server had in its environment.
     EDGES.into_iter().for_each(|edge| assert_eq!(mesh.chat(edge, &open), 200, "{edge}"));
