@@ -31,6 +31,8 @@ impl ProbeSchedule {
         // The end of an outage is found within 4% of its length.
         let interval = |doubt: &Doubt| (doubt.age_seconds / 25).max(SHORTEST_INTERVAL);
         doubts.retain(|doubt| self.0.get(&doubt.endpoint).is_none_or(|last| now >= last + interval(doubt)));
+        // Otherwise the first ones would take all the room, and the outages of the others would expire.
+        doubts.sort_by_key(|doubt| self.0.get(&doubt.endpoint).copied());
         doubts.truncate(room);
         self.0.extend(doubts.iter().map(|doubt| (doubt.endpoint, now)));
     }
@@ -51,3 +53,20 @@ impl From<v1::Doubt> for Doubt {
 const SHORTEST_INTERVAL: u64 = 10;
 /// The result must arrive before that of the last probe expires.
 const LONGEST_INTERVAL: u64 = 55;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn endpoints_take_turns_when_there_is_no_room_for_all() {
+        let mut schedule = ProbeSchedule::default();
+        let probed = [0, 10, 20].map(|now| {
+            let mut doubts =
+                [1, 2, 3].map(|id| Doubt { endpoint: EndpointId(id), age_seconds: now, route: ProbeRoute::default() }).to_vec();
+            schedule.keep_due(&mut doubts, 2, now);
+            doubts.iter().map(|doubt| doubt.endpoint.0).collect::<Vec<_>>()
+        });
+        assert_eq!(probed, [[1, 2], [3, 1], [2, 1]]);
+    }
+}
