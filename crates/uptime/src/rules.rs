@@ -179,7 +179,9 @@ impl Evidence {
         if signs.errors() + signs.suspicions() + probe_errors + signs.silent_probes() > 0 {
             // Only a client's error refutes a probe.
             self.streak.take_if(|streak| streak.probes == Probes::Served && signs.errors() == 0);
-            let streak = self.streak.get_or_insert(Streak { since: second, ..Streak::default() });
+            // A probe does not say in which part of a response it has failed.
+            let is_of_probes = signs.errors() + signs.suspicions() == 0;
+            let streak = self.streak.get_or_insert(Streak { since: second, is_in_stream: is_of_probes, ..Streak::default() });
             streak.is_in_stream |= is_in_stream;
             streak.add(second, signs, probe_errors);
         }
@@ -271,3 +273,26 @@ const IN_A_ROW: u64 = 3;
 /// With 2% of errors, three quick ones in a row happen daily. So within fewer seconds than this, it takes more.
 const LEAST_SPAN: u64 = 5;
 const IN_A_BURST: u64 = 5;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_first_token_ends_no_outage_that_probes_have_found() {
+        for (failure, end, expected) in [
+            (Sign::ProbeFailed, Sign::Responded, ObservedState::Down),
+            (Sign::ProbeFailed, Sign::Served, ObservedState::Up),
+            (Sign::ProbeFailed, Sign::ProbeServed, ObservedState::Up),
+            (Sign::Failed, Sign::Responded, ObservedState::Up),
+        ] {
+            let mut evidence = Evidence::default();
+            let states = [(100, failure), (110, failure), (120, failure), (130, end)].map(|(second, sign)| {
+                let mut signs = Signs::default();
+                signs.add(sign, 1);
+                evidence.step(second, Some(&signs)).0.state
+            });
+            assert_eq!(states[2..], [ObservedState::Down, expected], "{failure:?}, then {end:?}");
+        }
+    }
+}
