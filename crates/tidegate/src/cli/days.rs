@@ -34,7 +34,8 @@ impl Days {
             let first = first.with_context(|| format!("`{month}` is not a month, such as 2026-11"))?;
             return Ok((Some(number_of(first)), Some(number_of(first + Months::new(1)))));
         }
-        let (first, last) = (self.since.as_deref().map(day).transpose()?, self.until.as_deref().map(day).transpose()?);
+        let first = self.since.as_deref().map(day).transpose()?;
+        let last = self.until.as_deref().map(day).transpose()?;
         if first.zip(last).is_some_and(|(first, last)| last < first) {
             bail!("the last day is before the first one");
         }
