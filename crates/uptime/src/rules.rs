@@ -27,7 +27,7 @@ pub(crate) struct Streak {
     pub(crate) since: u64,
     pub(crate) last: u64,
     until: u64,
-    /// A first token does not end it.
+    /// A stream has failed after its first token.
     pub(crate) is_in_stream: bool,
     errors: u64,
     /// Without one for each earlier attempt that has succeeded meanwhile. Errors come at once, so they always seem newer than slow successes.
@@ -158,7 +158,9 @@ impl Evidence {
         if has(Sign::Served) {
             self.served_at = second;
         }
-        if has(Sign::Served) || (has(Sign::Responded) && !is_in_stream && self.streak.is_none_or(|streak| !streak.is_in_stream)) {
+        if has(Sign::Served)
+            || (has(Sign::Responded) && !is_in_stream && self.streak.is_none_or(|streak| streak.ends_at_first_token(second)))
+        {
             // The order within a second is not known. A busy endpoint can lose all its traffic in the one in which it begins to fail.
             let errors = signs.errors();
             let excess_errors = if errors > signs.of(Sign::Served).max(signs.of(Sign::Responded)) { errors } else { 0 };
@@ -179,9 +181,7 @@ impl Evidence {
         if signs.errors() + signs.suspicions() + probe_errors + signs.silent_probes() > 0 {
             // Only a client's error refutes a probe.
             self.streak.take_if(|streak| streak.probes == Probes::Served && signs.errors() == 0);
-            // A probe does not say in which part of a response it has failed.
-            let is_of_probes = signs.errors() + signs.suspicions() == 0;
-            let streak = self.streak.get_or_insert(Streak { since: second, is_in_stream: is_of_probes, ..Streak::default() });
+            let streak = self.streak.get_or_insert(Streak { since: second, ..Streak::default() });
             streak.is_in_stream |= is_in_stream;
             streak.add(second, signs, probe_errors);
         }
@@ -215,6 +215,11 @@ impl Streak {
     /// Probes never outvote failing clients.
     pub(crate) fn wants_probe(&self) -> bool {
         self.probes == Probes::Wanted || (self.probes == Probes::Refuted && !self.is_outage)
+    }
+
+    /// A probe does not say in which part of a response it has failed, and a provider that stalls every stream still sends first tokens.
+    fn ends_at_first_token(&self, second: u64) -> bool {
+        !self.is_in_stream && (!self.is_outage || second >= self.probed_until)
     }
 
     fn add(&mut self, second: u64, signs: &Signs, probe_errors: u64) {
@@ -280,19 +285,25 @@ mod tests {
 
     #[test]
     fn a_first_token_ends_no_outage_that_probes_have_found() {
-        for (failure, end, expected) in [
-            (Sign::ProbeFailed, Sign::Responded, ObservedState::Down),
-            (Sign::ProbeFailed, Sign::Served, ObservedState::Up),
-            (Sign::ProbeFailed, Sign::ProbeServed, ObservedState::Up),
-            (Sign::Failed, Sign::Responded, ObservedState::Up),
+        use ObservedState::{Down, Up};
+        use Sign::{Failed, ProbeFailed, ProbeServed, ProbeSilent, Responded, Served, Silent};
+
+        for (history, expected) in [
+            ([ProbeFailed, ProbeFailed, ProbeFailed, Responded], [Down, Down]),
+            ([Silent, ProbeSilent, ProbeSilent, Responded], [Down, Down]),
+            ([Silent, ProbeSilent, ProbeSilent, Served], [Down, Up]),
+            ([ProbeFailed, ProbeFailed, ProbeFailed, ProbeServed], [Down, Up]),
+            ([Failed, Failed, Failed, Responded], [Down, Up]),
+            // Until the outage is confirmed, a first token contradicts probes.
+            ([ProbeFailed, ProbeFailed, Responded, ProbeFailed], [Up, Up]),
         ] {
             let mut evidence = Evidence::default();
-            let states = [(100, failure), (110, failure), (120, failure), (130, end)].map(|(second, sign)| {
+            let states = (100..).step_by(10).zip(history).map(|(second, sign)| {
                 let mut signs = Signs::default();
                 signs.add(sign, 1);
                 evidence.step(second, Some(&signs)).0.state
             });
-            assert_eq!(states[2..], [ObservedState::Down, expected], "{failure:?}, then {end:?}");
+            assert_eq!(states.collect::<Vec<_>>()[2..], expected, "{history:?}");
         }
     }
 }
