@@ -7,7 +7,7 @@ import pytest
 
 import edge as harness
 from conftest import until
-from processes import started
+from processes import Process, started
 
 
 def test_commands_find_dev(server):
@@ -25,6 +25,17 @@ def test_commands_find_dev(server):
             done = server.attempt(*command.split(), "--timeout", "0")
             assert done.returncode == 1 and "is not running" in done.stderr, done
         assert server.run("keys", "list", "--data-dir", done.stderr.strip().split("--data-dir ")[1])
+
+
+def test_commands_name_the_directory_of_a_demo_on_other_ports(server):
+    del server.environment["TIDEGATE_DATA_DIR"]
+    (server.folder / ".local/share/tidegate/serve").mkdir(parents=True)
+    with started([harness.find_binary(), "dev", "mesh"], server.environment, end=Process.stop) as demo:
+        demo.wait_for(lambda log: "Ctrl-C stops" in log)
+        for command in ["ask Hello", "status"]:
+            done = server.attempt(*command.split())
+            assert done.returncode == 1 and "For the running demo" in done.stderr, done
+        assert server.run("status", "--data-dir", done.stderr.strip().split("--data-dir ")[1])
 
 
 def test_keys_have_names_and_teams(server):
