@@ -8,19 +8,20 @@ import { BINARY, chat, freePorts, newKey, responds, Sandbox, tidegate, waitFor }
 
 const APP = "it's \\ <b>an app</b>";
 const sandbox = new Sandbox();
-let browser, page, url, recent;
+let browser, page, url, clickhouse, recent;
 
 before(async () => {
   const port = await freePorts(20);
   const at = (offset) => `127.0.0.1:${port + offset}`;
   url = `http://${at(3)}/a/b`;
+  clickhouse = `http://${at(4)}`;
   await sandbox.start(BINARY, ["dev", "providers", "--address", at(0)], () => responds(`http://${at(0)}/readyz`));
   const [search, support] = [newKey(), newKey()];
   const config = sandbox.write("edge.yaml", {
     listeners: [{ address: at(1) }],
     operations: { address: at(2) },
     limits: { unready_before_drain: "0s" },
-    console: { listen: at(3), url, session_key: "env:SESSION_KEY", clickhouse: { url: `http://${at(4)}` } },
+    console: { listen: at(3), url, session_key: "env:SESSION_KEY", clickhouse: { url: clickhouse } },
     ledger: { directory: sandbox.path("ledger"), export: { directory: sandbox.path("export") } },
     providers: {
       brightwater: {
@@ -59,7 +60,7 @@ before(async () => {
   await first.stop();
 
   const engine = [join(import.meta.dirname, "clickhouse.py"), `${port + 4}`, sandbox.path("export/*.jsonl.zst")];
-  await sandbox.start(process.env.CHDB_PYTHON ?? "python3", engine, () => responds(`http://${at(4)}/`));
+  await sandbox.start(process.env.CHDB_PYTHON ?? "python3", engine, () => responds(`${clickhouse}/`));
   await startEdge();
   await signIn();
 });
@@ -96,6 +97,17 @@ test("an archived request has a page with its line items", async () => {
   await page.locator("tbody a").first().click();
   assert.equal(await page.locator("dt:text('App') + dd").innerText(), APP);
   assert.equal(await page.getByRole("region", { name: "Line items" }).locator("tbody tr").count(), 2);
+});
+
+test("an archive from before the column of addresses has the same requests", async () => {
+  for (const query of ["DROP VIEW tidegate.import", "ALTER TABLE tidegate.requests DROP COLUMN client_address"]) {
+    assert.equal((await fetch(`${clickhouse}/?${new URLSearchParams({ query })}`)).status, 200, query);
+  }
+  const { requests } = await json(page, `${url}/requests?source=archive`);
+  assert.deepEqual(
+    requests.map(({ id, client_address }) => [id, client_address ?? null]),
+    recent.map(({ id }) => [id, null]),
+  );
 });
 
 test("where a file is the source of truth, no page has a form that changes something", async () => {
