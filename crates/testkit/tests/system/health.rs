@@ -11,7 +11,7 @@ use tidegate_control::fleet::HealthRow;
 use tidegate_provider_sim::{BadCall, Fault, Timing};
 use tidegate_routing::RegionVerdict;
 use tidegate_testkit::control::{Following, FollowingEdge, until};
-use tidegate_testkit::{TestClient, Topology, chat};
+use tidegate_testkit::{TestClient, Topology, chat, wait};
 
 const CHAT: &str = "/v1/chat/completions";
 const DOWN: Fault = Fault::Status { status: 500, retry_after: None };
@@ -364,14 +364,15 @@ async fn unusable_responses_in_one_region_move_the_traffic_of_another() {
         request["tool_choice"] = json!("required");
         request
     };
-    for number in 0..150 {
-        edges[1].post(CHAT, &calling(number)).await;
-    }
-    let began = Instant::now();
     let demoted = [("endpoint", "broken/m"), ("action", "demote")];
-    until(|| (edges[0].metric("tidegate_provider_quality_findings", &demoted) > 0.0).then_some(())).await;
-    println!("known in the other region {:?} after the last response", began.elapsed());
-    for number in 150..250 {
+    // After the leap of the clock, the edge drops its samples until it hears of the leader again.
+    let mut numbers = 0..;
+    wait::until("the other region to know", async || {
+        edges[1].post(CHAT, &calling(numbers.next().unwrap())).await;
+        edges[0].metric("tidegate_provider_quality_findings", &demoted) > 0.0
+    })
+    .await;
+    for number in numbers.take(100) {
         edges[0].post(CHAT, &calling(number)).await;
     }
     let hits = [&regions[0], &regions[1]].map(|region| region.sim("broken").stats().requests);
