@@ -41,6 +41,7 @@ fn a_mesh_comes_back_as_it_was_and_a_second_one_finds_other_ports() {
     let mut mesh = Dev::mesh(folder.path(), port);
     let far = mesh.far_edge();
     assert!(complete(&far).starts_with("HTTP/1.1 200"));
+    assert!(mesh.until("control status").ends_with(&format!(" --data-dir '{}'", folder.path().display())));
 
     let mut second = Dev::start(Command::new(env!("CARGO_BIN_EXE_tidegate")).args(["dev", "mesh", "--data-dir"]).arg(folder.path()));
     let other = second.far_edge();
