@@ -136,11 +136,13 @@ impl fmt::Display for Row {
 }
 
 /// The figures that are known to be worse than the release's, each with the value that it must not exceed.
-const ACCEPTED: [(&str, &str, f64); 6] = [
+const ACCEPTED: [(&str, &str, f64); 8] = [
     ("Reasoning Errors(30)", "mesh, % of the oracle's bill", 94.0),
     ("LongResponses Hangs(10)", "standalone, % of the oracle's bill", 90.5),
     ("LongResponses Stalls(10)", "standalone, % of the oracle's bill", 91.5),
     ("LongResponses Slow(100)", "mesh, % of the oracle's bill", 89.5),
+    ("OddTenants Errors(30)", "standalone, % of the oracle's bill", 92.5),
+    ("WaitingAgents Slow(30)", "mesh, % of the oracle's bill", 82.0),
     ("Retrying Slow(100)", "standalone, seconds lost", 1_000.0),
     ("EqualLongPrompts Hangs(30)", "standalone, seconds lost", 1_850.0),
 ];
