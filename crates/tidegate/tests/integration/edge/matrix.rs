@@ -60,6 +60,7 @@ async fn one_case_of_each_kind() {
         ("google-ai-studio", "google/gemini-3.8-flash", "text", CellOutcome::Served),
         ("anthropic", "anthropic/claude-haiku-4.5", "audio", CellOutcome::Rejected),
         ("anthropic", "anthropic/claude-haiku-4.5", "inference in the US", CellOutcome::PassedOn),
+        ("groq", "qwen/qwen3.8-27b", "effort high", CellOutcome::Served),
         ("nebius", "z-ai/glm-5.3", "text", CellOutcome::Unknown),
     ] {
         let ask = asks.iter().find(|ask| ask.name == name).unwrap();
