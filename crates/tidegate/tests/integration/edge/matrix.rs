@@ -99,6 +99,8 @@ async fn one_case_of_each_kind_of_charge() {
         ("google-ai-studio", "google/gemini-2.5-flash-lite", "web search", "grounded_prompt"),
         ("google-ai-studio", "google/gemini-2.5-flash-lite", "audio", "input_audio"),
         ("google-ai-studio", "google/gemini-3.8-flash", "audio", "input_audio"),
+        ("deepinfra", "openai/gpt-oss-120b", "priority tier", "priority"),
+        ("deepinfra", "google/gemma-4-31b-it", "priority tier", "downgraded"),
         ("deepseek", "deepseek/deepseek-v4-pro", "a conversation, twice", "cache_read"),
         ("perplexity", "perplexity/sonar", "a large search context", "request"),
         ("xai", "x-ai/grok-4.7", "effort high", "reported_cost"),
