@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+/// The term for a request in one of the rate file's `unpriced_tiers`. Its lines have the standard rates.
+pub(crate) const UNPRICED_TIER: &str = "unpriced_tier";
+
 /// The bill for one request. It covers the whole response, also when a fault or the client cuts the delivery short.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Invoice {
     /// Number of the request, from 1.
     pub request: u64,
     /// What selected the rates or caused lines: a service tier such as `priority`, `downgraded`, `fast`, `us`, `long_context`, `off_peak`,
-    /// `explicit_cache`, `cache_warming`, `compaction`, `advisor`, `reported_cost`.
+    /// `explicit_cache`, `cache_warming`, `compaction`, `advisor`, `reported_cost`, `unpriced_tier`.
     pub terms: BTreeSet<String>,
     /// No line has a quantity of 0.
     pub lines: Vec<InvoiceLine>,
@@ -35,9 +38,9 @@ impl Invoice {
         self.lines.iter().map(InvoiceLine::amount).sum()
     }
 
-    /// Whether every line has a price.
+    /// Whether the tier and every line have a price.
     pub fn is_complete(&self) -> bool {
-        self.lines.iter().all(|line| line.rate.is_some())
+        !self.terms.contains(UNPRICED_TIER) && self.lines.iter().all(|line| line.rate.is_some())
     }
 
     /// The quantity of a unit in all lines.

@@ -21,6 +21,9 @@ pub struct RateCard {
     /// Responses name the service tier that served them. Only such a vendor downgrades a request.
     #[serde(default)]
     pub(crate) reports_tier: bool,
+    /// Service tiers that the vendor has or may have, and that the source has no rates for. Any other tier without rates is the standard one.
+    #[serde(default)]
+    pub(crate) unpriced_tiers: Vec<String>,
     pub(crate) reports_cost: Option<CostField>,
     #[serde(default)]
     pub(crate) reports_cached: CachedField,

@@ -1,6 +1,6 @@
 //! Turns what a request used into the lines of its invoice.
 
-use crate::invoice::Invoice;
+use crate::invoice::{Invoice, UNPRICED_TIER};
 use crate::metered::{Metered, StepKind};
 use crate::output::Usage;
 use crate::rates::{Decimal, ModelRates};
@@ -20,6 +20,7 @@ pub(super) fn invoice(rates: &ModelRates, metered: &Metered, usage: &Usage, off_
     invoice.terms.extend(metered.tier.clone());
     let asked_premium = matches!(metered.asked_tier.as_deref(), Some("priority" | "fast" | "ultrafast"));
     invoice.note("downgraded", asked_premium && metered.tier.is_none() && metered.card.reports_tier);
+    invoice.note(UNPRICED_TIER, metered.asked_tier.as_ref().is_some_and(|tier| metered.card.unpriced_tiers.contains(tier)));
     invoice.note("fast", metered.fast);
     invoice.note("us", metered.us_only);
     invoice.note("explicit_cache", metered.explicit_cache);

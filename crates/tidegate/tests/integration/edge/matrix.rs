@@ -102,6 +102,7 @@ async fn one_case_of_each_kind_of_charge() {
         ("deepinfra", "openai/gpt-oss-120b", "priority tier", "priority"),
         ("deepinfra", "google/gemma-4-31b-it", "priority tier", "downgraded"),
         ("deepseek", "deepseek/deepseek-v4-pro", "a conversation, twice", "cache_read"),
+        ("cerebras", "openai/gpt-oss-120b", "flex tier", "unpriced_tier"),
         ("perplexity", "perplexity/sonar", "a large search context", "request"),
         ("xai", "x-ai/grok-4.7", "effort high", "reported_cost"),
         ("openrouter", "deepseek/deepseek-v4-pro", "text", "reported_cost"),
