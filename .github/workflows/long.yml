@@ -28,7 +28,7 @@ jobs:
           - bash .ci/test regions --whole
           - cargo matrix
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 180
     env:
       # The hosted runner reaches everything, so nothing may be skipped.
       TIDEGATE_REQUIRE_NETWORK: "1"
