@@ -151,7 +151,9 @@ fn sentence(name: &str, region: &str, state: ProviderState, reason: Option<&str>
         (ProviderState::Blocked, Some(reason)) if reason.contains("credit") => ("blocked", ": the account has no credit"),
         (ProviderState::Blocked, _) => ("blocked", ": it rejects the provider credential"),
         (ProviderState::Degraded, Some("slow")) => ("slow", ""),
-        (ProviderState::Degraded, Some("not_responding")) => ("silent", ": requests wait, and it does not respond"),
+        // The failure rate fades over minutes, in which every request may be served.
+        (ProviderState::Degraded, Some("not_responding")) => (state.label(), ": recent requests to it have hung"),
+        (ProviderState::Degraded, Some(_)) => (state.label(), ": recent requests to it have failed"),
         (_, Some("not_responding")) => (state.label(), ": it does not respond"),
         (_, Some(_)) => (state.label(), ": requests to it fail"),
         (_, None) => (state.label(), ""),
@@ -241,3 +243,21 @@ pub(super) fn drain_notices(cx: &Context<'_>, drains: &[Drain]) -> Markup {
 const MOST_BANNERS: usize = 4;
 /// How far back a banner counts requests if the start of its trouble is not known.
 const RECENT_MS: u64 = 300_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_provider_that_is_down_is_said_to_fail_now() {
+        let table = [
+            (ProviderState::Degraded, "not_responding", "A is degraded in eu: recent requests to it have hung."),
+            (ProviderState::Degraded, "errors", "A is degraded in eu: recent requests to it have failed."),
+            (ProviderState::Down, "not_responding", "A is down in eu: it does not respond."),
+            (ProviderState::Down, "errors", "A is down in eu: requests to it fail."),
+        ];
+        for (state, reason, expected) in table {
+            assert_eq!(sentence("A", "eu", state, Some(reason), None), expected);
+        }
+    }
+}

@@ -9,6 +9,8 @@ import { setTimeout as pause } from "node:timers/promises";
 import { BINARY, freePorts, responds, Sandbox, tidegate, waitFor } from "./processes.mjs";
 
 const NAMED_WITHIN_MS = 15_000;
+/** A provider is degraded until its failure rate has faded, which takes over 2 minutes after a hang. */
+const GREEN_WITHIN_MS = 300_000;
 const sandbox = new Sandbox();
 const processes = {};
 let port, cookie, key;
@@ -91,8 +93,8 @@ const processesOf = (names, restart) => [
 const FAULTS = {
   "provider returns 500": [/errors at Brightwater|Brightwater is (down|degraded)/, ...provider("status=500")],
   "provider resets connections": [/errors at Brightwater|Brightwater is (down|degraded)/, ...provider("reset")],
-  "provider hangs": [/no response in time from Brightwater|Brightwater is .*does not respond/, ...provider("hang")],
-  "provider stalls streams": [/Brightwater is .*does not respond/, ...provider("stall=2")],
+  "provider hangs": [/no response in time from Brightwater|Brightwater is .*(does not respond|have hung)/, ...provider("hang")],
+  "provider stalls streams": [/Brightwater is .*(does not respond|have hung)/, ...provider("stall=2")],
   "provider cuts streams": [/streams from Brightwater break off|Brightwater is (down|degraded)/, ...provider("cut=2")],
   "provider returns malformed JSON": [/errors at Brightwater|Brightwater is (down|degraded)/, ...provider("malformed")],
   "provider returns 429": [/rate limit/, ...provider("status=429")],
@@ -173,7 +175,7 @@ after(async () => {
 const chosen = new RegExp(process.env.TIDEGATE_FAULTS ?? (process.env.TIDEGATE_WHOLE ? "" : "edge killed"));
 for (const [name, [cause, begin, end]] of Object.entries(FAULTS).filter(([name]) => chosen.test(name))) {
   test(`the Overview names the cause, and turns green again: ${name}`, async (context) => {
-    await waitFor("it is green", isGreen);
+    await waitFor("it is green", isGreen, GREEN_WITHIN_MS);
     await begin();
     const began = Date.now();
     let notices, named, namedMs;
@@ -188,7 +190,7 @@ for (const [name, [cause, begin, end]] of Object.entries(FAULTS).filter(([name])
     }
     assert.ok(notices.every(({ color }) => color !== "ok"));
     const ended = Date.now();
-    await waitFor("it is green again", isGreen);
+    await waitFor("it is green again", isGreen, GREEN_WITHIN_MS);
     const [first, last] = [namedMs, Date.now() - ended].map((ms) => (ms / 1000).toFixed(1));
     context.diagnostic(`after ${first} s: "${named.text}"; green ${last} s after the end`);
     // The default run shares its machine, so it judges no time.
