@@ -77,10 +77,11 @@ async function call(method, path, fields) {
   assert.equal(response.status, 200, await response.text());
 }
 
-/** Edges retry a rejected credential only after 10 minutes, unless it is replaced. */
+/** Edges retry a rejected credential only after 10 minutes, unless it is replaced. The provider accepts only the first secret. */
 async function replaceCredential() {
-  await call("PUT", "/credentials", { provider: "brightwater", credential: "SIMULATED_KEY", secret: "another-key" });
-  apply();
+  for (const secret of ["another-key", "simulated-provider-key"]) {
+    await call("PUT", "/credentials", { provider: "brightwater", credential: "SIMULATED_KEY", secret });
+  }
 }
 
 const provider = (text) => [() => script(text), () => script()];
