@@ -127,6 +127,16 @@ async function verdict() {
 
 const isGreen = async () => (await verdict()).map(({ color }) => color).join() === "ok";
 
+/** Hung requests count again when their clients give up, after 20 s. The notice that this brings must not pass for that of the next fault. */
+function waitForLastingGreen() {
+  let since = Date.now();
+  const hasLasted = async () => {
+    if (!(await isGreen())) since = Date.now();
+    return Date.now() - since >= 25_000;
+  };
+  return waitFor("it stays green", hasLasted, GREEN_WITHIN_MS);
+}
+
 /** Five streams a second, in turn to each edge, until the function that it returns is called. */
 function traffic() {
   const stop = new AbortController();
@@ -147,6 +157,7 @@ function traffic() {
 }
 
 let stopTraffic;
+let hasHadFault = false;
 
 before(async () => {
   port = await freePorts(50);
@@ -176,7 +187,8 @@ after(async () => {
 const chosen = new RegExp(process.env.TIDEGATE_FAULTS ?? (process.env.TIDEGATE_WHOLE ? "" : "edge killed"));
 for (const [name, [cause, begin, end]] of Object.entries(FAULTS).filter(([name]) => chosen.test(name))) {
   test(`the Overview names the cause, and turns green again: ${name}`, async (context) => {
-    await waitFor("it is green", isGreen, GREEN_WITHIN_MS);
+    await (hasHadFault ? waitForLastingGreen() : waitFor("it is green", isGreen));
+    hasHadFault = true;
     await begin();
     const began = Date.now();
     let notices, named, namedMs;
