@@ -1,12 +1,15 @@
 //! Restores the quota store from the ledger: for new limits, which start with the earlier spend, and after the store has lost data.
 
+mod rounds;
+
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_runtime::Shutdown;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
+use self::rounds::{EVERY, PAUSES, Rounds};
 use crate::config::StoreConfig;
 use crate::mesh::probing;
 use crate::shared::Shared;
@@ -14,37 +17,36 @@ use crate::spend::quota::{Bound, MeshRegion, Restored, Spent, budgets, restore};
 
 /// Ends with the edge.
 pub(crate) async fn keep_restored(shared: Arc<Shared>, stopped: Shutdown) {
-    let remote = !matches!(shared.config.quota.store, StoreConfig::Memory);
-    let mut rounds = Rounds::default();
+    let mut rounds = Rounds::new(!matches!(shared.config.quota.store, StoreConfig::Memory));
     let mut counters = Counters::default();
     let mut all_at = Instant::now();
     loop {
+        let due = rounds.due().unwrap_or(all_at + EVERY);
         // Dropping the losing branches is safe: a notice that nobody waited for is kept.
         tokio::select! {
             biased;
             () = stopped.requested() => return,
-            () = shared.spend.limits_changed.notified() => rounds.changed(),
+            () = shared.spend.limits_changed.notified() => rounds.changed(Instant::now()),
             () = in_doubt(&shared), if rounds.heeds_doubt() => {
-                rounds.doubted();
+                rounds.doubted(Instant::now());
                 counters.in_flux_since = None;
-                let began = Instant::now();
                 tell_own(&shared).await;
-                rounds.has_waited(began.elapsed());
             }
-            () = rounds.due() => {
-                if rounds.follows_a_loss() {
+            () = sleep_until(due) => {
+                let follows_a_loss = rounds.follows_a_loss(Instant::now());
+                if follows_a_loss {
                     counters.restored.clear();
                     all_at = Instant::now();
                 }
-                counters.tell(&shared, rounds.follows_a_loss(), Bound::Upper).await;
+                counters.tell(&shared, follows_a_loss, Bound::Upper).await;
                 if all_at.elapsed() >= EVERY {
                     counters.restored.clear();
                     all_at = Instant::now();
                     counters.tell(&shared, false, Bound::Lower).await;
                 }
-                rounds.done(remote);
+                rounds.done(follows_a_loss, Instant::now());
             }
-            () = control_is_back(&shared), if counters.lack_mesh && rounds.heeds_doubt() => rounds.changed(),
+            () = control_is_back(&shared), if counters.lack_mesh && rounds.heeds_doubt() => rounds.changed(Instant::now()),
         }
     }
 }
@@ -183,110 +185,9 @@ impl Counters {
     }
 }
 
-/// When the store gets the usage totals. After a loss it gets them several times, because the other edges of the region fill its ledger
-/// again meanwhile; further doubts during that time add no rounds. It also gets them once an hour, in case something was lost without a
-/// notice.
-#[derive(Debug, Default, PartialEq)]
-struct Rounds {
-    next: Option<(usize, Duration)>,
-}
-
-impl Rounds {
-    /// Limits changed: what was spent is known, and needed at once.
-    fn changed(&mut self) {
-        self.next = match self.next {
-            None => Some((PAUSES.len(), Duration::ZERO)),
-            // Not before the region's ledger is filled again.
-            Some((0, pause)) => Some((0, pause)),
-            Some((round, _)) => Some((round, Duration::ZERO)),
-        };
-    }
-
-    /// The store may have lost something.
-    fn doubted(&mut self) {
-        self.next = Some((0, PAUSES[0]));
-    }
-
-    fn has_waited(&mut self, time: Duration) {
-        self.next = self.next.map(|(round, pause)| (round, pause.saturating_sub(time)));
-    }
-
-    fn follows_a_loss(&self) -> bool {
-        self.next.is_some_and(|(round, _)| round < PAUSES.len())
-    }
-
-    /// Whether a new doubt counts: not while rounds are still to come.
-    fn heeds_doubt(&self) -> bool {
-        self.next.is_none()
-    }
-
-    fn done(&mut self, remote: bool) {
-        self.next = self.next.and_then(|(round, _)| PAUSES.get(round + 1).map(|pause| (round + 1, *pause))).filter(|_| remote);
-    }
-
-    async fn due(&self) {
-        sleep(self.next.map_or(EVERY, |(_, pause)| pause)).await;
-    }
-}
-
-/// Pause between rounds when there is no notice.
-const EVERY: Duration = Duration::from_secs(3_600);
 /// Pause before control nodes are asked again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// After an outage, every edge that runs has reported and settled within this time. One that was killed never does.
 const FLUX_ENDS_WITHIN: Duration = Duration::from_secs(10);
 /// Settlements that waited for the store are sent as soon as it is back.
 const SETTLED_WITHIN: Duration = Duration::from_secs(5);
-/// Pauses before each round. The first one leaves every edge of the region the time to notice (half a second) and to pass its journal on: a
-/// prepaid key is open again after it.
-const PAUSES: [Duration; 6] = [
-    Duration::from_secs(3),
-    Duration::from_secs(1),
-    Duration::from_secs(2),
-    Duration::from_secs(4),
-    Duration::from_secs(8),
-    Duration::from_secs(16),
-];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_doubt_is_probed_several_times_and_ever_more_slowly() {
-        let mut rounds = Rounds::default();
-        assert!(rounds.heeds_doubt());
-        rounds.doubted();
-        assert!(rounds.follows_a_loss());
-        let mut done = 0;
-        let mut before = Duration::ZERO;
-        while let Some((round, pause)) = rounds.next {
-            assert!(!rounds.heeds_doubt(), "a store that keeps saying so is not told faster");
-            assert!(round < 2 || pause > before, "{pause:?} after {before:?}");
-            done += 1;
-            before = pause;
-            rounds.done(true);
-        }
-        assert_eq!(done, PAUSES.len());
-        assert!(rounds.heeds_doubt());
-        rounds.doubted();
-        rounds.changed();
-        assert_eq!(rounds.next, Some((0, PAUSES[0])), "too early would be too low");
-        rounds.done(true);
-        rounds.changed();
-        assert_eq!(rounds.next, Some((1, Duration::ZERO)), "and the rest follows");
-    }
-
-    #[test]
-    fn new_limits_are_told_once_and_a_store_in_this_process_loses_nothing() {
-        let mut rounds = Rounds::default();
-        rounds.changed();
-        assert_eq!(rounds.next, Some((PAUSES.len(), Duration::ZERO)));
-        assert!(!rounds.follows_a_loss());
-        rounds.done(true);
-        assert_eq!(rounds, Rounds::default());
-        rounds.doubted();
-        rounds.done(false);
-        assert_eq!(rounds, Rounds::default());
-    }
-}
