@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import time
 import uuid
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -49,9 +50,18 @@ class Agent:
         person.vendor.caches[self.id] = context * is_warm
         self.turn: Turn | None = None
         self.changed = ""
+        self.response = ""
 
     def ask(self, edge: str = "eu-1", output: int = 400, pause: str | None = None, leaves: bool = False) -> int:
-        """The status; 499 if the client `leaves` at the `pause`."""
+        """The status; 499 if the client `leaves` at the `pause`. Retries, as an SDK does, while new credits wait for their usage totals."""
+        end = time.monotonic() + 10
+        while (status := self.send(edge, output, pause, leaves)) == 503 and "spend_unknown" in self.response and time.monotonic() < end:
+            time.sleep(0.2)
+        if status >= 500:
+            print(f"{edge} to {self.person.name}: {self.response}")
+        return status
+
+    def send(self, edge: str, output: int, pause: str | None, leaves: bool) -> int:
         person = self.person
         mark = uuid.uuid4().hex
         new = f"turn-{mark}" + "more" * 500
@@ -82,7 +92,7 @@ class Agent:
         return 499
 
     def read(self, response: http.client.HTTPResponse, turn: Turn) -> int:
-        text = response.read().decode()
+        self.response = text = response.read().decode()
         self.changed = response.headers.get("x-tidegate-changed", "")
         unspent = self.person.budget - self.person.billed()
         # With an output limit, the worst case must fit in the last tenth.
