@@ -6,6 +6,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidegate_quota::KnownRegions;
 use tidegate_runtime::Shutdown;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -109,6 +110,8 @@ struct Counters {
     lack_mesh: bool,
     /// Since when control nodes say that the region's totals are in flux.
     in_flux_since: Option<Instant>,
+    /// The regions that were known at the last round, and those that shared limits.
+    regions: (Option<KnownRegions>, Vec<String>),
 }
 
 impl Counters {
@@ -118,6 +121,12 @@ impl Counters {
         // A new edge has its keys a moment before their owners.
         if shared.config.control.is_some() && state.config.revision == 0 {
             return;
+        }
+        // Without Redis, a counter has only this edge's spend while regions share its limit, and needs the region's once they no longer do.
+        let regions = (state.owners.shares().known_regions(), state.owners.shares().regions());
+        if regions != self.regions && !shared.config.quota.is_shared() {
+            self.regions = regions;
+            self.restored.clear();
         }
         let retention = shared.config.ledger.retention();
         let probing = probing::payer(state.snapshot.settings(), &shared.config.quota);

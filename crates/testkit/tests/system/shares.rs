@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use tidegate_edge::config::{ControlEndpoint, Rules};
+use tidegate_edge::config::{ControlEndpoint, Rules, StoreConfig};
 use tidegate_proto::Kind;
 use tidegate_testkit::control::{Body, Following, FollowingEdge, until};
 use tidegate_testkit::raw::RawUpstream;
@@ -505,5 +505,27 @@ async fn a_global_budget_per_user_holds_across_regions_and_alerts_once() {
     let count =
         |result| world.edges.iter().map(|(_, edge)| edge.metric("tidegate_edge_policy_events_total", &[("result", result)])).sum::<f64>();
     until(|| (count("sent") == 1.0 && count("sent_elsewhere") == 3.0).then_some(())).await;
+    world.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn credits_stay_spent_at_an_edge_without_redis_when_its_region_stops_sharing() {
+    let mut world = World::new(1, Body { global_spend_total: Some(5.0), is_prepaid: true, ..Body::default() }, "10000").await;
+    let client = world.clients().remove(0).1;
+    let mut request = chat("m", "hi");
+    request["max_tokens"] = json!(8);
+    let served = found(async || Some(client.post(CHAT, &request).await).filter(|response| response.status == 200)).await;
+    // It sends its usage to the control node before it stops.
+    world.edges.remove(0).1.edge.shutdown().await;
+
+    world.following.edge_config.region = "eu".to_owned();
+    world.following.edge_config.quota.store = StoreConfig::Memory;
+    world.edges.push(("eu", world.following.ready_edge("eu-alone").await));
+    let client = world.edge("eu").client().with_key(MEMBER);
+    let node = &world.following.node;
+    let index = node.put(&[(Kind::Defaults, "mesh", Body { quota_regions: vec!["eu".to_owned()], ..Body::default() })]);
+    node.until_applied("eu-alone", index).await;
+    let counted = async || client.get("/v1/key").await.json()["data"]["tidegate"]["limits"][0]["used"].take();
+    found(async || (counted().await == served.json()["usage"]["cost"]).then_some(())).await;
     world.shutdown().await;
 }

@@ -106,6 +106,7 @@ impl Link {
             // The state on disk lacks them.
             self.kept.digest = None;
             self.kept.is_urgent = true;
+            shared.spend.limits_changed.notify_one();
         }
     }
 
