@@ -142,8 +142,10 @@ fn an_endpoint_that_comes_back_gets_no_more_than_its_ramp() {
     let mut sums = [(0_u32, 0_u32); 30];
     each_seed(6, |seed| {
         let mut world = World::new(Shape { edges: 20, endpoints: 3, rate: 4.0, ..Shape::default() }, seed);
-        world.faults.push(Fault { until_ms: 18_000, ..Fault::of(0, 10_000, 1.0) });
-        assert!(world.run_until(18_000, |world| world.is_down(0, 0, 0)), "it was never out");
+        world.faults.push(Fault::of(0, 10_000, 1.0));
+        // If the breaker opens after few errors, this takes two probes.
+        assert!(world.run_until(30_000, |world| world.is_down(0, 0, 0)), "it was never out");
+        world.faults.clear();
         assert!(world.run_until(100_000, |world| !world.is_down(0, 0, 0)), "it never came back");
         let back = world.now_ms / 1_000 + 1;
         world.run_until((back + 30) * 1_000, |_| false);
