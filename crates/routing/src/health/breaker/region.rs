@@ -46,6 +46,8 @@ struct Known {
     breaker: Breaker,
     /// The failures would open the breaker for all tenants if more edges had seen them.
     has_streak: bool,
+    /// The start of the newest attempt that has responded.
+    responded: Timestamp,
     /// That of the last response, and when it came.
     tenant: (u64, Timestamp),
     shared_at: Option<Timestamp>,
@@ -66,6 +68,7 @@ impl RegionBreakers {
             known.tenant = (report.tenant, now);
         }
 
+        known.responded = known.responded.max(report.started.unwrap_or_default());
         report.started.into_iter().for_each(|started| known.breaker.responded(Phase::Start, started));
         report.completed.into_iter().for_each(|started| known.breaker.responded(Phase::Stream, started));
         report.flowing.into_iter().for_each(|started| known.breaker.flowing(started));
@@ -89,7 +92,7 @@ impl RegionBreakers {
 
     /// Whether the attempts of all tenants fail in a row, at however few edges.
     pub fn has_streak(&self, scope: u64) -> bool {
-        self.known.get(&scope).is_some_and(|known| known.has_streak)
+        self.known.get(&scope).is_some_and(|known| known.has_streak && !known.breaker.is_outrun(known.responded))
     }
 
     /// The outage behind a breaker is over.

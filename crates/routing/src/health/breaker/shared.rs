@@ -88,6 +88,11 @@ impl SharedBreaker {
         self.has_hold().then(|| self.with(now, |state| state.hold(tenant, worked_at, edges, settings))).flatten()
     }
 
+    /// Whether it holds requests back for more than attempts that [were outrun](Breaker::is_outrun).
+    pub(crate) fn has_evidence(&self, now: Timestamp) -> bool {
+        self.has_hold() && !self.with(now, |state| state.breaker.is_outrun(Timestamp(self.served.load(Relaxed))))
+    }
+
     /// Takes the turn for a trial. False if another request was quicker.
     pub(crate) fn begin_trial(&self, tenant: u64, worked_at: Timestamp, edges: u32, settings: &Settings, now: Timestamp) -> bool {
         self.with(now, |state| match state.hold(tenant, worked_at, edges, settings) {

@@ -102,6 +102,28 @@ fn overdue_attempts_count_while_they_wait_and_are_taken_back() {
 }
 
 #[test]
+fn overdue_attempts_are_shown_unless_a_later_one_was_served() {
+    for is_outrun in [false, true] {
+        let mut world = usual();
+        let whole = |world: &World| Intent { needs: Needs { buffered: true, ..Default::default() }, ..intent(world, 0, 1) };
+        (0..20).for_each(|_| end(&world, whole(&world), AttemptEnd::Success));
+        let mut waiting: Vec<_> = (0..5).map(|_| start(&world, whole(&world))).collect();
+        world.pass(Duration::from_secs(1));
+        if is_outrun {
+            end(&world, whole(&world), AttemptEnd::Success);
+        }
+        world.pass(Duration::from_secs(2));
+        waiting.iter_mut().for_each(|one| assert!(matches!(check(&world, one, Progress::Waiting), Check::Overdue(_))));
+        assert_eq!(world.health.is_failing(world.index("a/0"), world.now), !is_outrun);
+
+        let mut region = RegionBreakers::default();
+        let reports = world.health.take_breaker_reports(&world.snapshot, world.now);
+        reports.iter().for_each(|report| region.merge("edge", report, 1, &Settings::default(), world.now));
+        assert_eq!(reports.iter().any(|report| region.has_streak(report.scope)), !is_outrun);
+    }
+}
+
+#[test]
 fn a_trial_that_succeeds_closes_the_breaker_of_the_provider() {
     let mut world = usual();
     (0..5).for_each(|model| end(&world, intent(&world, model % 3, 1), FAILS));
