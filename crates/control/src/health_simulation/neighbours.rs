@@ -54,7 +54,9 @@ impl Watch {
         self.everybody_knew |= knows;
         self.seen.was_let_in |= self.everybody_knew && all && !knows;
         let in_log = world.log.cell(world.id(0), "region-0").is_some_and(|(cell, _)| cell.verdict() == Verdict::Ejected);
-        if std::mem::replace(&mut self.was_out_in_log, in_log) && !in_log && self.seen.out_ms > 0 {
+        // A digest from before they agreed may still be on its way.
+        let have_agreed = self.seen.out_ms > 0 && after > self.seen.out_ms + 1_000;
+        if std::mem::replace(&mut self.was_out_in_log, in_log) && !in_log && have_agreed {
             self.seen.agreed_back += 1;
         }
         let over = self.seen.out_ms > 0 && !any && !in_log && !edges.clone().any(|edge| world.is_down(0, edge, 0));
