@@ -269,6 +269,8 @@ impl Run<'_> {
                 Tried::Wasted(_) if !std::mem::replace(&mut was_wasted, true) => LEAST_PAUSE,
                 Tried::Final(response) | Tried::Unavailable(response) | Tried::Wasted(response) => {
                     self.sizes.learn(response.body.len());
+                    // A large body has room in the memory budget. Until the result is stored, that keeps further responses unread.
+                    let _room = response.body.clone();
                     return self.update(Update::Results(vec![output::of_response(self.batch, lines, &request.custom_id, response)])).await;
                 }
                 Tried::Wait(wait) => wait.max(LEAST_PAUSE),
