@@ -92,12 +92,12 @@ const processesOf = (names, restart) => [
 
 /** What the Overview must say, how the fault begins, and how it ends. */
 const FAULTS = {
-  "provider returns 500": [/errors at Brightwater|Brightwater is (down|degraded)/, ...provider("status=500")],
-  "provider resets connections": [/errors at Brightwater|Brightwater is (down|degraded)/, ...provider("reset")],
+  "provider returns 500": [/errors at Brightwater|Brightwater is .*(to it fail|have failed)/, ...provider("status=500")],
+  "provider resets connections": [/errors at Brightwater|Brightwater is .*(to it fail|have failed)/, ...provider("reset")],
   "provider hangs": [/no response in time from Brightwater|Brightwater is .*(does not respond|have hung)/, ...provider("hang")],
   "provider stalls streams": [/Brightwater is .*(does not respond|have hung)/, ...provider("stall=2")],
-  "provider cuts streams": [/streams from Brightwater break off|Brightwater is (down|degraded)/, ...provider("cut=2")],
-  "provider returns malformed JSON": [/errors at Brightwater|Brightwater is (down|degraded)/, ...provider("malformed")],
+  "provider cuts streams": [/streams from Brightwater break off|Brightwater is .*(to it fail|have failed)/, ...provider("cut=2")],
+  "provider returns malformed JSON": [/errors at Brightwater|Brightwater is .*(to it fail|have failed)/, ...provider("malformed")],
   "provider returns 429": [/rate limit/, ...provider("status=429")],
   "credential rejected": [/credential/, () => script("status=401"), () => script().then(replaceCredential)],
   "last provider drained": [
