@@ -68,6 +68,7 @@ def test_it_survives_schemathesis(own_edge):
         ],
         # It keeps a cache where it runs.
         cwd=WORK,
+        env=os.environ | {"SCHEMATHESIS_HOOKS": str(Path(__file__).with_name("schemathesis_hooks.py"))},
         capture_output=True,
         text=True,
         check=False,
