@@ -101,7 +101,8 @@ def selection_of(verb: str, arguments: list[str]) -> Selection:
     """The arguments with which `cargo check` compiles the same code."""
     selection = [word for word in arguments if word in FLAGS]
     for option, value in itertools.pairwise(arguments):
-        if option in OPTIONS:
+        # A script's variable may name any test, so all are checked.
+        if option in OPTIONS and not (option == "--test" and value.startswith("$")):
             selection += [OPTIONS[option], value]
     if verb not in ("build", "run", "install") and not any(target in selection for target in TARGETS):
         selection.append("--tests")
