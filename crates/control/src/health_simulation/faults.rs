@@ -145,6 +145,8 @@ fn an_endpoint_that_comes_back_gets_no_more_than_its_ramp() {
         world.faults.push(Fault::of(0, 10_000, 1.0));
         // If the breaker opens after few errors, this takes two probes.
         assert!(world.run_until(30_000, |world| world.is_down(0, 0, 0)), "it was never out");
+        // Edges take the state over once a second.
+        world.run_until(world.now_ms + 5_000, |_| false);
         world.faults.clear();
         assert!(world.run_until(100_000, |world| !world.is_down(0, 0, 0)), "it never came back");
         let back = world.now_ms / 1_000 + 1;
