@@ -79,7 +79,7 @@ try {
   await waitFor("the split has a conclusion", async () => ["good_enough", "worse"].includes(await conclusion()), 600_000);
   await waitFor("tool calls are broken", async () => (await health()).quality_incidents.length > 0, 300_000);
   await fetch(`${mesh.sims}/kelpforge/fault?script=status=503`, { method: "POST" });
-  await waitFor("the provider is down", async () => (await health()).incidents.some((row) => row.ongoing));
+  await waitFor("the provider is down", async () => (await health()).incidents.some((row) => row.ongoing), 120_000);
   const retried = await waitFor("a request failed over", async () => (await json(first, `${url}/requests?outcome=retried`)).requests[0]);
   const pages = { ...(await allPages(first, url)), request: `/requests/${retried.id}` };
 
