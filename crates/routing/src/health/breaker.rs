@@ -173,11 +173,11 @@ impl Breaker {
         self.close_if_contradicted();
     }
 
-    /// Whether its attempts only wait for a start, and all began before one that was `served`. Such long thinkers become overdue after the last
-    /// request of a burst. The next request would close the breaker, so it is not shown.
-    fn is_outrun(&self, served: Timestamp) -> bool {
-        let is_outrun = |one: &Failure| one.is_silence() && one.phase == Phase::Start && one.started < served;
-        !self.entries.is_empty() && self.entries.iter().all(|entry| is_outrun(&entry.failure))
+    /// Whether all its attempts still wait for their first token, and began before one that was `served`. Requests with long reasoning
+    /// become overdue after the end of a burst. The next request would close the breaker, so it is not shown.
+    fn is_contradicted_by(&self, served: Timestamp) -> bool {
+        let is_earlier_wait = |one: &Failure| one.is_silence() && one.phase == Phase::Start && one.started < served;
+        !self.entries.is_empty() && self.entries.iter().all(|entry| is_earlier_wait(&entry.failure))
     }
 
     fn close_if_contradicted(&mut self) {

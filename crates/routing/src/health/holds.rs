@@ -87,7 +87,7 @@ impl Health {
 
     /// Whether its failure score shows an endpoint as degraded: attempts of all tenants fail there in a row, or at a rate that moves traffic.
     pub fn is_failing(&self, endpoint: EndpointIndex, now: Timestamp) -> bool {
-        let breakers = self.breakers(endpoint).filter(|breakers| breakers.both().iter().any(|one| one.has_evidence(now)));
+        let breakers = self.breakers(endpoint).filter(|breakers| breakers.both().iter().any(|one| one.has_uncontradicted_hold(now)));
         breakers.and_then(|breakers| breakers.hold(0, now)).is_some_and(|hold| hold.cause <= Cause::Errors)
             || self.cell(endpoint).is_some_and(|cell| cell.with(|state| state.is_degraded))
     }

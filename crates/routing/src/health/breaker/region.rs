@@ -92,7 +92,7 @@ impl RegionBreakers {
 
     /// Whether the attempts of all tenants fail in a row, at however few edges.
     pub fn has_streak(&self, scope: u64) -> bool {
-        self.known.get(&scope).is_some_and(|known| known.has_streak && !known.breaker.is_outrun(known.responded))
+        self.known.get(&scope).is_some_and(|known| known.has_streak && !known.breaker.is_contradicted_by(known.responded))
     }
 
     /// The outage behind a breaker is over.

@@ -88,9 +88,9 @@ impl SharedBreaker {
         self.has_hold().then(|| self.with(now, |state| state.hold(tenant, worked_at, edges, settings))).flatten()
     }
 
-    /// Whether it holds requests back for more than attempts that [were outrun](Breaker::is_outrun).
-    pub(crate) fn has_evidence(&self, now: Timestamp) -> bool {
-        self.has_hold() && !self.with(now, |state| state.breaker.is_outrun(Timestamp(self.served.load(Relaxed))))
+    /// Whether it holds requests back for a reason that no later success [contradicts](Breaker::is_contradicted_by).
+    pub(crate) fn has_uncontradicted_hold(&self, now: Timestamp) -> bool {
+        self.has_hold() && !self.with(now, |state| state.breaker.is_contradicted_by(Timestamp(self.served.load(Relaxed))))
     }
 
     /// Takes the turn for a trial. False if another request was quicker.

@@ -103,23 +103,23 @@ fn overdue_attempts_count_while_they_wait_and_are_taken_back() {
 
 #[test]
 fn overdue_attempts_are_shown_unless_a_later_one_was_served() {
-    for is_outrun in [false, true] {
+    for has_later_success in [false, true] {
         let mut world = usual();
         let whole = |world: &World| Intent { needs: Needs { buffered: true, ..Default::default() }, ..intent(world, 0, 1) };
         (0..20).for_each(|_| end(&world, whole(&world), AttemptEnd::Success));
         let mut waiting: Vec<_> = (0..5).map(|_| start(&world, whole(&world))).collect();
         world.pass(Duration::from_secs(1));
-        if is_outrun {
+        if has_later_success {
             end(&world, whole(&world), AttemptEnd::Success);
         }
         world.pass(Duration::from_secs(2));
         waiting.iter_mut().for_each(|one| assert!(matches!(check(&world, one, Progress::Waiting), Check::Overdue(_))));
-        assert_eq!(world.health.is_failing(world.index("a/0"), world.now), !is_outrun);
+        assert_eq!(world.health.is_failing(world.index("a/0"), world.now), !has_later_success);
 
         let mut region = RegionBreakers::default();
         let reports = world.health.take_breaker_reports(&world.snapshot, world.now);
         reports.iter().for_each(|report| region.merge("edge", report, 1, &Settings::default(), world.now));
-        assert_eq!(reports.iter().any(|report| region.has_streak(report.scope)), !is_outrun);
+        assert_eq!(reports.iter().any(|report| region.has_streak(report.scope)), !has_later_success);
     }
 }
 
