@@ -23,7 +23,6 @@ fn a_mesh_at_rest_is_quiet() {
 fn rest(mesh: &ReferenceMesh, leader: &str, duration: Duration, began: Instant) {
     mesh.variant(format_args!("{leader} leads for {} s", duration.as_secs()));
     let mark = mesh.lead_from(leader);
-    // Some connections are opened at their first use, such as for the first report of usage.
     mesh.hold(Instant::now(), WARM_UP);
     let logged: Vec<_> = mesh.pods().map(|pod| pod.log().lines().count()).collect();
     let carried: Vec<_> = ReferenceMesh::directions().map(|(from, to)| mesh.wan().carried(from, to).bytes).collect();
@@ -83,6 +82,7 @@ impl Connections {
 }
 
 const MINUTE: Duration = Duration::from_secs(60);
-const WARM_UP: Duration = Duration::from_secs(10);
+/// Connections are opened at their first use. A node may have nothing to send to a new leader before its next minute of uptime is closed.
+const WARM_UP: Duration = Duration::from_secs(2 * 60);
 /// Connections and streams are renewed at an age of 24 to 30 minutes.
 const FIRST_RENEWAL: Duration = Duration::from_secs(24 * 60);
