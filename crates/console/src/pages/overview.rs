@@ -101,7 +101,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 @if let Some(traffic) = &traffic { (traffic.tiles()) }
                 @if data.reporting_edges > 0 { (failures::cards(cx, &recent, &data.marks)) }
                 (ui::card("Requests per hour", "By the provider that served them. The last hour is not over.", hourly(&data)))
-                div.columns {
+                // A column for each region needs the whole width.
+                div.columns[regions.len() <= 1].stack[regions.len() > 1] {
                     (ui::card("Providers", "", provider_table(cx, &data, &regions)))
                     (ui::card("Models, 24 h", "", model_table(cx, &data)))
                 }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
-import { assertAccessible, DESKTOP, json, launch, open, PHONE } from "./browser.mjs";
+import { assertAccessible, assertTablesFit, DESKTOP, json, launch, open, PHONE } from "./browser.mjs";
 import { freePorts, Sandbox, waitFor } from "./processes.mjs";
 
 const sandbox = new Sandbox();
@@ -136,6 +136,16 @@ test("a region without egress gets the blame, and its clients move", async () =>
       .first()
       .evaluate((path) => getComputedStyle(path).strokeDasharray);
   assert.deepEqual([await dashes("ok"), await dashes("bad")], ["none", "5px, 5px"]);
+});
+
+test("the Overview has room for a long state in all three regions", async () => {
+  const other = await open(browser, url, { ...DESKTOP, storageState: await page.context().storageState() });
+  await other.goto(url);
+  const states = other.getByRole("region", { name: "Providers by region" }).locator(".state");
+  assert.equal(await states.count(), 15);
+  await states.evaluateAll((all) => all.map((state) => state.replaceChildren("8 of 14 down")));
+  await assertTablesFit(other);
+  await other.close();
 });
 
 for (const [look, options] of [
