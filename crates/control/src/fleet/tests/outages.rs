@@ -42,14 +42,19 @@ fn seen(sign: Sign, count: u32, second: u64) -> HealthReport {
 
 /// A region of 3 edges, at each of which `busy` fails 5 times, and so many models of its failure domain with it.
 fn failing(region: &str, level: FeatureLevel, models: u64, connect: bool) -> Fleet {
+    failing_with(region, level, models, FailedAttempt { connect, ..Default::default() }, None)
+}
+
+/// The attempts in the failure domain are all like `attempt`. The newest that was served there began `started_ms` ago.
+fn failing_with(region: &str, level: FeatureLevel, models: u64, attempt: FailedAttempt, started_ms: Option<u32>) -> Fleet {
     let mut fleet = Fleet::new(region, 2, 2);
     fleet.tick(&Health::default(), Timestamp(0));
     fleet.set_feature_level(level);
     step(&mut fleet, &Health::default(), 0);
     for edge in 0..3 {
-        let failures = (0..5).map(|n| FailedAttempt { attempt: edge * 5 + n, group: n % models, tenant: 1, connect, ..Default::default() });
-        let evidence = vec![ScopeEvidence { scope: DOMAIN, groups: 3, failures: failures.collect(), ..ScopeEvidence::default() }];
-        let cell = if connect { ReportCell { connect: 5, ..cell(0, 0) } } else { cell(0, 5) };
+        let failures = (0..5).map(|n| FailedAttempt { attempt: edge * 5 + n, group: n % models, tenant: 1, ..attempt });
+        let evidence = vec![ScopeEvidence { scope: DOMAIN, groups: 3, started_ms, failures: failures.collect(), ..Default::default() }];
+        let cell = if attempt.connect { ReportCell { connect: 5, ..cell(0, 0) } } else { cell(0, 5) };
         let cells = vec![ReportCell { endpoint: EndpointId::of("busy").0, ..cell }];
         fleet.take_report(&format!("edge-{edge}"), HealthReport { evidence, cells, ..seen(Sign::Failed, 5, 0) }, UNIX_MS, at(100));
     }
@@ -77,6 +82,17 @@ fn other_regions_avoid_a_vendors_outage_and_failed_connections_need_a_second_reg
         let mut agreed = Health::default();
         regions.iter().for_each(|region| publish(&mut failing(region, level, models, connect), region, &mut agreed, 250));
         assert_eq!(avoided(&mut fleet(), &agreed, 0), expected, "{regions:?} {level:?} {models} {connect}");
+    }
+}
+
+#[test]
+fn overdue_attempts_extend_an_outage_to_the_provider_unless_a_later_one_was_served() {
+    let overdue = FailedAttempt { overdue: true, started_ms: 3_000, ..Default::default() };
+    for (served_ms_ago, expected) in [(None, [true, true, false]), (Some(4_000), [true, true, false]), (Some(2_000), [true, false, false])]
+    {
+        let mut agreed = Health::default();
+        publish(&mut failing_with("us", FeatureLevel::V4, 5, overdue, served_ms_ago), "us", &mut agreed, 250);
+        assert_eq!(avoided(&mut fleet(), &agreed, 0), expected, "{served_ms_ago:?}");
     }
 }
 
