@@ -84,7 +84,7 @@ pub struct Fleet {
     level: FeatureLevel,
     /// First tick.
     began: Option<Timestamp>,
-    /// Whether this node may judge, as of the last look.
+    /// Whether this node had run for long enough to judge at the last tick. The first edges that connect may be few of many, and no quorum.
     concludes: bool,
     agreed: Agreed,
     outbox: Vec<HealthReport>,
@@ -370,12 +370,6 @@ impl Fleet {
         if self.concludes { self.edges.active } else { self.edges.active.max(2) }
     }
 
-    /// Whether this node has run for long enough to judge. The first edges that connect may be few of many, and no quorum.
-    fn is_warm(&mut self, now: Timestamp) -> bool {
-        self.concludes = now.since(*self.began.get_or_insert(now)) >= WARM_UP;
-        self.concludes
-    }
-
     /// Takes in what was agreed.
     fn hear(&mut self, agreed: &Health, now: Timestamp) {
         if agreed.leader_time_ms() != self.agreed.leader_time_ms {
@@ -387,11 +381,11 @@ impl Fleet {
     /// Gives a new version to every cell that differs from what edges were told.
     fn publish(&mut self, now: Timestamp) {
         let mut gone = Vec::new();
-        let is_warm = self.is_warm(now);
+        self.concludes = now.since(*self.began.get_or_insert(now)) >= WARM_UP;
         for (id, state) in &mut self.endpoints {
             state.expire(now);
             // A node that may not judge yet must not tell edges that an endpoint is healthy: they may know better from before.
-            let speaks = is_warm || state.status.is_out();
+            let speaks = self.concludes || state.status.is_out();
             if speaks && state.republish(*id, &mut self.version, &mut self.changed) {
                 continue;
             }

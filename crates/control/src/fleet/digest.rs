@@ -29,8 +29,7 @@ impl Fleet {
     pub fn digest(&mut self, agreed: &Health, unix_ms: u64, now: Timestamp) -> Option<Digested> {
         let mut cells = Vec::new();
         let mut urgent = false;
-        let is_warm = self.is_warm(now);
-        for (id, state) in self.endpoints.iter_mut().filter(|_| is_warm) {
+        for (id, state) in self.endpoints.iter_mut().filter(|_| self.concludes) {
             let mut cell = state.digest(*id, now);
             if self.level >= FeatureLevel::V4 && state.status.state == ObservedState::Down {
                 cell.outage = self.domains.get(id).copied().filter(|domain| self.breakers.has_streak(*domain)).unwrap_or(id.0);

@@ -152,6 +152,24 @@ fn an_increment_over_a_long_silence_counts_for_uptime_only() {
 }
 
 #[test]
+fn a_warm_up_ends_with_the_tick_that_publishes_its_samples() {
+    let mut fleet = Fleet::new("eu", 1, 1);
+    let agreed = Health::default();
+    let end = WARM_UP.as_millis() as u64;
+    let shown = |fleet: &mut Fleet, millis: u64| {
+        let has_digest = fleet.digest(&agreed, UNIX_MS + millis, at(millis)).is_some();
+        let table = fleet.table(&agreed, &configured(false), at(millis));
+        (table.concludes, table.rows[0].samples, has_digest)
+    };
+    judge(&mut fleet, &agreed, at(0));
+    all(&mut fleet, 2, 1, &cell(1, 0), at(1_000));
+    judge(&mut fleet, &agreed, at(end - 1));
+    assert_eq!(shown(&mut fleet, end + 1), (false, 0, false));
+    judge(&mut fleet, &agreed, at(end + 249));
+    assert_eq!(shown(&mut fleet, end + 250), (true, 2, true));
+}
+
+#[test]
 fn a_digest_says_only_what_is_material() {
     let mut fleet = fleet();
     let mut agreed = Health::default();
