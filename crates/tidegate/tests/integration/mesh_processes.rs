@@ -23,6 +23,8 @@ use tidegate_testkit::wait::blocking::until;
 const WRITE_GAP: Duration = Duration::from_secs(15);
 /// After this long without word an edge cannot know that a key is unknown.
 const DECIDABLE: Duration = Duration::from_secs(15);
+/// A region ignores another's outage of an endpoint that served it this recently: 10 s, counted in whole seconds.
+const RECENT_SUCCESS: Duration = Duration::from_secs(11);
 
 /// Waits until word from the control plane is so old that an edge can call no key unknown.
 #[track_caller]
@@ -183,18 +185,15 @@ fn health(mesh: &Mesh, node: usize) -> Option<serde_json::Value> {
 }
 
 /// What it says of a region.
-fn row_of(table: &serde_json::Value, region: &str) -> Option<serde_json::Value> {
-    table["rows"].as_array()?.iter().find(|row| row["provider"] == "near" && row["region"] == region).cloned()
-}
-
 fn health_row(mesh: &Mesh, node: usize, region: &str) -> Option<serde_json::Value> {
-    row_of(&health(mesh, node)?, region)
+    health(mesh, node)?["rows"].as_array()?.iter().find(|row| row["provider"] == "near" && row["region"] == region).cloned()
 }
 
 /// A provider fails hard in one region: how long until every edge of the region knows, and until the other region, which does not use it, avoids
 /// it. And back.
 fn known_everywhere(near: &[&str], far: &[&str]) {
     let mesh = mesh(&[near, far].concat());
+    let far_last_served = Instant::now();
     let up = |edge: &str| mesh.metric(edge, "tidegate_provider_up", "near");
     let sim = mesh.sim("eu", "near");
     let ((), served) = SteadyLoad::during(&mesh, near, PAUSE, || {
@@ -204,11 +203,8 @@ fn known_everywhere(near: &[&str], far: &[&str]) {
                 row["verdict"] == "healthy" && row["samples"].as_u64() >= Some(50) && row["reporters"].as_u64() == Some(near.len() as u64)
             })
         });
-        // An edge goes by what its own region has seen lately, if it has.
-        until("the other region to have begun to conclude, and to have forgotten its first requests", || {
-            health(&mesh, 2).is_some_and(|table| {
-                table["concludes"] == true && row_of(&table, "us").is_none_or(|row| row["samples"].as_u64() == Some(0))
-            })
+        until("the other region to have begun to conclude, and its first requests to be old", || {
+            far_last_served.elapsed() > RECENT_SUCCESS && health(&mesh, 2).is_some_and(|table| table["concludes"] == true)
         });
         let is_avoided = |edge: &str| mesh.considered(edge, &mesh.key, "near", "spare").map(|seen| seen["gate"] != "open");
         assert_eq!(is_avoided(far[0]), Some(false));
