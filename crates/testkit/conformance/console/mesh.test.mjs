@@ -193,6 +193,18 @@ test("an operator changes a workspace's budget by plan and apply", async () => {
   await sre.getByRole("region", { name: "Teams" }).getByText("1,234").waitFor();
 });
 
+test("the uptime report has room for the outage, also with a vendor's long request IDs", async () => {
+  const outage = sre
+    .getByRole("region", { name: "Incidents by time" })
+    .getByRole("row", { name: /Kelpforge/ })
+    .first();
+  // An outage is reported within two minutes.
+  await waitFor("it is reported", async () => (await sre.goto(url + PAGES["uptime-report"])) && outage.count(), 150_000);
+  await assertTablesFit(sre);
+  await outage.getByRole("cell", { name: /@kelpforge/ }).evaluate((cell) => cell.append(`req_${"0123456789abcdef".repeat(3)}`));
+  await assertTablesFit(sre);
+});
+
 // Contrast depends on the theme, and the layout on the width.
 for (const [name, options] of [
   ["light, on a desktop", { ...DESKTOP, colorScheme: "light" }],

@@ -91,7 +91,7 @@ fn providers(cx: &Context<'_>, catalog: &Catalog, report: &UptimeReport) -> Mark
 fn incidents(cx: &Context<'_>, catalog: &Catalog, report: &UptimeReport) -> Markup {
     let all = report.incidents();
     let rows = html! {
-        (cx.head(&["Started", "Ended", "Provider", "Region", "Down for", "Cause", "Endpoints", "Request IDs", "#Saved", "#Lost"]))
+        (cx.head(&["Started", "Ended", "Provider", "Region", "Down for", "Cause", "Endpoints and request IDs", "#Saved", "#Lost"]))
         tbody {
             @for (provider, region, incident) in &all {
                 tr {
@@ -100,7 +100,10 @@ fn incidents(cx: &Context<'_>, catalog: &Catalog, report: &UptimeReport) -> Mark
                     (cx.mesh_cell(region))
                     td { (format::duration(incident.down_seconds)) }
                     td.wrap { (cause(incident)) small { (incident.evidence) } small { (incident.responses.join(", ").replace('_', " ")) } }
-                    @for names in [&incident.endpoints, &incident.request_ids] { td { @for name in names { div { (name) } } } }
+                    td.wrap {
+                        @for name in &incident.endpoints { div { (name) } }
+                        @for id in &incident.request_ids { small { (id) } }
+                    }
                     @for requests in [incident.saved, incident.lost] { td.num { (count(cx, requests)) } }
                 }
             }
