@@ -65,14 +65,14 @@ pub use validation::Proposal;
 
 use request::{Consistency, WriteContext};
 
-use crate::edges::Edges;
-use crate::fleet::FleetService;
-use crate::proposer::{Proposer, SubmitError};
-use crate::published::Published;
-use crate::relay::Peers;
-use crate::standing::Standing;
-use crate::state::State;
-use crate::upgrade::Upgrades;
+use crate::cluster::standing::Standing;
+use crate::cluster::upgrade::Upgrades;
+use crate::health::fleet::FleetService;
+use crate::log::proposer::{Proposer, SubmitError};
+use crate::log::published::Published;
+use crate::log::relay::Peers;
+use crate::log::state::State;
+use crate::sync::edges::Edges;
 use crate::usage::MeshUsage;
 
 /// Longest wait until this node has applied the index in `x-min-index`.

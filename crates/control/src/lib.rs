@@ -1,44 +1,26 @@
 //! The control plane: agrees on configuration and health, and publishes them to edges.
 //!
 //! It is never on the request path. The replicated state is a pure function of the commands, consensus orders them, and thin shells do the
-//! I/O.
+//! I/O. `node` assembles the other modules and serves them on its listeners.
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod admin;
-pub mod agreement;
-pub mod api;
-mod applied;
-pub mod discovered;
-mod edges;
-pub mod fleet;
-pub mod health_batch;
-#[cfg(test)]
-mod health_simulation;
-pub mod leader;
-mod machine;
+pub mod cluster;
+pub mod health;
+pub mod log;
 pub mod node;
-pub mod ownership;
-mod packing;
-mod proposer;
-mod published;
-pub mod publisher;
-mod relay;
-pub mod shares;
-mod standing;
-pub mod state;
-mod transition;
-pub mod upgrade;
+pub mod sync;
 pub mod usage;
 
-pub use agreement::{Agreement, Alone};
-pub use edges::{Confirmed, Edges, Gathered};
-pub use machine::Machine;
+pub use log::agreement::{Agreement, Alone};
+pub use log::machine::Machine;
+pub use log::proposer::{Proposer, SubmitError};
+pub use log::published::Published;
+pub use log::relay::Peers;
+pub use log::state::State;
 pub use node::{
     AutoJoin, BOOTSTRAP_DELAY, ControlConfig, EmbeddedConfig, EmbeddedNode, LEAVE_AFTER, Node, NodeBound, NodeError, NodeServices,
 };
-pub use proposer::{Proposer, SubmitError};
-pub use published::Published;
-pub use relay::Peers;
-pub use state::State;
+pub use sync::edges::{Confirmed, Edges, Gathered};

@@ -12,6 +12,7 @@
 //! | `revoked` | keeping the names of revoked keys |
 //! | `progress` | which regions are behind |
 //! | `backup` | the store as part of a backup |
+//! | `shares` | global limits, which the leader allocates from these totals |
 
 mod alert_claim;
 mod backup;
@@ -21,6 +22,7 @@ mod progress;
 mod replication;
 mod revoked;
 mod service;
+pub mod shares;
 mod store;
 
 use tidegate_runtime::Tasks;

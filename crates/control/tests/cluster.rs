@@ -17,7 +17,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tidegate_consensus::{ConsensusConfig, Timing};
 use tidegate_control::admin::{Access, Role, openapi_document};
-use tidegate_control::shares::Declared;
+use tidegate_control::usage::shares::Declared;
 use tidegate_control::{AutoJoin, ControlConfig, Node, NodeServices};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::relay_client::RelayClient;

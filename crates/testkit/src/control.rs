@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidegate_control::admin::{Access, Admin, AdminParts};
-use tidegate_control::api::sync::{Presence, SyncLimits, SyncParts, SyncService};
-use tidegate_control::fleet::{FleetService, HealthTable};
-use tidegate_control::leader::{self, LeaderParts};
-use tidegate_control::publisher::Followers;
-use tidegate_control::shares::{ShareParts, ShareService};
+use tidegate_control::cluster::leader::{self, LeaderParts};
+use tidegate_control::health::fleet::{FleetService, HealthTable};
+use tidegate_control::node::sync_service::{Presence, SyncLimits, SyncParts, SyncService};
+use tidegate_control::sync::publisher::Followers;
+use tidegate_control::usage::shares::{ShareParts, ShareService};
 use tidegate_control::usage::{MeshUsage, UsageConfig, UsageParts};
 use tidegate_control::{Agreement, Alone, Edges, Machine, Peers, Proposer, Published};
 use tidegate_proto::v1::sync_server::SyncServer;

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tidegate_control::api::sync::{Presence, SyncLimits, SyncParts, SyncService};
-use tidegate_control::publisher::Followers;
+use tidegate_control::node::sync_service::{Presence, SyncLimits, SyncParts, SyncService};
+use tidegate_control::sync::publisher::Followers;
 use tidegate_control::{Agreement, Alone, Machine, Published, State};
 use tidegate_edge::config::{
     AccessLogConfig, ControlEndpoint, ControlLinkConfig, EdgeConfig, LedgerConfig, Limits, QuotaConfig, RuntimeModel, WorkerConfig,

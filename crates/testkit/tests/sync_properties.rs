@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use tidegate_control::State;
-use tidegate_control::publisher::{Cursor, Step};
+use tidegate_control::sync::publisher::{Cursor, Step};
 use tidegate_edge::config::KeyPolicy;
 use tidegate_edge::control_link::{Divergence, Replica};
 use tidegate_proto::Kind;

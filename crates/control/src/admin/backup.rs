@@ -23,9 +23,9 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::Admin;
 use super::request::{Consistency, ReasonOnly, Upload, Write, WriteContext};
-use crate::applied::Applied;
-use crate::machine::Machine;
-use crate::state::{Audit, State};
+use crate::log::applied::Applied;
+use crate::log::machine::Machine;
+use crate::log::state::{Audit, State};
 use crate::usage::{Backup, StagedRestore, WriteBackup};
 
 pub(super) async fn backup(admin: Admin, consistency: Consistency) -> Result<Download> {

@@ -19,9 +19,9 @@ use super::privileges::{Review, Staging, authorize};
 use super::request::WriteContext;
 use super::validation::{Changes, Secrets};
 use super::views::change_view;
-use crate::ownership::{Conflict, Mode, ROOT};
-use crate::proposer::SubmitError;
-use crate::state::{Id, ManagerChanges, State};
+use crate::log::ownership::{Conflict, Mode, ROOT};
+use crate::log::proposer::SubmitError;
+use crate::log::state::{Id, ManagerChanges, State};
 
 /// How a change is made.
 pub(super) struct Options<'a> {

@@ -13,8 +13,8 @@ use tokio::time::timeout;
 
 use super::Admin;
 use super::request::{Write, WriteContext};
-use crate::relay::change_here;
-use crate::standing::Standing;
+use crate::cluster::standing::Standing;
+use crate::log::relay::change_here;
 
 impl Admin {
     pub(super) fn standing(&self) -> Result<&Standing> {

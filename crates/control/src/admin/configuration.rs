@@ -15,9 +15,9 @@ use super::change::{Conflicts, Options, SecretInput, expect_revision};
 use super::planning::{CatalogUse, Intent};
 use super::request::{Consistency, Write, WriteContext};
 use super::views::resource_view;
-use crate::ownership::{CATALOG, FILE, Mode, Writer};
-use crate::proposer::SubmitError;
-use crate::state::{Id, State};
+use crate::log::ownership::{CATALOG, FILE, Mode, Writer};
+use crate::log::proposer::SubmitError;
+use crate::log::state::{Id, State};
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct ResourceQuery {

@@ -25,8 +25,8 @@ use super::request::{Consistency, Write};
 use super::validation::{Changes, Secrets};
 use super::views::{hex, resource_view, unhex};
 use super::{Admin, AdminParts};
-use crate::proposer::SubmitError;
-use crate::state::{Id, State};
+use crate::log::proposer::SubmitError;
+use crate::log::state::{Id, State};
 
 /// How often a secret is sealed again because another version was put meanwhile.
 const ATTEMPTS: usize = 3;

@@ -17,7 +17,7 @@ use tidegate_proto::v1::{CreditEntry, TopUp, command};
 use super::Admin;
 use super::request::{Consistency, Write};
 use super::validation::Secrets;
-use crate::state::{Id, State, usd};
+use crate::log::state::{Id, State, usd};
 use crate::usage::{Question, Series};
 
 pub(super) async fn add(admin: Admin, Write(context, body): Write<NewCreditEntry>) -> Result<Json<CreditEntryAdded>> {

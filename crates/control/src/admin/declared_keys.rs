@@ -11,7 +11,7 @@ use super::Admin;
 use super::key_lifetime::KeyLifetime;
 use super::keys::{KeyPath, belongs, present};
 use super::request::Write;
-use crate::state::State;
+use crate::log::state::State;
 use crate::usage::UsageError;
 
 pub(super) async fn reinstate(

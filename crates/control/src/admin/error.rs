@@ -3,7 +3,7 @@
 use http::StatusCode;
 use tidegate_admin::AdminError;
 
-use crate::proposer::SubmitError;
+use crate::log::proposer::SubmitError;
 use crate::usage::UsageError;
 
 impl From<SubmitError> for AdminError {

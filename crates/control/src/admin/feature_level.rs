@@ -8,7 +8,7 @@ use tidegate_proto::FeatureLevel;
 
 use super::Admin;
 use super::request::Write;
-use crate::state::raise_feature_level;
+use crate::log::state::raise_feature_level;
 
 pub(super) async fn finalize(admin: Admin, Write(context, body): Write<Finalize>) -> Result<Json<Finalized>> {
     let to = body.level.map_or(Some(FeatureLevel::NEWEST), FeatureLevel::new);

@@ -23,7 +23,7 @@ use super::privileges::{Review, Staging, authorize};
 use super::request::{Consistency, Write};
 use super::validation::Secrets;
 use super::views::{change_view, hex, spec_view, unhex};
-use crate::state::{Id, State};
+use crate::log::state::{Id, State};
 
 /// Lines in one response: the default, and the maximum.
 const PAGE: u64 = 100;
@@ -271,7 +271,7 @@ fn audit_line(entry: &AuditEntry) -> AuditLine {
     }
 }
 
-/// Parses an entry of `GET /audit`, to check the chain with [`verify_audit`](crate::state::verify_audit). `None` if it is malformed.
+/// Parses an entry of `GET /audit`, to check the chain with [`verify_audit`](crate::log::state::verify_audit). `None` if it is malformed.
 #[must_use]
 pub fn audit_entry(line: &AuditLine) -> Option<AuditEntry> {
     let AuditLine { index, time_ms, actor, reason, action, request_id, changes, more, previous, hash } = line.clone();
@@ -287,8 +287,8 @@ pub fn audit_entry(line: &AuditLine) -> Option<AuditEntry> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::Machine;
-    use crate::state::verify_audit as verify;
+    use crate::log::machine::Machine;
+    use crate::log::state::verify_audit as verify;
     use prost::Message;
     use serde_json::json;
     use tidegate_proto::v1::{Command, Resource};

@@ -5,7 +5,7 @@ use tidegate_ledger::UnixMillis;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::Key;
 
-use crate::state::State;
+use crate::log::state::State;
 
 /// In seconds.
 #[derive(Debug, Clone, Copy)]

@@ -18,9 +18,9 @@ use super::key_lifetime::{KeyLifetime, is_before};
 use super::planning::canonical;
 use super::request::{Consistency, ReasonOnly, Write, WriteContext};
 use super::{Admin, unmatched};
-use crate::edges::Confirmed;
-use crate::state::{Id, State, organisation_in};
-use crate::upgrade::ResourceChange;
+use crate::cluster::upgrade::ResourceChange;
+use crate::log::state::{Id, State, organisation_in};
+use crate::sync::edges::Confirmed;
 
 /// How long the old secret stays valid after a rotation, by default: enough for a deployment.
 const OVERLAP_SECONDS: u64 = 24 * 3600;

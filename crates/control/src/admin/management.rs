@@ -22,7 +22,7 @@ use tidegate_runtime::api_key::{ApiKey, Digester, KeyEnv};
 use super::Admin;
 use super::key_lifetime::KeyLifetime;
 use super::keys::{belongs, random};
-use crate::state::{State, organisation_of};
+use crate::log::state::{State, organisation_of};
 use body::{Edit, New, named, reject_own_keys};
 use limit::{limit, policy_of, within};
 use reach::Reach;

@@ -16,8 +16,8 @@ use tidegate_proto::v1::{LiftOverride, Override, OverrideAction, PutOverride, Re
 use super::Admin;
 use super::request::{Consistency, ReasonOnly, Write};
 use super::validation::{Connected, Secrets};
-use crate::fleet::FleetService;
-use crate::state::{Id, State, override_name, overrides};
+use crate::health::fleet::FleetService;
+use crate::log::state::{Id, State, override_name, overrides};
 
 pub(super) async fn list(admin: Admin, consistency: Consistency) -> Result<Json<OverrideList>> {
     let state = admin.read(consistency).await?;

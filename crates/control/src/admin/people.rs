@@ -22,7 +22,7 @@ use self::directory::Directory;
 use super::keys::{WaitQuery, confirm};
 use super::request::{Consistency, ReasonOnly, Write};
 use super::{Admin, edge_queries};
-use crate::state::State;
+use crate::log::state::State;
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct PersonPath {

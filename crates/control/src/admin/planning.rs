@@ -1,6 +1,6 @@
 //! Turns what a client asks for into the resources and managers that change. Pure.
 //!
-//! `crate::ownership` merges one resource. This module decides about the set: what the catalog adds (`catalog`), and what a removal or a prune
+//! `crate::log::ownership` merges one resource. This module decides about the set: what the catalog adds (`catalog`), and what a removal or a prune
 //! takes along or must leave (`removal`). It does not validate.
 
 mod catalog;
@@ -16,8 +16,8 @@ use tidegate_proto::{FeatureLevel, Kind};
 pub(super) use catalog::CatalogUse;
 
 use super::validation::Changes;
-use crate::ownership::{CATALOG, Conflict, Managed, Writer, holds};
-use crate::state::{Id, ManagerChanges, State};
+use crate::log::ownership::{CATALOG, Conflict, Managed, Writer, holds};
+use crate::log::state::{Id, ManagerChanges, State};
 
 /// What a client asks for.
 pub(super) struct Intent {

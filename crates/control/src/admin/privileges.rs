@@ -21,7 +21,7 @@ use tidegate_spec::process::console::Binding;
 pub use tidegate_spec::resource::provider::Inspection;
 
 use super::validation::{Changes, Secrets};
-use crate::state::{Id, ResourceSet, State};
+use crate::log::state::{Id, ResourceSet, State};
 
 /// Reads the body of a resource with the parser of edges; for a key, its policy. This crate does not know the settings.
 pub type Inspect = Arc<dyn Fn(Kind, &[u8]) -> Inspection + Send + Sync>;

@@ -13,7 +13,7 @@ use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::BoxFuture;
 
 use super::{Admin, edge_queries, usage};
-use crate::discovered::Discovered;
+use crate::sync::discovered::Discovered;
 
 impl Admin {
     /// The models that edges have discovered.
@@ -21,7 +21,7 @@ impl Admin {
         self.parts.edges.discovered()
     }
 
-    fn fleet(&self) -> Result<&crate::fleet::FleetService> {
+    fn fleet(&self) -> Result<&crate::health::fleet::FleetService> {
         self.parts
             .fleet
             .get()

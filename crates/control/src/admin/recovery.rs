@@ -13,8 +13,8 @@ use tidegate_proto::v1::EditCluster;
 use super::Admin;
 use super::backup::{of_storage, time_of};
 use super::request::{Write, WriteContext};
-use crate::standing::{Kinship, Survey, answers_to};
-use crate::transition::Transition;
+use crate::cluster::standing::{Kinship, Survey, answers_to};
+use crate::cluster::transition::Transition;
 
 pub(super) async fn recover(admin: Admin, Write(context, body): Write<Recover>) -> Result<Json<Recovery>> {
     // It can bring back revoked keys and replaced secrets.

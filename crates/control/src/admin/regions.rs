@@ -14,7 +14,7 @@ use tidegate_proto::v1::cluster_change::Change;
 use super::Admin;
 use super::recovery::{refused, rivalry};
 use super::request::Write;
-use crate::standing::{Kinship, Standing, Survey};
+use crate::cluster::standing::{Kinship, Standing, Survey};
 
 pub(super) async fn remove(admin: Admin, Write(context, RemoveRegion { region, .. }): Write<RemoveRegion>) -> Result<Json<RegionRemoved>> {
     context.needs_reason()?;

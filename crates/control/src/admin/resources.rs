@@ -28,8 +28,8 @@ use super::change::{Conflicts, Options};
 use super::configuration::{configuration_id, respell, writer};
 use super::planning::{CatalogUse, Intent, with_exact_fractions};
 use super::request::{Consistency, ReasonOnly, Write, WriteContext};
-use crate::ownership::{API, Mode};
-use crate::state::{Id, State};
+use crate::log::ownership::{API, Mode};
+use crate::log::state::{Id, State};
 
 #[derive(Serialize, JsonSchema)]
 #[serde(bound = "")]

@@ -10,7 +10,7 @@ use tidegate_proto::v1::{Command, Person, RecordSignIn, RejectionCode, command};
 use tokio::sync::oneshot;
 
 use super::Admin;
-use crate::proposer::SubmitError;
+use crate::log::proposer::SubmitError;
 
 /// By person, the sign-in that this node is storing. Dropping the sender gives it up.
 pub(super) type Pending = Mutex<HashMap<String, oneshot::Sender<()>>>;

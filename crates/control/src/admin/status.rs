@@ -8,7 +8,7 @@ use tidegate_consensus::{Role, Status};
 use tidegate_proto::v1::RolloutStage;
 
 use super::{Admin, links, overrides, regions};
-use crate::edges::Gathered;
+use crate::sync::edges::Gathered;
 
 fn raft_status(status: Status) -> RaftStatus {
     RaftStatus {

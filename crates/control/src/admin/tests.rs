@@ -19,9 +19,9 @@ use tidegate_runtime::{Clock, Tasks};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::agreement::{Agreement, Alone};
-use crate::machine::Machine;
-use crate::publisher::Followers;
+use crate::log::agreement::{Agreement, Alone};
+use crate::log::machine::Machine;
+use crate::sync::publisher::Followers;
 
 const OPERATOR: &str = "t-operator";
 const KEYS: &str = "t-keys";
@@ -233,7 +233,7 @@ async fn rules_are_asked_before_anything_is_agreed_on() {
 #[tokio::test]
 async fn a_stored_empty_restriction_does_not_prevent_other_changes() {
     let api = Api::start().await;
-    let stored = [(crate::state::Id::new(tidegate_proto::Kind::Model, "a/b"), Some(r#"{"old":null}"#.into()))];
+    let stored = [(crate::log::state::Id::new(tidegate_proto::Kind::Model, "a/b"), Some(r#"{"old":null}"#.into()))];
     let command = Command { body: Some(command::Body::Change(api.published.load().change_to(stored.into(), true))), ..Command::default() };
     Agreement::Alone(api.log.clone()).propose(prost::Message::encode_to_vec(&command).into()).await.unwrap();
     let apply = |spec| api.post("/apply", OPERATOR, json!({ "upserts": [model("a/b", spec)], "reason": "r" }));
@@ -353,7 +353,7 @@ async fn a_person_is_disabled_by_either_form_of_their_id() {
     };
     let ann = "/people/https%3A%2F%2Fidp.test%23ann";
     let issuer = tidegate_proto::v1::Resource {
-        id: Some((&crate::state::Id::new(tidegate_proto::Kind::Issuer, "company")).into()),
+        id: Some((&crate::log::state::Id::new(tidegate_proto::Kind::Issuer, "company")).into()),
         body: r#"{"issuer":"https://idp.test","subject_claim":"oid","disabled_subjects":["listed"]}"#.into(),
         revision: 0,
     };

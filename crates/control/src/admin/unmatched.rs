@@ -4,7 +4,7 @@ use serde_json::Value;
 use tidegate_pattern::matches_pattern;
 use tidegate_proto::Kind;
 
-use crate::state::State;
+use crate::log::state::State;
 
 /// A warning for each such entry in the JSON of a policy.
 pub(super) fn warnings(policy: &[u8], state: &State) -> Vec<String> {

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::Admin;
 use super::error::edge_only;
 use super::request::{ReasonOnly, Write};
-use crate::state::State;
+use crate::log::state::State;
 use crate::usage::{self, MeshUsage, Question, Series};
 
 pub(super) async fn report(admin: &Admin, query: UsageQuery) -> Result<UsageReport> {

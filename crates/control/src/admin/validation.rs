@@ -14,8 +14,8 @@ use tidegate_proto::{Kind, Problem};
 pub use tidegate_spec::replicated::Proposal;
 
 use super::{Admin, Validate};
-use crate::state::{Id, ResourceSet, State, is_risky};
-use crate::upgrade::ResourceChange;
+use crate::cluster::upgrade::ResourceChange;
+use crate::log::state::{Id, ResourceSet, State, is_risky};
 
 pub(super) type Secrets = BTreeMap<String, SecretString>;
 /// New bodies; `None` removes a resource.

@@ -7,7 +7,7 @@ use tidegate_admin::api::{ChangeAction, ChangeView, CredentialSpec, IdView, Mana
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{FieldManager, Key, Override, Person, Resource, SealedCredential};
 
-use crate::state::Id;
+use crate::log::state::Id;
 
 impl From<&Id> for IdView {
     fn from(id: &Id) -> Self {

@@ -15,8 +15,8 @@ use tidegate_runtime::Shutdown;
 use tidegate_runtime::file_errors::named;
 use tidegate_runtime::line_file::LineFile;
 
-use crate::published::Published;
-use crate::state::State;
+use crate::log::published::Published;
+use crate::log::state::State;
 
 /// Pause after a failed write, and between two writes: lines are kept in the state meanwhile, ten thousand of them.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -123,7 +123,7 @@ mod tests {
     use tidegate_proto::v1::{Command, Note, command};
 
     use super::*;
-    use crate::state::verify_audit;
+    use crate::log::state::verify_audit;
 
     fn noted(state: &mut State, index: u64) {
         let body = command::Body::Note(Note { action: format!("did {index}") });

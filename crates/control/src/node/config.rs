@@ -21,8 +21,8 @@ use tidegate_spec::process::control_node::{ControlNode, TimingName};
 
 use super::membership::{AutoJoin, BOOTSTRAP_DELAY};
 use crate::admin::{Access, Certificate, Inspect, Role, Token, Validate, ValidatePolicy};
-use crate::shares::ReadLimits;
 use crate::usage::UsageConfig;
+use crate::usage::shares::ReadLimits;
 
 /// The configuration of a control node.
 #[derive(Debug, Clone)]

@@ -21,7 +21,7 @@ use super::connections::{Connections, Listener};
 use super::in_memory::{InMemoryDialer, NO_ADDRESS};
 use super::{ControlConfig, Node, NodeError, NodeServices};
 use crate::admin::{Access, Embedded, OfferedProvider, Token};
-use crate::leader::BAKE;
+use crate::cluster::leader::BAKE;
 use crate::usage::UsageConfig;
 
 /// The configuration of an embedded node.

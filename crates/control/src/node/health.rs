@@ -8,12 +8,12 @@ use tidegate_runtime::mesh::Dial;
 use tidegate_runtime::{Clock, Tasks};
 
 use super::views;
-use crate::agreement::Agreement;
-use crate::discovered::Discovered;
-use crate::fleet::{FleetConfig, FleetPeers, FleetService, Leader, Taken};
-use crate::proposer::Proposer;
-use crate::published::Published;
-use crate::publisher::Followers;
+use crate::health::fleet::{FleetConfig, FleetPeers, FleetService, Leader, Taken};
+use crate::log::agreement::Agreement;
+use crate::log::proposer::Proposer;
+use crate::log::published::Published;
+use crate::sync::discovered::Discovered;
+use crate::sync::publisher::Followers;
 
 /// What the node's part in health is made from, once the node has an id.
 pub(super) struct FleetParts {
@@ -93,7 +93,7 @@ fn leader_of(agreement: &Agreement) -> Leader {
 }
 
 /// What the sync service does with reports: the fleet merges them, and the attempts in them are counted for each follower.
-pub fn take_report(fleet: Arc<OnceLock<FleetService>>, followers: Followers, clock: Clock) -> crate::api::sync::TakeReport {
+pub fn take_report(fleet: Arc<OnceLock<FleetService>>, followers: Followers, clock: Clock) -> crate::node::sync_service::TakeReport {
     Arc::new(move |introduction, report| {
         let failed = |cell: &ReportCell| {
             let all = [cell.connect, cell.first_token_timeout, cell.server_error, cell.overloaded, cell.cut, cell.malformed];

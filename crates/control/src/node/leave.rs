@@ -10,8 +10,8 @@ use tidegate_consensus::{Consensus, Role, Status};
 use tidegate_proto::v1::{ClusterChange, cluster_change, cluster_changed};
 use tokio::time::{sleep, timeout};
 
-use crate::agreement::Agreement;
-use crate::relay::{Peers, change_here};
+use crate::log::agreement::Agreement;
+use crate::log::relay::{Peers, change_here};
 
 /// Asks until this node is no member any more, the request is rejected, or the time is over.
 pub(super) async fn leave(consensus: &Consensus, peers: &Peers, limit: Duration) {

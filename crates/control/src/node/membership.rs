@@ -18,9 +18,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::admin::Admin;
-use crate::standing::{Standing, answers_to};
-use crate::transition::Transition;
-use crate::upgrade::Upgrades;
+use crate::cluster::standing::{Standing, answers_to};
+use crate::cluster::transition::Transition;
+use crate::cluster::upgrade::Upgrades;
 
 /// The cluster that a node is to belong to.
 #[derive(Debug, Clone, PartialEq, Eq)]

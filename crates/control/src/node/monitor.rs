@@ -11,9 +11,9 @@ use tidegate_proto::v1::GoAway;
 use tidegate_runtime::{Clock, Shutdown};
 
 use crate::admin::links;
-use crate::publisher::Followers;
-use crate::standing::{Standing, Survey};
-use crate::state::State;
+use crate::cluster::standing::{Standing, Survey};
+use crate::log::state::State;
+use crate::sync::publisher::Followers;
 
 pub(super) struct Monitor {
     tolerated: GaugeVec,

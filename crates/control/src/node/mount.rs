@@ -14,11 +14,11 @@ use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::server::NamedService;
 
-use crate::api::sync::SyncService;
-use crate::fleet::FleetService;
-use crate::relay::RelayService;
-use crate::shares::ShareService;
+use super::relay_service::RelayService;
+use crate::health::fleet::FleetService;
+use crate::node::sync_service::SyncService;
 use crate::usage::MeshUsage;
+use crate::usage::shares::ShareService;
 
 type Request = http::Request<Body>;
 type Response = http::Response<Body>;

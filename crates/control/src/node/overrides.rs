@@ -4,8 +4,8 @@ use prometheus::Registry;
 use tidegate_proto::{Kind, OVERRIDE_METRICS};
 use tidegate_runtime::timestamps::{self, Timestamp};
 
-use crate::published::Published;
-use crate::state::{State, overrides};
+use crate::log::published::Published;
+use crate::log::state::{State, overrides};
 
 /// Shows what the newest state says.
 pub(super) fn register(registry: &Registry, published: Published) -> prometheus::Result<()> {

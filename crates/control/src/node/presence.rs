@@ -12,11 +12,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::ControlConfig;
-use crate::agreement::Agreement;
-use crate::api::sync::{ControlNodes, Presence, Staleness};
-use crate::published::Published;
-use crate::publisher::Followers;
-use crate::standing::Standing;
+use crate::cluster::standing::Standing;
+use crate::log::agreement::Agreement;
+use crate::log::published::Published;
+use crate::node::sync_service::{ControlNodes, Presence, Staleness};
+use crate::sync::publisher::Followers;
 
 pub(super) fn presence(standing: Arc<Standing>, config: &ControlConfig, build: &str) -> Arc<dyn Fn() -> Option<Presence> + Send + Sync> {
     let node = config.consensus.name.clone();

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tidegate_runtime::Shutdown;
 
-use crate::fleet::{FleetService, ViewCursor};
-use crate::publisher::Followers;
+use crate::health::fleet::{FleetService, ViewCursor};
+use crate::sync::publisher::Followers;
 
 /// Edges hear at least this often that what they were told still holds.
 const AT_LEAST: Duration = Duration::from_secs(1);

@@ -21,10 +21,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::metrics::UsageMetrics;
 use super::progress;
 use super::store::{Store, Upkeep};
-use crate::agreement::Agreement;
-use crate::proposer::Proposer;
-use crate::published::Published;
-use crate::relay::Peers;
+use crate::log::agreement::Agreement;
+use crate::log::proposer::Proposer;
+use crate::log::published::Published;
+use crate::log::relay::Peers;
 use tidegate_spec::process::control_node::UsageSettings;
 use tidegate_spec::process::retention;
 

@@ -11,7 +11,7 @@ use tidegate_proto::v1::{Key, UsageBatch, UsageKeyName, UsageRows};
 use tidegate_runtime::Shutdown;
 
 use super::node::MeshUsage;
-use crate::state::{Id, State};
+use crate::log::state::{Id, State};
 
 /// Runs until the stop is requested.
 pub(super) async fn run(usage: MeshUsage, stop: Shutdown) {

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 use super::node::{MeshUsage, UsageError};
 use super::store::{Question, Series};
 use super::{alert_claim, progress};
-use crate::publisher::stands_for;
+use crate::sync::publisher::stands_for;
 
 impl MeshUsage {
     /// To be mounted on the listeners for edges and for other control nodes.

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tidegate_control::shares::{Declared, Received, ShareTable};
-use tidegate_control::state::{State, raise_feature_level};
+use tidegate_control::log::state::{State, raise_feature_level};
+use tidegate_control::usage::shares::{Declared, Received, ShareTable};
 use tidegate_proto::v1::{AddEdgeRegion, Assign, Change, Command, EditCluster, Resource, ResourceId, ShareReport, ShareReports, command};
 use tidegate_proto::{FeatureLevel, Kind, limit_name};
 use tidegate_quota::{

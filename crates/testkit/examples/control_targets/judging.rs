@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tidegate_control::fleet::{Fleet, ViewCursor};
-use tidegate_control::state::Health;
+use tidegate_control::health::fleet::{Fleet, ViewCursor};
+use tidegate_control::log::state::Health;
 use tidegate_proto::v1::{HealthReport, ReportCell};
 use tidegate_routing::{EndpointId, Histogram, Timestamp};
 

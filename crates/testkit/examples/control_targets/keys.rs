@@ -5,7 +5,7 @@ use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Instant;
 
-use tidegate_control::publisher::{Cursor, Step};
+use tidegate_control::sync::publisher::{Cursor, Step};
 use tidegate_edge::config::KeyPolicy;
 use tidegate_edge::control_link::Replica;
 use tidegate_proto::v1::{ControlMessage, control_message};

@@ -55,7 +55,7 @@ pub(crate) async fn node(directory: &Path, place: NodeSetup<'_>) -> (Node, prome
         validate: Arc::new(|_| Ok(())),
         inspect: Arc::new(|_, _| Default::default()),
         validate_policy: Arc::new(|_| Ok(())),
-        read_limits: Arc::new(|_, _| tidegate_control::shares::Declared::default()),
+        read_limits: Arc::new(|_, _| tidegate_control::usage::shares::Declared::default()),
         build: "measured".into(),
     };
     (Box::pin(Node::start(config, services)).await.expect("the node starts"), registry)

@@ -15,7 +15,7 @@ pub(crate) fn measure() {
     runtime.block_on(async {
         let clock = tidegate_runtime::Clock::of_runtime(BEGIN);
         let network = Network::new(Duration::from_millis(20));
-        let node = SimulatedNode::start("c0", &network, clock, tidegate_control::api::sync::SyncLimits::default());
+        let node = SimulatedNode::start("c0", &network, clock, tidegate_control::node::sync_service::SyncLimits::default());
         let mut log: Vec<Command> = Vec::new();
         let agree = |log: &mut Vec<Command>, body| {
             log.push(Command { leader_time_ms: clock.unix_millis(), actor: "m".to_owned(), body: Some(body), ..Command::default() });

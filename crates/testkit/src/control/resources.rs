@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tidegate_control::shares::Declared;
+use tidegate_control::usage::shares::Declared;
 use tidegate_edge::config::{KeyPolicy, MeshConfig, OrganisationConfig};
 use tidegate_edge::control_link::Compile;
 use tidegate_ledger::{Fee, Rate};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
-use tidegate_control::state::raise_feature_level;
+use tidegate_control::log::state::raise_feature_level;
 use tidegate_edge::config::{ControlEndpoint, QuotaConfig, StoreConfig};
 use tidegate_ledger::{Money, Rate};
 use tidegate_proto::v1::{Note, command};

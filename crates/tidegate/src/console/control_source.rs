@@ -17,7 +17,7 @@ use tidegate_admin::read::{
 use tidegate_admin::{InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source};
 use tidegate_control::admin::Admin;
-use tidegate_control::state::{Id, organisation_of};
+use tidegate_control::log::state::{Id, organisation_of};
 use tidegate_control::{Node, Published, State};
 use tidegate_edge::auth::OwnerPolicy;
 use tidegate_edge::config::{IssuerConfig, KeyPolicy};

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use tidegate_proto::v1::{Key, KeyRole};
 
-use crate::state::organisation_of;
+use crate::log::state::organisation_of;
 
 /// Which keys a management key reaches.
 pub(super) struct Reach {

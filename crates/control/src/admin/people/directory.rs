@@ -9,7 +9,7 @@ use tidegate_identity::{Claims, PersonId};
 use tidegate_proto::v1::Person;
 
 use super::{Issuer, issuers, people_after};
-use crate::state::State;
+use crate::log::state::State;
 
 pub(in crate::admin) struct Directory {
     issuers: Vec<(String, Issuer)>,

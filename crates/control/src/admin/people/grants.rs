@@ -14,7 +14,7 @@ use tidegate_spec::resource::WorkspaceConfig;
 use super::{PersonPath, ids_of};
 use crate::admin::Admin;
 use crate::admin::request::Write;
-use crate::state::State;
+use crate::log::state::State;
 
 pub(in crate::admin) async fn put(
     admin: Admin,

@@ -11,8 +11,8 @@ use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_spec::catalog::Supplied;
 
 use super::{Planner, parse, reference};
-use crate::ownership::{Managed, Mode, Writer, holds, list_fields, manages};
-use crate::state::Id;
+use crate::log::ownership::{Managed, Mode, Writer, holds, list_fields, manages};
+use crate::log::state::Id;
 
 /// Whether a node adds its catalog's entries for a provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

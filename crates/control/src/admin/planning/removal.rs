@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use tidegate_proto::Kind;
 
 use super::{Planner, parse, reference};
-use crate::ownership::{Conflict, FILE, ROOT, describe, holds};
-use crate::state::Id;
+use crate::log::ownership::{Conflict, FILE, ROOT, describe, holds};
+use crate::log::state::Id;
 
 impl Planner<'_> {
     /// Naming a resource is enough to remove it, unless another file manages it.

@@ -9,7 +9,7 @@ use tidegate_proto::{Kind, Problem};
 use tidegate_spec::resource::provider::credential::is_lacking;
 
 use crate::admin::change::SecretInput;
-use crate::state::Id;
+use crate::log::state::Id;
 
 /// Gives each credential its name, and pairs the secrets with them.
 pub(super) fn prepare(id: &Id, spec: &mut Value, mut secrets: BTreeMap<String, SecretString>) -> Result<Vec<SecretInput>> {

@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use tidegate_admin::{AdminError, Json, Result, openapi};
 
-use crate::state::{Id, State};
+use crate::log::state::{Id, State};
 
 /// A JSON response with the revision of its resource.
 pub(super) struct Versioned<T>(pub(super) Option<u64>, pub(super) T);

@@ -6,7 +6,7 @@ use tidegate_proto::Kind;
 use tidegate_spec::catalog::Supplied;
 
 use super::*;
-use crate::state::Id;
+use crate::log::state::Id;
 
 /// A model that both `groq` and `cerebras` serve.
 const SHARED: &str = "openai/gpt-oss-120b";

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidegate_control::leader::{EdgeView, Step, step};
+use tidegate_control::cluster::leader::{EdgeView, Step, step};
 use tidegate_edge::simulation::Decision;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Change, EdgeStatus, Resource, RolloutStage, command};

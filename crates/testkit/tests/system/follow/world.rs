@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidegate_control::State;
-use tidegate_control::api::sync::SyncLimits;
+use tidegate_control::node::sync_service::SyncLimits;
 use tidegate_edge::simulation::{Decision, SimulatedEdge};
 use tidegate_proto::v1::{Command, Resource, command};
 use tidegate_proto::{Digest, Kind};

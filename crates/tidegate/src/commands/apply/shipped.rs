@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tidegate_admin::api::{NodeStatus, ResourceList};
 use tidegate_config::resources::{ResourceEntry, ResourceFile};
-use tidegate_control::upgrade::required_level;
+use tidegate_control::cluster::upgrade::required_level;
 use tidegate_proto::{FeatureLevel, Kind};
 
 use crate::admin_client::AdminClient;

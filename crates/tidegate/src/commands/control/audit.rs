@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde_json::json;
 use tidegate_admin::api::{AuditLine, AuditLog, Received};
 use tidegate_control::admin::audit_entry;
-use tidegate_control::state::verify_audit;
+use tidegate_control::log::state::verify_audit;
 use tidegate_proto::v1::AuditEntry;
 
 use crate::admin_client::{AdminClient, ControlPlane};

@@ -1,3 +1,0 @@
-//! The gRPC services that a control node offers to other processes.
-
-pub mod sync;

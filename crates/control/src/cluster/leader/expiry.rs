@@ -1,0 +1,111 @@
+//! Removes what has expired: overrides, the old secrets of rotated API keys, and API keys that expired long ago.
+
+use std::collections::BTreeMap;
+
+use prost::Message;
+use tidegate_proto::Kind;
+use tidegate_proto::v1::{Expire, Key, Override, Resource, command};
+
+use crate::log::state::{Id, KEY_TOMBSTONE_SECONDS, State};
+
+/// How much one command removes at most; the rest waits for the next command.
+const AT_ONCE: usize = 500;
+
+/// When something of each key expires. It follows the changes of the state, because decoding a million keys takes most of a second.
+#[derive(Default)]
+pub(super) struct Schedule {
+    /// The index up to which changes are included.
+    applied: Option<u64>,
+    /// Unix seconds. Keys of which nothing expires are left out.
+    keys: BTreeMap<Id, u64>,
+}
+
+impl Schedule {
+    /// Brings the schedule up to date. Returns the number of keys that it had to read.
+    pub(super) fn follow(&mut self, state: &State) -> usize {
+        let known = self.applied.replace(state.applied()).filter(|applied| *applied <= state.applied());
+        let Some(changed) = known.and_then(|applied| state.changed_ids_since(applied)) else {
+            let mut read = 0;
+            let keys = state.newest().of_kind(Kind::Key).inspect(|_| read += 1);
+            self.keys = keys.filter_map(|(id, key)| Some((id.clone(), next_expiry(key)?))).collect();
+            return read;
+        };
+        let changed: Vec<Id> = changed.into_iter().filter(|id| id.kind() == Some(Kind::Key)).collect();
+        for id in &changed {
+            match state.newest().get(id).and_then(|key| next_expiry(key)) {
+                Some(at) => self.keys.insert(id.clone(), at),
+                None => self.keys.remove(id),
+            };
+        }
+        changed.len()
+    }
+
+    /// The command that takes out what has expired, if anything has. `state` is the one that was followed last.
+    pub(super) fn due(&self, state: &State, now_ms: u64) -> Option<command::Body> {
+        let now = now_ms / 1000;
+        let has_passed = |value: Override| value.expires_at != 0 && value.expires_at <= now;
+        let overrides =
+            state.newest().of_kind(Kind::Override).filter(|(_, resource)| Override::decode(resource.body.clone()).is_ok_and(has_passed));
+        let overrides: Vec<String> = overrides.take(AT_ONCE).map(|(id, _)| id.name().to_owned()).collect();
+        let keys: Vec<String> = self.keys.iter().filter(|(_, at)| **at <= now).take(AT_ONCE).map(|(id, _)| id.name().to_owned()).collect();
+        (!overrides.is_empty() || !keys.is_empty()).then_some(command::Body::Expire(Expire { overrides, keys }))
+    }
+}
+
+/// When a key is to be forgotten, or a secret of it removed.
+fn next_expiry(resource: &Resource) -> Option<u64> {
+    let key = Key::decode(resource.body.clone()).ok()?;
+    let forgotten = (key.expires_at != 0).then(|| key.expires_at.saturating_add(KEY_TOMBSTONE_SECONDS));
+    // The last secret of a key stays: a key has one.
+    let rotated = key.secrets.iter().map(|secret| secret.expires_at).filter(|at| *at != 0 && key.secrets.len() > 1);
+    rotated.chain(forgotten).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use tidegate_proto::v1::{Command, CreateKey, EditKey, KeySecret, RotateKey};
+
+    use super::*;
+
+    fn apply(state: &mut State, body: command::Body) {
+        let index = state.applied() + 1;
+        let revision = state.revision();
+        let command = Command { leader_time_ms: 1_000, actor: "a".into(), reason: "r".into(), body: Some(body), ..Command::default() };
+        let reply = state.apply(index, 1, &command);
+        assert!(state.revision() > revision, "{reply:?}");
+    }
+
+    fn secret(byte: u8) -> KeySecret {
+        KeySecret { digest: vec![byte; 32].into(), ..KeySecret::default() }
+    }
+
+    fn due(schedule: &Schedule, state: &State, now: u64) -> Vec<String> {
+        match schedule.due(state, now * 1_000) {
+            Some(command::Body::Expire(expire)) => expire.keys,
+            _ => Vec::new(),
+        }
+    }
+
+    #[test]
+    fn only_keys_that_changed_are_read_again() {
+        let mut state = State::default();
+        let mut schedule = Schedule::default();
+        for (name, expires_at) in [("a", 0), ("b", 0), ("c", 50)] {
+            let key = Key { public_id: name.into(), name: name.into(), secrets: vec![secret(1)], expires_at, ..Key::default() };
+            apply(&mut state, command::Body::CreateKey(CreateKey { key: Some(key), expected_revision: None }));
+        }
+        assert_eq!([schedule.follow(&state), schedule.follow(&state)], [3, 0]);
+        let forgotten = 50 + KEY_TOMBSTONE_SECONDS;
+        assert!(due(&schedule, &state, forgotten - 1).is_empty());
+        assert_eq!(due(&schedule, &state, forgotten), ["c"]);
+
+        apply(
+            &mut state,
+            command::Body::RotateKey(RotateKey { public_id: "a".into(), secret: Some(secret(2)), previous_until: 20, expires_at: None }),
+        );
+        apply(&mut state, command::Body::EditKey(EditKey { public_id: "c".into(), expires_at: Some(0), ..EditKey::default() }));
+        assert_eq!(schedule.follow(&state), 2);
+        assert!(due(&schedule, &state, 19).is_empty());
+        assert_eq!([due(&schedule, &state, 20), due(&schedule, &state, forgotten)], [["a"], ["a"]]);
+    }
+}

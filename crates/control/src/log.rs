@@ -1,0 +1,11 @@
+//! The Raft log and what follows from it: how a command is proposed, and the state that the commands make.
+
+pub mod agreement;
+pub(crate) mod applied;
+pub(crate) mod machine;
+pub mod ownership;
+mod packing;
+pub(crate) mod proposer;
+pub(crate) mod published;
+pub(crate) mod relay;
+pub mod state;
