@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 data:
   tidegate.yaml: "access_log: stdout\ncontrol:\n  endpoints:\n  - https://tidegate-control-sync.tidegate.svc.cluster.local:7202\n  identity:\n    ca: /etc/tidegate/identity/ca.crt\n\
     \    cert: /etc/tidegate/identity/tls.crt\n    key: /etc/tidegate/identity/tls.key\n  kek: /etc/tidegate/sealing/kek\n  state_dir: /var/lib/tidegate/state/tidegate\n\

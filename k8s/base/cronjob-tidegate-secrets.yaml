@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   schedule: 41 4 * * *
   concurrencyPolicy: Forbid
@@ -21,7 +21,7 @@ spec:
             app.kubernetes.io/instance: tidegate
             app.kubernetes.io/name: tidegate
             app.kubernetes.io/part-of: tidegate
-            app.kubernetes.io/version: 0.6.0
+            app.kubernetes.io/version: 0.7.0
         spec:
           automountServiceAccountToken: true
           containers:
@@ -36,7 +36,7 @@ spec:
             - --edge-host=tidegate-edge.tidegate
             - --edge-host=tidegate-edge
             - --edge-host=localhost
-            image: tidegate:0.6.0
+            image: tidegate:0.7.0
             imagePullPolicy: IfNotPresent
             name: secrets
             resources:

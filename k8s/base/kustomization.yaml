@@ -7,7 +7,7 @@ resources:
 - cronjob-tidegate-secrets.yaml
 - deployment-tidegate-edge.yaml
 - deployment-tidegate-redis.yaml
-- job-tidegate-secrets-59858cd7.yaml
+- job-tidegate-secrets-a2d47d19.yaml
 - poddisruptionbudget-tidegate-control.yaml
 - poddisruptionbudget-tidegate-edge.yaml
 - role-tidegate-control.yaml

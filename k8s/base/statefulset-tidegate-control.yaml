@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   replicas: 3
   serviceName: tidegate-control-peers
@@ -40,7 +40,7 @@ spec:
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0
       annotations:
         checksum/config: e93aa3d65a6b35c93269ec2f66183a5848460db2b14594a4fee7fa24e3740c78
     spec:
@@ -74,7 +74,7 @@ spec:
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7201
         - name: TIDEGATE__SYNC__ADVERTISE
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
-        image: tidegate:0.6.0
+        image: tidegate:0.7.0
         imagePullPolicy: IfNotPresent
         lifecycle:
           preStop:

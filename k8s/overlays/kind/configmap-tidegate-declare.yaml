@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 data:
   mesh.yaml: "endpoints:\n- context_length: 128000\n  model: tidal/harbor\n  prices:\n    completion: 8\n    prompt: 2\n  provider: brightwater\n  upstream_model:\
     \ harbor\n- context_length: 128000\n  model: tidal/harbor\n  prices:\n    completion: 4\n    prompt: 1\n  provider: kelpforge\n  upstream_model: harbor\n- context_length:\

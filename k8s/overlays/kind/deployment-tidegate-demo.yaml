@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   replicas: 1
   selector:
@@ -23,7 +23,7 @@ spec:
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0
     spec:
       automountServiceAccountToken: false
       containers:
@@ -32,7 +32,7 @@ spec:
         - providers
         - --address
         - 0.0.0.0:7400
-        image: tidegate:0.6.0
+        image: tidegate:0.7.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:

@@ -6,7 +6,7 @@ resources:
 - configmap-tidegate-declare.yaml
 - deployment-tidegate-declare.yaml
 - deployment-tidegate-demo.yaml
-- job-tidegate-secrets-5dde6d43.yaml
+- job-tidegate-secrets-84e91888.yaml
 - role-tidegate-declare.yaml
 - rolebinding-tidegate-declare.yaml
 - service-tidegate-console.yaml
@@ -14,7 +14,7 @@ resources:
 - service-tidegate-demo.yaml
 - serviceaccount-tidegate-declare.yaml
 patches:
-- path: remove-job-tidegate-secrets-59858cd7.yaml
+- path: remove-job-tidegate-secrets-a2d47d19.yaml
 - path: replace-configmap-tidegate-control.yaml
   target:
     kind: ConfigMap

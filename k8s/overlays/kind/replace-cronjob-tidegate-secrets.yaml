@@ -12,7 +12,7 @@
               app.kubernetes.io/instance: tidegate
               app.kubernetes.io/name: tidegate
               app.kubernetes.io/part-of: tidegate
-              app.kubernetes.io/version: 0.6.0
+              app.kubernetes.io/version: 0.7.0
           spec:
             automountServiceAccountToken: true
             containers:
@@ -28,7 +28,7 @@
               - --edge-host=tidegate-edge
               - --edge-host=localhost
               - --console
-              image: tidegate:0.6.0
+              image: tidegate:0.7.0
               imagePullPolicy: IfNotPresent
               name: secrets
               resources:

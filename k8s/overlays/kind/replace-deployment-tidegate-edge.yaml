@@ -22,7 +22,7 @@
           app.kubernetes.io/instance: tidegate
           app.kubernetes.io/name: tidegate
           app.kubernetes.io/part-of: tidegate
-          app.kubernetes.io/version: 0.6.0
+          app.kubernetes.io/version: 0.7.0
         annotations:
           checksum/config: c33b5c0f22350a0571d1a7c40092bd4f46460ed024dab59ee64231a653292030
       spec:
@@ -39,7 +39,7 @@
                 fieldPath: metadata.name
           - name: TIDEGATE__CONTROL__CLUSTER_ID
             value: tidegate
-          image: tidegate:0.6.0
+          image: tidegate:0.7.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
             failureThreshold: 6

@@ -31,7 +31,7 @@
           app.kubernetes.io/instance: tidegate
           app.kubernetes.io/name: tidegate
           app.kubernetes.io/part-of: tidegate
-          app.kubernetes.io/version: 0.6.0
+          app.kubernetes.io/version: 0.7.0
         annotations:
           checksum/config: d351a1a31a93e8f803a7965159f47565e3a11eca63520e7873c331435957c831
       spec:
@@ -67,7 +67,7 @@
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
           - name: TIDEGATE_CONTROL_CONFIG
             value: /etc/tidegate/config/control.yaml
-          image: tidegate:0.6.0
+          image: tidegate:0.7.0
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:

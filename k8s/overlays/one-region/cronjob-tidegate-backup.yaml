@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   schedule: 17 3 * * *
   concurrencyPolicy: Forbid
@@ -22,7 +22,7 @@ spec:
             app.kubernetes.io/instance: tidegate
             app.kubernetes.io/name: tidegate
             app.kubernetes.io/part-of: tidegate
-            app.kubernetes.io/version: 0.6.0
+            app.kubernetes.io/version: 0.7.0
         spec:
           automountServiceAccountToken: false
           containers:
@@ -42,7 +42,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            image: tidegate:0.6.0
+            image: tidegate:0.7.0
             imagePullPolicy: IfNotPresent
             name: backup
             resources:

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   replicas: 0
   selector:
@@ -23,7 +23,7 @@ spec:
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0
     spec:
       automountServiceAccountToken: false
       containers:
@@ -33,7 +33,7 @@ spec:
         env:
         - name: TIDEGATE_BACKUPS
           value: /backup
-        image: tidegate:0.6.0
+        image: tidegate:0.7.0
         imagePullPolicy: IfNotPresent
         name: backup-reader
         resources:

@@ -24,7 +24,7 @@ patches:
 - path: remove-cronjob-tidegate-secrets.yaml
 - path: remove-deployment-tidegate-edge.yaml
 - path: remove-deployment-tidegate-redis.yaml
-- path: remove-job-tidegate-secrets-59858cd7.yaml
+- path: remove-job-tidegate-secrets-a2d47d19.yaml
 - path: remove-role-tidegate-secrets.yaml
 - path: remove-rolebinding-tidegate-secrets.yaml
 - path: remove-service-tidegate-redis.yaml

@@ -31,7 +31,7 @@
           app.kubernetes.io/instance: tidegate
           app.kubernetes.io/name: tidegate
           app.kubernetes.io/part-of: tidegate
-          app.kubernetes.io/version: 0.6.0
+          app.kubernetes.io/version: 0.7.0
         annotations:
           checksum/config: 9ea29874345aa114acd2461852014bdbe846db69321aa4e1b38f7152f5207162
       spec:
@@ -65,7 +65,7 @@
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
           - name: TIDEGATE__BACKUP_INTERVAL
             value: 24h
-          image: tidegate:0.6.0
+          image: tidegate:0.7.0
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:

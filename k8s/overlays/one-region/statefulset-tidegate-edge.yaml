@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   replicas: 3
   revisionHistoryLimit: 5
@@ -40,7 +40,7 @@ spec:
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0
       annotations:
         checksum/config: 1e19bccfcb2fa7a9bee150dfde7227d6e3527098732cc60be1ae8772187bd355
     spec:
@@ -70,7 +70,7 @@ spec:
               key: username
               name: tidegate-redis
               optional: true
-        image: tidegate:0.6.0
+        image: tidegate:0.7.0
         imagePullPolicy: IfNotPresent
         lifecycle:
           preStop:

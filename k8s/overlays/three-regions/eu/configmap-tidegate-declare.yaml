@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 data:
   mesh.yaml: "catalog: shipped\norganisations:\n  acme:\n    limits:\n    - spend_per_month: 2000\nproviders:\n  openai:\n    credentials:\n    - env:OPENAI_API_KEY\n\
     workspaces:\n  search:\n    organisation: acme\n"

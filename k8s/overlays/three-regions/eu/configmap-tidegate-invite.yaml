@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 data:
   invitation.json: "{\n  \"region\": \"eu\",\n  \"secrets\": {\n    \"tidegate-sealing\": [\n      \"kek\",\n      \"kek.pub\"\n    ]\n  },\n  \"values\": {\n   \
     \ \"control\": {\n      \"cluster\": {\n        \"founder\": \"eu\",\n        \"id\": \"mesh\",\n        \"join\": true,\n        \"peers\": {\n          \"ap\"\

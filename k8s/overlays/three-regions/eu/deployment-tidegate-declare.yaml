@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   replicas: 1
   revisionHistoryLimit: 2
@@ -26,7 +26,7 @@ spec:
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0
         checksum/declared: 27e9d3d9f32f8c62
     spec:
       automountServiceAccountToken: true
@@ -49,7 +49,7 @@ spec:
         envFrom:
         - secretRef:
             name: provider-keys
-        image: tidegate:0.6.0
+        image: tidegate:0.7.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -21,7 +21,7 @@
           app.kubernetes.io/instance: tidegate
           app.kubernetes.io/name: tidegate
           app.kubernetes.io/part-of: tidegate
-          app.kubernetes.io/version: 0.6.0
+          app.kubernetes.io/version: 0.7.0
         annotations:
           checksum/config: 216a02b6fbc85f6c723c003ab30f471311d8c970d190fba770de966357c680ed
       spec:
@@ -51,7 +51,7 @@
                 key: username
                 name: tidegate-redis
                 optional: true
-          image: tidegate:0.6.0
+          image: tidegate:0.7.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
             failureThreshold: 6

@@ -31,7 +31,7 @@
           app.kubernetes.io/instance: tidegate
           app.kubernetes.io/name: tidegate
           app.kubernetes.io/part-of: tidegate
-          app.kubernetes.io/version: 0.6.0
+          app.kubernetes.io/version: 0.7.0
         annotations:
           checksum/config: 0ea4c984aa4df789a4e9ad25fa5385784f05fea2bf108ee273b1c8fa643c258a
       spec:
@@ -65,7 +65,7 @@
             value: $(POD_NAME).eu.mesh.example.org:7202
           - name: TIDEGATE_POD_DOMAIN
             value: tidegate-control-peers.tidegate.svc.cluster.local
-          image: tidegate:0.6.0
+          image: tidegate:0.7.0
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:

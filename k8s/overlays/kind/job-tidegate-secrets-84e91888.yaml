@@ -1,14 +1,14 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: tidegate-secrets-59858cd7
+  name: tidegate-secrets-84e91888
   namespace: tidegate
   labels:
     app.kubernetes.io/component: secrets
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/part-of: tidegate
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   backoffLimit: 10
   template:
@@ -18,7 +18,7 @@ spec:
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0
     spec:
       automountServiceAccountToken: true
       containers:
@@ -33,7 +33,8 @@ spec:
         - --edge-host=tidegate-edge.tidegate
         - --edge-host=tidegate-edge
         - --edge-host=localhost
-        image: tidegate:0.6.0
+        - --console
+        image: tidegate:0.7.0
         imagePullPolicy: IfNotPresent
         name: secrets
         resources:

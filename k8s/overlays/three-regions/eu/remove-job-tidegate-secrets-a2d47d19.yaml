@@ -1,6 +1,6 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: tidegate-secrets-59858cd7
+  name: tidegate-secrets-a2d47d19
   namespace: tidegate
 $patch: delete
