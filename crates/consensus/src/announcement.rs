@@ -21,8 +21,7 @@ pub(crate) async fn run(node: Weak<Node>, pause: Duration, shutdown: Shutdown) {
             if let Some(running) = node.running()
                 && let Some(Member { instance: stored, .. }) = running.member(running.own.sender)
             {
-                let is_known = stored == node.instance || stored == node.storable(node.instance.clone());
-                let now = if is_known { Announcement::Accepted } else { announce(&node, &running).await };
+                let now = if stored == node.instance { Announcement::Accepted } else { announce(&node, &running).await };
                 note(&node, now);
                 if stored == node.instance && node.look().millis_since_leader.is_some() {
                     return;
@@ -54,16 +53,16 @@ async fn announce(node: &Node, running: &Running) -> Announcement {
     let membership = running.membership();
     let responses = join_all(membership.nodes().map(|(id, member)| async move {
         if *id == running.own.sender {
-            return (*id, accept(node, running, Member { id: *id, instance: node.instance.clone() }).await);
+            return accept(node, running, Member { id: *id, instance: node.instance.clone() }).await;
         }
         let request = RaftAnnounceRequest { hello: Some(running.links.hello(*id)), node: Some(node.instance.to_proto()) };
         let response = timeout(RESPONSE_TIMEOUT, running.links.client(*id, member, Lane::Urgent).announce(request)).await;
-        (*id, response.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))).map(drop))
+        response.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))).map(drop)
     }));
-    let of_leader = |(id, response): (u64, Result<(), Status>)| match response {
+    let of_leader = |response: Result<(), Status>| match response {
         Ok(()) => Some(Announcement::Accepted),
         Err(status) if status.code() == Code::InvalidArgument => Some(Announcement::Rejected(status.message().to_owned())),
-        Err(status) => (status.code() == Code::Unimplemented && running.leader()?.id == id).then_some(Announcement::Accepted),
+        Err(_) => None,
     };
     responses.await.into_iter().find_map(of_leader).unwrap_or_default()
 }
@@ -86,7 +85,7 @@ pub(crate) async fn accept(node: &Node, running: &Running, Member { id, instance
             )));
         }
     }
-    running.update_member(id, node.storable(instance)).await.map_err(|error| Status::unavailable(error.to_string()))
+    running.update_member(id, instance).await.map_err(|error| Status::unavailable(error.to_string()))
 }
 
 /// Longer than the leader waits for the new address.

@@ -18,11 +18,6 @@ pub trait Application: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Whether every node can read [`crate::Instance::auto_vote`]. Until then, such a node votes.
-    fn allows_auto_votes(&self) -> bool {
-        true
-    }
-
     /// The state as it is now, to be written out later. Must be cheap: commits wait for it.
     fn freeze(&self) -> Box<dyn Frozen>;
 

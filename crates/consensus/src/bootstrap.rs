@@ -154,6 +154,9 @@ impl Consensus {
             let mut reasons = Vec::new();
             let mut hints = Vec::new();
             for peer in &ask {
+                if let Some(reason) = self.node.objection_to(peer).await {
+                    return Err(InitError::Join(reason));
+                }
                 match self.ask_to_join(peer).await {
                     Ok(Outcome::Joined(v1::RaftJoined { cluster_id, node_id })) => {
                         match &removed {
@@ -210,7 +213,7 @@ impl Consensus {
             return Err(BackupError::Damaged(text));
         }
         let last = last.ok_or_else(|| BackupError::Damaged("the backup is empty".to_owned()))?;
-        let instance = self.node.instance.without_auto_vote();
+        let instance = self.node.instance.clone();
         let members = std::collections::BTreeMap::from([(BOOTSTRAP_NODE, instance.clone())]);
         let membership =
             Membership::new(vec![[BOOTSTRAP_NODE].into()], members).map_err(|error| BackupError::Damaged(error.to_string()))?;
@@ -264,7 +267,7 @@ impl Consensus {
     async fn found(&self, running: &Running) -> Result<(), InitError> {
         let stopped = |error: String| InitError::Start(StartError::Core(error));
         if running.own.sender == BOOTSTRAP_NODE && !running.raft.is_initialized().await.map_err(|error| stopped(error.to_string()))? {
-            let members = std::collections::BTreeMap::from([(BOOTSTRAP_NODE, self.node.instance.without_auto_vote())]);
+            let members = std::collections::BTreeMap::from([(BOOTSTRAP_NODE, self.node.instance.clone())]);
             running.raft.initialize(members).await.map_err(|error| stopped(error.to_string()))?;
         }
         wait_for_leader(running).await;

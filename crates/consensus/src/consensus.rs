@@ -3,7 +3,7 @@
 mod background;
 mod running;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,7 +25,7 @@ use crate::error::{BackupError, ChangeError, ProposeError, ReadError, StartError
 use crate::log_store::LogStore;
 use crate::member::{Announcement, Instance, Role, Status};
 use crate::metrics::Metrics;
-use crate::node::{Life, Node, Running, Start, flush_time, instance_uuid, log_file, tail_limits};
+use crate::node::{Life, Node, PeerCheck, Running, Start, flush_time, instance_uuid, log_file, tail_limits};
 use crate::region_links::{RegionLink, region_links};
 use crate::service::{RaftService, Served};
 use crate::space::{Ballast, Room, Space};
@@ -238,7 +238,7 @@ impl Consensus {
     /// # Errors
     /// See [`ChangeError`].
     pub async fn join(&self, instance: Instance) -> Result<u64, ChangeError> {
-        self.member()?.join(self.node.storable(instance)).await
+        self.member()?.join(instance).await
     }
 
     /// Makes a learner a voter, once it has caught up, until its next start. On the leader only.
@@ -340,10 +340,16 @@ impl Consensus {
         Served::service(Arc::clone(&self.node))
     }
 
-    /// Whether a member implements the `Names` call of the Raft service, which tells apart the two releases that report no feature level.
-    /// `None` when it does not respond.
-    pub async fn implements_names(&self, member: u64) -> Option<bool> {
-        crate::departure::implements_names(&*self.node.running()?, member).await
+    /// Sets the check that the other side of a join must pass, on the node that joins and on the one that is asked. Only the first call counts.
+    pub fn check_joins_with(&self, check: PeerCheck) {
+        let _ = self.node.peer_check.set(check);
+    }
+
+    /// Rejects the calls of these members with the given reason, and no longer those of others.
+    pub fn reject_members(&self, reasons: BTreeMap<u64, String>) {
+        if let Some(running) = self.node.running() {
+            *running.rejected.lock() = reasons;
+        }
     }
 
     /// Serves the other nodes on the runtime of consensus, until the node stops or the listener is closed.

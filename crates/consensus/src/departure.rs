@@ -84,19 +84,7 @@ async fn ask(node: &Node, running: &Running, neighbour: u64, member: u64) -> Opt
     let instance = running.member(neighbour)?.instance;
     let mut client = running.links.client(neighbour, &instance, Lane::Urgent);
     let request = RaftNamesRequest { hello: Some(running.links.hello(neighbour)), member };
-    // A version that does not know the question responds with an error: then nobody leaves.
     tokio::time::timeout(RESPONSE_TIMEOUT, client.names(request)).await.ok()?.ok()?.into_inner().named
-}
-
-/// Whether a member implements the `Names` call. `None` when it does not respond.
-pub(crate) async fn implements_names(running: &Running, member: u64) -> Option<bool> {
-    let instance = running.member(member)?.instance;
-    let mut client = running.links.client(member, &instance, Lane::Urgent);
-    let request = RaftNamesRequest { hello: Some(running.links.hello(member)), member };
-    match tokio::time::timeout(RESPONSE_TIMEOUT, client.names(request)).await.ok()? {
-        Ok(_) => Some(true),
-        Err(status) => (status.code() == tonic::Code::Unimplemented).then_some(false),
-    }
 }
 
 /// A member as the leader sees it.

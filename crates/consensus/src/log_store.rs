@@ -22,9 +22,10 @@ use redb::StorageBackend;
 use tidegate_proto::v1;
 use tokio::sync::{mpsc, oneshot};
 
+pub(crate) use self::database::LogDatabase;
 pub(crate) use self::tail::TailLimits;
 
-use self::database::{Found, LogDatabase};
+use self::database::Found;
 use self::tail::Tail;
 use self::writer::{Done, Job, QUEUE, Writer};
 use crate::types::{Entry, LogId, Types, Vote};

@@ -21,13 +21,6 @@ pub struct Instance {
     pub auto_vote: bool,
 }
 
-impl Instance {
-    /// As a cluster stores it that does not place votes yet.
-    pub(crate) fn without_auto_vote(&self) -> Self {
-        Self { auto_vote: false, ..self.clone() }
-    }
-}
-
 /// 16 random bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uuid(pub [u8; 16]);
@@ -187,7 +180,7 @@ pub enum Announcement {
     /// No leader has answered.
     #[default]
     Pending,
-    /// It does, as far as the leader's version and the feature level allow.
+    /// The cluster has stored them.
     Accepted,
     /// Why the leader keeps the earlier address.
     Rejected(String),

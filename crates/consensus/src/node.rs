@@ -1,10 +1,10 @@
 //! The components of a node, and its lifecycle from an empty directory to cluster membership.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
@@ -15,6 +15,7 @@ use redb::StorageBackend;
 use redb::backends::FileBackend;
 use tidegate_durable::{Readers, Replacement};
 use tidegate_proto::v1::RaftHello;
+use tidegate_runtime::BoxFuture;
 use tidegate_runtime::mesh::Dial;
 use tidegate_runtime::tasks::Tasks;
 use tokio::runtime::Handle;
@@ -62,7 +63,11 @@ pub(crate) struct Node {
     pub(crate) remembered: Mutex<Option<String>>,
     pub(crate) announcement: Mutex<Announcement>,
     pub(crate) survey: Survey,
+    pub(crate) peer_check: OnceLock<PeerCheck>,
 }
+
+/// Takes the Raft address of another node, and returns why the two cannot be in one cluster.
+pub type PeerCheck = Box<dyn Fn(String) -> BoxFuture<'static, Option<String>> + Send + Sync>;
 
 /// Whether the node may still begin something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,6 +104,8 @@ pub(crate) struct Running {
     pub(crate) is_replaced: AtomicBool,
     /// When each kind of call by mistake was last logged.
     pub(crate) strangers: Mutex<HashMap<String, Instant>>,
+    /// The members whose calls are rejected, each with the reason.
+    pub(crate) rejected: Mutex<BTreeMap<u64, String>>,
 }
 
 impl Node {
@@ -132,6 +139,7 @@ impl Node {
             remembered: Mutex::default(),
             announcement: Mutex::default(),
             survey: Survey::new(),
+            peer_check: OnceLock::new(),
         }
     }
 
@@ -140,9 +148,9 @@ impl Node {
         self.running.read().clone()
     }
 
-    /// What the cluster may store of an instance.
-    pub(crate) fn storable(&self, instance: Instance) -> Instance {
-        if self.state.allows_auto_votes() { instance } else { instance.without_auto_vote() }
+    /// Why a join with the node at this address must not happen.
+    pub(crate) async fn objection_to(&self, address: &str) -> Option<String> {
+        self.peer_check.get()?(address.to_owned()).await
     }
 
     /// Why it takes no part.
@@ -187,6 +195,7 @@ impl Node {
             removed: AtomicBool::new(false),
             is_replaced: AtomicBool::new(false),
             strangers: Mutex::default(),
+            rejected: Mutex::default(),
         });
         *self.running.write() = Some(Arc::clone(&running));
         self.publish_status();

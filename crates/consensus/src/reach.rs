@@ -30,15 +30,15 @@ pub(crate) struct Measurement {
     pub(crate) member: u64,
     /// The shortest of the last minute. What is longer comes from queues and busy machines, not from distance.
     pub(crate) round_trip: Duration,
-    /// The time since the last ping that got a response was sent. Nodes before 0.6.0 do not say.
-    pub(crate) age: Option<Duration>,
+    /// The time since the last ping that got a response was sent.
+    pub(crate) age: Duration,
     /// The member has missed no ping for [`STABLE`].
     pub(crate) is_stable: bool,
 }
 
 impl Measurement {
     pub(crate) fn is_up(&self) -> bool {
-        self.age.is_some_and(|age| age <= SILENCE)
+        self.age <= SILENCE
     }
 }
 
@@ -106,12 +106,11 @@ impl Reach {
     }
 
     /// Whether the member has yet to say that it reaches this node, which is `own`. Times count from this node's start, so earlier pings do not count.
-    /// False for a member that is silent, or too old to say.
+    /// False for a member that is silent.
     pub(crate) fn lacks_way_back(&self, member: u64, own: u64, now: Duration) -> bool {
         let Some(pings) = self.members.get(&member).filter(|pings| pings.is_up(now)) else { return self.is_pending(member, now) };
         let (at, measurements) = &pings.reported;
-        let is_old = !measurements.is_empty() && measurements.iter().all(|to| to.age.is_none());
-        !is_old && !measurements.iter().any(|to| to.member == own && to.is_up() && to.age.is_some_and(|age| age < *at))
+        !measurements.iter().any(|to| to.member == own && to.is_up() && to.age < *at)
     }
 
     /// Each member that is reached through another one, with that one.
@@ -122,7 +121,7 @@ impl Reach {
     /// The results of this node's pings.
     pub(crate) fn measurements(&self, now: Duration) -> Vec<Measurement> {
         let measurement = |(member, pings): (&u64, &Pings)| {
-            let age = Some(now.saturating_sub(pings.responded));
+            let age = now.saturating_sub(pings.responded);
             Some(Measurement { member: *member, round_trip: pings.round_trip()?, age, is_stable: pings.is_up_for(STABLE, now) })
         };
         self.members.iter().filter_map(measurement).collect()
@@ -156,7 +155,7 @@ impl Reach {
         let failed = pings.failed_at(now)?;
         let length = |(via, to_via): (&u64, &Pings)| {
             let onward = self.onward(*via, target, now)?;
-            let responded_there = to_via.reported.0.saturating_sub(onward.age?);
+            let responded_there = to_via.reported.0.saturating_sub(onward.age);
             (is_stable(*via) && responded_there > failed + PROOF).then_some((to_via.round_trip()? + onward.round_trip, *via))
         };
         self.members.iter().filter_map(length).min().map(|(_, via)| via).or(current)

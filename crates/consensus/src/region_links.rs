@@ -28,7 +28,7 @@ pub enum LinkState {
     },
     /// One of the regions is not reached at all.
     Down,
-    /// This node has just started, reaches neither region, or reaches only nodes before 0.6.0.
+    /// This node has just started, or reaches neither region.
     Unknown,
 }
 
@@ -76,7 +76,7 @@ impl View<'_> {
 
     /// Whether a node of the region says what its pings get.
     fn is_observed(&self, region: &str) -> bool {
-        let reports = |(node, row): (&u64, &Vec<Measurement>)| *node == self.own || row.iter().any(|to| to.age.is_some());
+        let reports = |(node, row): (&u64, &Vec<Measurement>)| *node == self.own || !row.is_empty();
         self.measurements.iter().filter(|(node, _)| self.region(**node) == region).any(reports)
     }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _, stream};
 use openraft::Snapshot;
-use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::AppendError;
 use parking_lot::Mutex;
 use tidegate_proto::v1;
@@ -23,7 +22,7 @@ use crate::network::{Announced, LARGEST_MESSAGE, Partial, requests, tunnel};
 use crate::node::{Node, Running, error_text};
 use crate::snapshot as file;
 use crate::state_store::SnapshotFile;
-use crate::types::{SnapshotMeta, Tokio, Vote};
+use crate::types::{SnapshotMeta, Tokio};
 use crate::{announcement, departure};
 
 /// The service of the Raft listener.
@@ -54,10 +53,6 @@ impl Served {
 }
 
 impl Running {
-    fn own_vote(&self) -> Vote {
-        self.raft.metrics().borrow_watched().vote
-    }
-
     /// Whether the greeting is for this node. A node that calls by mistake goes on calling, so this is logged only now and then.
     fn check(&self, greeting: Option<&v1::RaftHello>) -> Result<(), Status> {
         let checked = hello::check(&self.own, greeting);
@@ -73,7 +68,11 @@ impl Running {
                 strangers.insert(status.message().to_owned(), now);
             }
         }
-        checked
+        checked?;
+        match greeting.and_then(|greeting| self.rejected.lock().get(&greeting.sender).cloned()) {
+            Some(reason) => Err(Status::failed_precondition(reason)),
+            None => Ok(()),
+        }
     }
 }
 
@@ -151,14 +150,14 @@ impl Raft for Served {
     async fn vote(&self, request: Request<v1::RaftVoteRequest>) -> Result<Response<v1::RaftVoteResponse>, Status> {
         let running = self.greeted(&request, request.get_ref().hello.as_ref())?;
         self.node.metrics.vote_requested(request.get_ref());
-        let vote = requests::read_vote::<Tokio>(request.into_inner(), &running.own_vote()).map_err(malformed)?;
+        let vote = requests::read_vote::<Tokio>(request.into_inner()).map_err(malformed)?;
         let response = running.raft.vote(vote).await.map_err(stopped)?;
         Ok(Response::new(requests::voted(&response)))
     }
 
     async fn pre_vote(&self, request: Request<v1::RaftVoteRequest>) -> Result<Response<v1::RaftVoteResponse>, Status> {
         let running = self.greeted(&request, request.get_ref().hello.as_ref())?;
-        let vote = requests::read_vote::<Tokio>(request.into_inner(), &running.own_vote()).map_err(malformed)?;
+        let vote = requests::read_vote::<Tokio>(request.into_inner()).map_err(malformed)?;
         let response = running.raft.pre_vote(vote).await.map_err(stopped)?;
         Ok(Response::new(requests::voted(&response)))
     }
@@ -209,8 +208,11 @@ impl Raft for Served {
         let instance = Instance::from_proto(node.ok_or_else(|| Status::invalid_argument("no node"))?).map_err(malformed)?;
         let outcome = if !cluster_id.is_empty() && cluster_id != running.own.cluster_id {
             Outcome::Rejected(format!("this is cluster `{}`, not `{cluster_id}`", running.own.cluster_id))
+        } else if let Some(reason) = self.node.objection_to(&instance.address).await {
+            tracing::warn!(reason, "rejected a control node that wants to join");
+            Outcome::Rejected(reason)
         } else {
-            match running.join(self.node.storable(instance)).await {
+            match running.join(instance).await {
                 Ok(node_id) => Outcome::Joined(v1::RaftJoined { cluster_id: running.own.cluster_id.clone(), node_id }),
                 Err(ChangeError::NotLeader { leader }) => Outcome::NotLeader(v1::RaftLeaderHint { leader: leader.map(member) }),
                 Err(ChangeError::Rejected(reason)) => Outcome::Rejected(reason),

@@ -135,11 +135,6 @@ impl<C: Types> StateStore<C> {
         self.shared.machine.lock().allocated(uuid)
     }
 
-    /// See [`Application::allows_auto_votes`].
-    pub(crate) fn allows_auto_votes(&self) -> bool {
-        self.shared.machine.lock().allows_auto_votes()
-    }
-
     /// The agreed state as a snapshot, without storing it.
     pub(crate) async fn export(&self) -> io::Result<Snapshot> {
         let frozen = self.freeze();

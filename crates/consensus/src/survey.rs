@@ -38,7 +38,7 @@ impl Survey {
         let message = |Measurement { member, round_trip, age, is_stable }| v1::RaftRoundTrip {
             node: member,
             micros: u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX),
-            age_ms: age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+            age_ms: Some(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
             stable: is_stable,
         };
         v1::RaftPingResponse { round_trips: self.reach.lock().measurements(self.now()).into_iter().map(message).collect() }
@@ -97,7 +97,7 @@ async fn ping(running: &Running, id: u64, member: &Instance) -> PingOutcome {
             let measurement = |to: v1::RaftRoundTrip| Measurement {
                 member: to.node,
                 round_trip: Duration::from_micros(to.micros),
-                age: to.age_ms.map(Duration::from_millis),
+                age: Duration::from_millis(to.age_ms()),
                 is_stable: to.stable,
             };
             PingOutcome::Response(response.into_inner().round_trips.into_iter().map(measurement).collect())

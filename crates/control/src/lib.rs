@@ -1,7 +1,7 @@
 //! The control plane: agrees on configuration and health, and publishes them to edges.
 //!
 //! It is never on the request path. The replicated state is a pure function of the commands, consensus orders them, and thin shells do the
-//! I/O. `node` assembles the other modules and serves them on its listeners.
+//! I/O. `node` assembles the other modules and serves them on its listeners, and `migrate` lifts the data of older releases.
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -10,6 +10,7 @@ pub mod admin;
 pub mod cluster;
 pub mod health;
 pub mod log;
+pub mod migrate;
 pub mod node;
 pub mod sync;
 pub mod usage;

@@ -41,7 +41,6 @@ use crate::admin::{self, Admin, AdminParts, Embedded};
 use crate::cluster::leader::{self, LeaderParts};
 use crate::cluster::standing::{Learned, Standing};
 use crate::cluster::transition::Transition;
-use crate::cluster::upgrade::{UpgradeConfig, Upgrades};
 use crate::health::fleet::FleetService;
 use crate::log::agreement::Agreement;
 use crate::log::applied::Applied;
@@ -49,6 +48,7 @@ use crate::log::machine::Machine;
 use crate::log::proposer::Proposer;
 use crate::log::published::Published;
 use crate::log::relay::Peers;
+use crate::migrate::{self, Migrator};
 use crate::sync::edges::Edges;
 use crate::sync::publisher::Followers;
 use crate::usage::shares::{ShareParts, ShareService};
@@ -104,6 +104,12 @@ impl Node {
         services: NodeServices,
         wrap: impl FnOnce(Arc<dyn Dial>) -> Arc<dyn Dial>,
     ) -> Result<Node, NodeError> {
+        if !config.migrate {
+            let directory = config.consensus.directory.clone();
+            if tidegate_runtime::spawn_blocking(move || migrate::is_due(&directory)).await.unwrap_or(false) {
+                return Err(NodeError::NeedsMigration(config.consensus.directory));
+            }
+        }
         let connections = Connections::open(&mut config, &services.registry, wrap)?;
         register_certificate_metrics(&services.registry, connections.identity.iter().cloned().collect(), connections.clock)?;
         register_disk_metrics(&services.registry, vec![("state", config.consensus.directory.clone())])?;
@@ -145,6 +151,7 @@ impl Node {
         let consensus = started.map_err(|error| StartError::Core(error.to_string()))??;
         let agreement = Agreement::Raft(consensus.clone());
         let peers = Arc::new(Peers::new(consensus.dialer()));
+        consensus.check_joins_with(migrate::peer_check(Arc::clone(&peers)));
         let proposer = Proposer::new(agreement.clone(), published.clone(), Arc::clone(&peers), clock);
         let followers = Followers::default();
         let edges = Edges::new(followers.clone(), Arc::clone(&peers), agreement.clone(), clock);
@@ -160,6 +167,7 @@ impl Node {
             learned: Learned::read(&config.consensus.directory).into(),
             changing: Default::default(),
             restart: Shutdown::new(),
+            may_migrate: config.migrate.into(),
         });
         if embedded.is_none() {
             let monitor = monitor::Monitor::register(&registry, config.backup_interval, clock)?;
@@ -195,7 +203,7 @@ impl Node {
             published: published.clone(),
             peers: Arc::clone(&peers),
             followers: followers.clone(),
-            read: read_limits,
+            read: Arc::clone(&read_limits),
             usage: usage.clone(),
             clock,
             tasks: tasks.clone(),
@@ -260,14 +268,14 @@ impl Node {
         let for_edges = ForEdges { sync: SyncServer::from_arc(sync_service), usage: usage.grpc() };
         tasks.spawn("sync-listener", mount::serve(Services::Edges(for_edges), sync.accept, tasks.shutdown().clone()));
 
-        let upgrades = Upgrades::new(proposer.clone(), published.clone(), edges.clone());
-        let upgrade_config = UpgradeConfig { finalize: config.finalize_feature_level, auto_join: config.auto_join.is_some() };
-        tasks.spawn("feature-level", upgrades.clone().maintain(upgrade_config, tasks.shutdown().clone()));
-        tasks.spawn("earlier-tokens", api.clone().record_earlier_tokens_once_finalized(tasks.shutdown().clone()));
-        tasks.spawn("bind-credentials", api.clone().bind_credentials_once_finalized(tasks.shutdown().clone()));
+        let migrator = Migrator { standing: Arc::clone(&standing), admin: api.clone(), edges: edges.clone(), read_limits };
+        tasks.spawn("migrate", migrator.run(tasks.shutdown().clone()));
+        if let Some(level) = config.finalize_feature_level {
+            tasks.spawn("finalize", api.upgrades().finalize_when_supported(level, tasks.shutdown().clone()));
+        }
 
         let (waits, waits_for) = watch::channel(String::new());
-        let entry = membership::Entry { standing: Arc::clone(&standing), admin: api.clone(), upgrades, waits };
+        let entry = membership::Entry { standing: Arc::clone(&standing), admin: api.clone(), waits };
         tasks.spawn("find-place", entry.run(transition, config.auto_join, tasks.shutdown().clone()));
         let leading =
             LeaderParts { proposer: proposer.clone(), published: published.clone(), edges: edges.clone(), clock, bake: config.bake };

@@ -19,6 +19,7 @@ use tidegate_consensus::{ConsensusConfig, Timing};
 use tidegate_control::admin::{Access, Role, openapi_document};
 use tidegate_control::usage::shares::Declared;
 use tidegate_control::{AutoJoin, ControlConfig, Node, NodeServices};
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::relay_client::RelayClient;
 use tidegate_proto::v1::shares_client::SharesClient;
@@ -48,6 +49,7 @@ fn config(directory: &Path, name: &str, peers: &[String]) -> ControlConfig {
         consensus,
         auto_join: None,
         finalize_feature_level: None,
+        migrate: false,
         raft_listen: local,
         sync_listen: local,
         admin_socket: None,
@@ -394,6 +396,27 @@ async fn a_leader_that_does_not_know_all_of_a_command_is_named_and_proposes_noth
     stop(nodes).await;
 }
 
+fn hello(name: &str, build: &str, max_feature_level: u32) -> Hello {
+    Hello { edge_id: name.into(), region: "eu".into(), build: build.into(), schema_max: 1, max_feature_level, ..Hello::default() }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_an_edge_before_the_previous_release_is_rejected() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start(config(directory.path(), "c1", &[])).await;
+    good(&node, Method::POST, "/cluster/init", json!({ "cluster_id": "mesh" })).await;
+    let mut client = SyncClient::connect(format!("http://{}", node.bound().sync)).await.unwrap();
+    let stream = |hello| tokio_stream::once(EdgeMessage { body: Some(edge_message::Body::Hello(hello)) });
+    for (build, level) in [("0.1.0", 0), ("0.5.0", 6)] {
+        let rejected = client.follow(stream(hello("e", build, level))).await.unwrap_err();
+        let expected =
+            format!("edge `e` has version {build}, and control node `c1` of version test needs 0.6.0 or newer: upgrade the edge");
+        assert_eq!(rejected.message(), expected);
+    }
+    assert!(client.follow(stream(hello("e", "0.6.0", 7))).await.is_ok());
+    stop(vec![node]).await;
+}
+
 /// An edge as far as a control node can tell: it takes what comes and confirms it.
 struct Follower {
     say: mpsc::Sender<EdgeMessage>,
@@ -403,7 +426,7 @@ struct Follower {
 impl Follower {
     async fn start(node: &Node, name: &str) -> Follower {
         let (say, queue) = mpsc::channel(16);
-        let hello = Hello { edge_id: name.into(), region: "eu".into(), build: "t".into(), schema_max: 1, ..Hello::default() };
+        let hello = hello(name, "t", FeatureLevel::NEWEST.get());
         say.send(EdgeMessage { body: Some(edge_message::Body::Hello(hello)) }).await.unwrap();
         let mut client = SyncClient::connect(format!("http://{}", node.bound().sync)).await.unwrap();
         let mut incoming = client.follow(ReceiverStream::new(queue)).await.unwrap().into_inner();

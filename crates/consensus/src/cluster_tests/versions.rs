@@ -1,4 +1,4 @@
-//! Tests a node in a cluster of newer versions.
+//! Tests a node among other versions.
 
 use super::*;
 
@@ -71,4 +71,59 @@ async fn a_snapshot_of_a_newer_format_keeps_the_node_from_starting_and_stays_as_
     std::fs::write(&path, &good).unwrap();
     hosts[0].start().await;
     assert!(hosts[0].seen.has(b"one"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn either_side_of_a_join_can_object() {
+    let objecting = || -> PeerCheck { Box::new(|address| Box::pin(async move { Some(format!("{address} is too old")) })) };
+    let hosts = cluster(&["a"], as_they_are).await;
+    let peers = [hosts[0].address.to_string()];
+
+    let wary = Host::empty("b", as_they_are).await;
+    wary.up().check_joins_with(objecting());
+    let error = wary.up().join_through(&peers).await.unwrap_err().to_string();
+    assert!(error.contains(&format!("{} is too old", hosts[0].address)), "{error}");
+
+    let old = Host::empty("c", as_they_are).await;
+    hosts[0].up().check_joins_with(objecting());
+    let error = old.up().join_through(&peers).await.unwrap_err().to_string();
+    assert!(error.contains(&format!("{} is too old", old.address)), "{error}");
+    assert_eq!(hosts[0].up().status().members.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rejected_member_is_told_why_until_it_is_accepted_again() {
+    let hosts = cluster(&["a"], as_they_are).await;
+    let channel = tidegate_runtime::mesh::channel(
+        Arc::new(PlainDialer::default()),
+        hosts[0].address.to_string(),
+        crate::network::expect(""),
+        tidegate_runtime::mesh::ChannelOptions::default(),
+    );
+    let mut client = crate::network::client(channel);
+    let ping =
+        |sender| v1::RaftPingRequest { hello: Some(v1::RaftHello { receiver: 1, ..crate::network::hello::identity("north", sender) }) };
+
+    hosts[0].up().reject_members([(9, "too old".to_owned())].into());
+    assert_eq!(client.ping(ping(9)).await.unwrap_err().message(), "too old");
+    assert!(client.ping(ping(8)).await.is_ok());
+    hosts[0].up().reject_members(Default::default());
+    assert!(client.ping(ping(9)).await.is_ok());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stored_data_is_read_without_a_change() {
+    let mut hosts = vec![Host::empty("a", as_they_are).await];
+    let directory = Arc::clone(&hosts[0].directory);
+    assert_eq!(stored_commands(directory.path()).unwrap(), None, "it belongs to no cluster");
+    hosts[0].up().init("north").await.unwrap();
+    propose(&hosts, "one").await;
+    assert_eq!(stored_sections(directory.path()).unwrap(), None);
+    hosts[0].up().snapshot_now().await.unwrap();
+    hosts[0].kill().await;
+
+    let log = std::fs::read(directory.path().join("log.redb")).unwrap();
+    assert_eq!(stored_commands(directory.path()).unwrap(), Some(vec![Bytes::from("one")]));
+    assert!(stored_sections(directory.path()).unwrap().is_some());
+    assert!(std::fs::read(directory.path().join("log.redb")).unwrap() == log, "the log was changed");
 }

@@ -72,13 +72,10 @@ pub(crate) fn vote<C: Types>(request: &VoteRequest<C>) -> v1::RaftVoteRequest {
     }
 }
 
-/// The request of a message. `own` is the vote of the receiver.
-pub(crate) fn read_vote<C: Types>(message: v1::RaftVoteRequest, own: &Vote) -> Result<VoteRequest<C>, Malformed> {
+/// The request of a message.
+pub(crate) fn read_vote<C: Types>(message: v1::RaftVoteRequest) -> Result<VoteRequest<C>, Malformed> {
     let vote: Vote = required(message.vote, "vote of a candidate")?;
-    // A candidate before 0.6.0 does not say which leader has asked for the election. It is the leader of the term before the candidate's.
-    let follows_that_leader = own.committed && own.leader_id.term.checked_add(1) == Some(vote.leader_id.term);
-    let implied = (message.leadership_transfer && follows_that_leader).then_some(*own);
-    let leadership_transfer_from = optional(message.leadership_transfer_from)?.or(implied);
+    let leadership_transfer_from = optional(message.leadership_transfer_from)?;
     Ok(VoteRequest { vote, last_log_id: optional(message.last_log_id)?, leadership_transfer_from })
 }
 
@@ -155,22 +152,10 @@ mod tests {
     use crate::types::Tokio;
 
     #[test]
-    fn a_transfer_of_leadership_is_understood_between_versions() {
-        let leader = Vote::new_committed(4, 1);
-        let request = VoteRequest::<Tokio> { vote: Vote::new(5, 2), last_log_id: None, leadership_transfer_from: Some(leader) };
-        let current = vote(&request);
-        assert!(current.leadership_transfer, "the field that earlier versions read");
-        let earlier = v1::RaftVoteRequest { leadership_transfer_from: None, ..current.clone() };
-        let election = v1::RaftVoteRequest { leadership_transfer: false, ..earlier.clone() };
-        let table = [
-            ("from this version", &current, Vote::new_committed(5, 3), Some(leader)),
-            ("from an earlier version", &earlier, leader, Some(leader)),
-            ("delayed until another node leads", &earlier, Vote::new_committed(5, 3), None),
-            ("to a node without a leader", &earlier, Vote::new(4, 1), None),
-            ("an ordinary election", &election, leader, None),
-        ];
-        for (what, message, own, expected) in table {
-            assert_eq!(read_vote::<Tokio>(message.clone(), &own).unwrap().leadership_transfer_from, expected, "{what}");
+    fn a_vote_request_says_which_leader_has_asked_for_the_election() {
+        for leadership_transfer_from in [Some(Vote::new_committed(4, 1)), None] {
+            let request = VoteRequest::<Tokio> { vote: Vote::new(5, 2), last_log_id: None, leadership_transfer_from };
+            assert_eq!(read_vote::<Tokio>(vote(&request)).unwrap().leadership_transfer_from, leadership_transfer_from);
         }
     }
 }

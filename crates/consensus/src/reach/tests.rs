@@ -114,7 +114,7 @@ fn a_detour_moves_to_another_node_at_the_first_ping_that_its_own_misses() {
     let second = 4;
     let mut reach = Reach::default();
     reach.set_members(&[first, second, AP], Duration::ZERO);
-    let onward = Measurement { member: AP, round_trip: round_trip(US, AP), age: Some(Duration::ZERO), is_stable: true };
+    let onward = Measurement { member: AP, round_trip: round_trip(US, AP), age: Duration::ZERO, is_stable: true };
     let mut now = Duration::ZERO;
     for _ in 0..10 {
         now += PING_INTERVAL;
@@ -164,11 +164,6 @@ fn a_rejected_certificate_and_a_node_of_an_earlier_version_give_no_detour() {
     let eu = mesh.nodes.get_mut(&EU).unwrap();
     eu.record(AP, now, PingOutcome::Rejection, now);
     assert_eq!(eu.detours().count(), 0);
-
-    let ap = mesh.nodes.get_mut(&AP).unwrap();
-    let earlier = Measurement { member: EU, round_trip: round_trip(US, EU), age: None, is_stable: false };
-    ap.record(US, now, PingOutcome::Response(vec![earlier]), now);
-    assert_eq!(ap.detours().count(), 0);
 }
 
 #[test]
@@ -185,14 +180,13 @@ fn the_round_trip_is_the_shortest_of_the_last_minute() {
 #[test]
 fn a_restarted_node_knows_who_has_not_reached_it_since() {
     let ms = Duration::from_millis;
-    let said = |age: Option<u64>| Some(vec![Measurement { member: EU, round_trip: ms(80), age: age.map(ms), is_stable: true }]);
+    let said = |age: u64| Some(vec![Measurement { member: EU, round_trip: ms(80), age: ms(age), is_stable: true }]);
     let table = [
         ("no ping has ended", None, 1_000, true),
         ("it is silent", None, 7_000, false),
         ("it has reached nobody", Some(Vec::new()), 2_100, true),
-        ("it reached the process before", said(Some(3_000)), 2_100, true),
-        ("it has reached this one", said(Some(500)), 2_100, false),
-        ("it is of 0.5.0", said(None), 2_100, false),
+        ("it reached the process before", said(3_000), 2_100, true),
+        ("it has reached this one", said(500), 2_100, false),
     ];
     for (what, response, now, expected) in table {
         let mut reach = Reach::default();

@@ -175,13 +175,13 @@ impl RaftNetworkV2<Sim> for Link {
     }
 
     async fn vote(&mut self, request: VoteRequest<Sim>, option: RPCOption) -> Result<VoteResponse<Sim>, RPCError<Sim>> {
-        let request = requests::read_vote(over_the_wire(requests::vote(&request)), &Vote::new(0, 0)).unwrap();
+        let request = requests::read_vote(over_the_wire(requests::vote(&request))).unwrap();
         let response = self.call(RPCTypes::Vote, &option, |raft| async move { raft.vote(request).await.ok() }).await?;
         Ok(requests::read_voted(over_the_wire(requests::voted(&response))).unwrap())
     }
 
     async fn pre_vote(&mut self, request: VoteRequest<Sim>, option: RPCOption) -> Result<VoteResponse<Sim>, RPCError<Sim>> {
-        let request = requests::read_vote(over_the_wire(requests::vote(&request)), &Vote::new(0, 0)).unwrap();
+        let request = requests::read_vote(over_the_wire(requests::vote(&request))).unwrap();
         let response = self.call(RPCTypes::Vote, &option, |raft| async move { raft.pre_vote(request).await.ok() }).await?;
         Ok(requests::read_voted(over_the_wire(requests::voted(&response))).unwrap())
     }

@@ -95,10 +95,6 @@ impl Machine {
         }
     }
 
-    pub(crate) fn allows_auto_votes(&self) -> bool {
-        self.application.allows_auto_votes()
-    }
-
     pub(crate) fn last_applied(&self) -> Option<LogId> {
         self.last_applied
     }

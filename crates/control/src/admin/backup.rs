@@ -2,6 +2,7 @@
 
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -12,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use tidegate_admin::api::Restored;
 use tidegate_admin::{AdminError, Download, Json, Permission, Query, Result, Role};
 use tidegate_consensus::{BackupContents, BackupError};
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{EditCluster, FormerMember};
 use tidegate_runtime::spawn_blocking;
 use tokio::io::AsyncWriteExt;
@@ -59,7 +59,7 @@ impl io::Write for Chunks {
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct BackupRecorded {
-    /// Unix milliseconds; 0 below feature level 6.
+    /// Unix milliseconds.
     last_backup_ms: u64,
 }
 
@@ -138,6 +138,8 @@ impl Admin {
         consensus.restore_from(&cluster_id, snapshot, Box::new(move |old| succeed(old, &new_id, is_mesh))).await.map_err(failed)?;
         staged.into_iter().for_each(StagedRestore::keep);
         let audited = self.note(context, Audit::restore_action(&cluster_id, time_of(&self.parts.published.load()))).await;
+        self.standing()?.may_migrate.store(true, Ordering::Relaxed);
+        self.wait_until_migrated().await?;
         Ok(Restored { cluster_id, node_id: consensus.status().node_id, restored: true, audited: Some(audited) })
     }
 }
@@ -153,15 +155,12 @@ fn succeed(old: &mut BackupContents, new_id: &str, is_mesh: bool) -> std::result
     if state.cluster().predecessors.iter().any(|earlier| earlier.id == new_id) {
         return Err(format!("an earlier cluster had the ID `{new_id}`: choose a new one"));
     }
-    if state.feature_level() >= FeatureLevel::V6 {
-        let members =
-            old.members.drain(..).map(|member| FormerMember { name: member.name, region: member.region, address: member.address });
-        // The node of `tidegate serve` has no port, and nothing can join it.
-        let can_join = |member: &FormerMember| is_mesh && member.address.ends_with(|last: char| last.is_ascii_digit());
-        let expected = members.chain(state.cluster().former_members.clone()).filter(can_join).collect();
-        state.succeed(old.cluster_id.clone(), expected, fastrand::u64(1..));
-        old.sections = state.to_sections();
-    }
+    let members = old.members.drain(..).map(|member| FormerMember { name: member.name, region: member.region, address: member.address });
+    // The node of `tidegate serve` has no port, and nothing can join it.
+    let can_join = |member: &FormerMember| is_mesh && member.address.ends_with(|last: char| last.is_ascii_digit());
+    let expected = members.chain(state.cluster().former_members.clone()).filter(can_join).collect();
+    state.succeed(old.cluster_id.clone(), expected, fastrand::u64(1..));
+    old.sections = state.to_sections();
     Ok(())
 }
 

@@ -7,7 +7,6 @@ use tidegate_admin::api::requests::{Init, Join, MemberId, Replace, Transfer};
 use tidegate_admin::api::{MemberChanged, Membership};
 use tidegate_admin::{AdminError, Json, Result};
 use tidegate_consensus::{Consensus, InitError};
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{ClusterChange, Command, EditCluster, Note, ReplaceMember, cluster_change, cluster_changed, command};
 use tokio::time::timeout;
 
@@ -26,12 +25,25 @@ impl Admin {
         Ok(&self.standing()?.consensus)
     }
 
-    /// Does nothing below feature level 6, which has no such record.
-    pub(super) async fn edit_cluster(&self, context: &WriteContext, edit: EditCluster) -> Result<()> {
-        if self.parts.published.load().feature_level() >= FeatureLevel::V6 {
-            let request_id = format!("cluster-{:032x}", fastrand::u128(..));
-            self.parts.proposer.submit(Command { request_id, ..self.command(context, command::Body::EditCluster(edit)) }).await?;
+    /// Bootstraps a cluster unless the node belongs to it already, and waits until it takes changes.
+    pub(crate) async fn bootstrap(&self, cluster_id: &str) -> Result<()> {
+        self.consensus()?.init(cluster_id).await.map_err(rejected)?;
+        self.wait_until_migrated().await
+    }
+
+    pub(crate) async fn wait_until_migrated(&self) -> Result<()> {
+        let mut states = self.parts.published.watch();
+        match timeout(MIGRATION_TIMEOUT, states.wait_for(|state| state.is_migrated())).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) | Err(_) => {
+                Err(AdminError::unavailable("unfinished", "the migration of the data has not finished: the log says why"))
+            }
         }
+    }
+
+    pub(super) async fn edit_cluster(&self, context: &WriteContext, edit: EditCluster) -> Result<()> {
+        let request_id = format!("cluster-{:032x}", fastrand::u128(..));
+        self.parts.proposer.submit(Command { request_id, ..self.command(context, command::Body::EditCluster(edit)) }).await?;
         Ok(())
     }
 
@@ -88,7 +100,7 @@ pub(super) async fn init(admin: Admin, Write(context, body): Write<Init>) -> Res
     if body.cluster_id.trim().is_empty() {
         return Err(AdminError::bad_request("a cluster has a name: `cluster_id`"));
     }
-    admin.upgrades().bootstrap(admin.consensus()?, &body.cluster_id).await.map_err(rejected)?;
+    admin.bootstrap(&body.cluster_id).await?;
     let audited = admin.note(&context, format!("init {}", body.cluster_id)).await;
     Ok(Json(Membership { cluster_id: body.cluster_id, node_id: admin.consensus()?.status().node_id, audited }))
 }
@@ -133,3 +145,5 @@ pub(super) async fn transfer(admin: Admin, Write(context, body): Write<Transfer>
 
 /// How long the audit line of a change waits for a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest migration commits 5,000 entries, one after the other.
+const MIGRATION_TIMEOUT: Duration = Duration::from_secs(300);

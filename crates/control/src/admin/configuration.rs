@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tidegate_admin::api::{ChangeResponse, ResourceList, ResourceView};
 use tidegate_admin::{AdminError, Json, Path, Permission, Query, Result, Role, flag};
-use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_proto::Kind;
 use tidegate_spec::document::{SPELLINGS, Spelling};
 
 use super::Admin;
@@ -16,7 +16,6 @@ use super::planning::{CatalogUse, Intent};
 use super::request::{Consistency, Write, WriteContext};
 use super::views::resource_view;
 use crate::log::ownership::{CATALOG, FILE, Mode, Writer};
-use crate::log::proposer::SubmitError;
 use crate::log::state::{Id, State};
 
 #[derive(Deserialize, JsonSchema)]
@@ -103,7 +102,6 @@ pub(super) struct ResourceName {
     name: String,
 }
 
-/// In the query, because older nodes ignore it there.
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct SourceQuery {
     /// Where people can edit what is applied, such as a file name. The console shows it.
@@ -135,7 +133,6 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest, source
     let ChangeRequest {
         upserts, removes, secrets, catalog, prune, manager, force_conflicts, expected_revision, immediate, dry_run, ..
     } = request;
-    let names_manager = manager.is_some();
     let mut intent = Intent {
         writer: writer(manager.unwrap_or_else(|| FILE.to_owned()), &source, Mode::Apply)?,
         upserts: BTreeMap::new(),
@@ -160,13 +157,7 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest, source
     for ResourceName { kind, name } in removes {
         intent.removes.insert(once(&kind, &name)?);
     }
-    let precondition = |state: &State| {
-        // Without stored managers, a prune would remove everyone's resources.
-        if names_manager && state.feature_level() < FeatureLevel::V4 {
-            return Err(SubmitError::FeatureLevel { needed: FeatureLevel::V4, current: state.feature_level() }.into());
-        }
-        expect_revision(state, expected_revision)
-    };
+    let precondition = |state: &State| expect_revision(state, expected_revision);
     let conflicts = if force_conflicts || dry_run { Conflicts::Report } else { Conflicts::Reject(FORCE_HELP) };
     admin.change(&context, &intent, Options { secrets: &secrets, immediate, dry_run, conflicts }, precondition).await.map(Json)
 }

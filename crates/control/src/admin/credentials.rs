@@ -2,7 +2,6 @@
 //! ciphertext.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::StatusCode;
@@ -13,11 +12,10 @@ use serde::Serialize;
 use tidegate_admin::api::requests::{NewCredential, Rewrap, Rewrapped};
 use tidegate_admin::api::{Configured, ResourceView, SealedKey, SealedKeyList, Written};
 use tidegate_admin::{AdminError, Json, Result};
+use tidegate_proto::Kind;
 use tidegate_proto::v1::{
     Change, Command, PutCredential, RejectionCode, ReplacedSecret, RewrapCredentials, RewrappedKey, SealedCredential, command,
 };
-use tidegate_proto::{FeatureLevel, Kind};
-use tidegate_runtime::Shutdown;
 use tidegate_runtime::sealing::Binding;
 
 use super::privileges::{Review, Staging};
@@ -26,13 +24,12 @@ use super::validation::{Changes, Secrets};
 use super::views::{hex, resource_view, unhex};
 use super::{Admin, AdminParts};
 use crate::log::proposer::SubmitError;
+use crate::log::proposer::UPGRADE_ACTOR;
 use crate::log::state::{Id, State};
 
 /// How often a secret is sealed again because another version was put meanwhile.
 const ATTEMPTS: usize = 3;
 const MOST_REPLACED: usize = 32;
-/// How often a node looks whether it has to store destinations. Nothing waits for that, because the rules hold without them.
-const MIGRATION_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct CredentialList {
@@ -52,7 +49,7 @@ pub(super) struct CredentialWritten {
     #[serde(flatten)]
     configured: Configured,
     version: u32,
-    /// The addresses that the secret is bound to. Empty below feature level 4.
+    /// The addresses that the secret is bound to.
     destinations: Vec<String>,
 }
 
@@ -113,27 +110,8 @@ pub(super) async fn rewrap(admin: Admin, Write(context, body): Write<Rewrap>) ->
 }
 
 impl Admin {
-    /// Stores the destinations of the secrets from before feature level 4. Ends when that is done, or with `shutdown`.
-    pub(crate) async fn bind_credentials_once_finalized(self, shutdown: Shutdown) {
-        let migrate = async {
-            loop {
-                tokio::time::sleep(MIGRATION_INTERVAL).await;
-                // Only the leader, so that nodes do not conflict with each other. Any node may become it.
-                let is_leader = self.parts.proposer.agreement().status().role == tidegate_consensus::Role::Leader;
-                if is_leader && self.parts.published.load().feature_level() >= FeatureLevel::V4 && self.bind_credentials().await.is_ok() {
-                    return;
-                }
-            }
-        };
-        // Dropping the loop is safe: its only effect is one log entry, which any node can make again.
-        tokio::select! {
-            () = shutdown.requested() => {}
-            () = migrate => {}
-        }
-    }
-
     /// Binds each secret without stored destinations to those that use it. Nothing is decrypted.
-    pub(super) async fn bind_credentials(&self) -> Result<()> {
+    pub(crate) async fn bind_credentials(&self) -> Result<()> {
         let state = self.read(Consistency { min_index: None, stale: false }).await?;
         let stored = state.newest().of_kind(Kind::Credential).filter_map(|(_, one)| SealedCredential::decode(one.body.clone()).ok());
         let unbound = stored.filter(|sealed| sealed.destinations.is_empty());
@@ -144,7 +122,7 @@ impl Admin {
             return Ok(());
         }
         let command = Command {
-            actor: "system/upgrade".to_owned(),
+            actor: UPGRADE_ACTOR.to_owned(),
             reason: "store the destinations of credentials".to_owned(),
             body: Some(command::Body::Change(Change { bindings, ..state.change_to(Changes::new(), false) })),
             ..Command::default()

@@ -4,7 +4,7 @@ use http::StatusCode;
 use tidegate_admin::api::Finalized;
 use tidegate_admin::api::requests::Finalize;
 use tidegate_admin::{AdminError, Json, Result};
-use tidegate_proto::FeatureLevel;
+use tidegate_proto::{FeatureLevel, MIGRATE_HELP};
 
 use super::Admin;
 use super::request::Write;
@@ -14,6 +14,10 @@ pub(super) async fn finalize(admin: Admin, Write(context, body): Write<Finalize>
     let to = body.level.map_or(Some(FeatureLevel::NEWEST), FeatureLevel::new);
     let to = to.ok_or_else(|| AdminError::bad_request("feature levels begin at 1"))?;
     let from = admin.read(context.consistency).await?.feature_level();
+    if from < FeatureLevel::OLDEST {
+        let message = format!("the cluster is at feature level {from}, and its data must be migrated: {MIGRATE_HELP}");
+        return Err(AdminError::new(StatusCode::CONFLICT, "feature_level", message));
+    }
     if to < from {
         let message = format!("the cluster is at feature level {from}, and a level never falls: to go back, restore an earlier backup");
         return Err(AdminError::new(StatusCode::CONFLICT, "feature_level", message));
@@ -24,8 +28,6 @@ pub(super) async fn finalize(admin: Admin, Write(context, body): Write<Finalize>
         if !body.dry_run {
             context.needs_reason()?;
             admin.write(&context, raise_feature_level(to, fastrand::u64(1..))).await?;
-            // Every node does this too, and tries again. Done here, it cannot conflict with the client's next change.
-            let _ = admin.bind_credentials().await;
         }
     }
     Ok(Json(Finalized { from: from.get(), to: to.get(), dry_run: body.dry_run }))

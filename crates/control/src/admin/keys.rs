@@ -10,8 +10,8 @@ use serde_json::Value;
 use tidegate_admin::api::requests::{Edit, NewKey, Revoke, Role, Rotate};
 use tidegate_admin::api::{Confirmation, IssuedKey, KeyBlocked, KeyList, KeyView, LastUse, RotatedKey, Unconfirmed, Written};
 use tidegate_admin::{AdminError, Created, Json, Path, Query, Result};
+use tidegate_proto::Kind;
 use tidegate_proto::v1::{Applied, CreateKey, EdgeStatus, EditKey, Key, KeyRole, KeySecret, RevokeKeys, RotateKey, command};
-use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::api_key::{ApiKey, RANDOM_BYTES, parse_imported_digest};
 
 use super::key_lifetime::{KeyLifetime, is_before};
@@ -136,7 +136,7 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
         Some(id) => admin.person_for_key(&state, id).await?,
         None => String::new(),
     };
-    let imported = body.digest.as_deref().map(|digest| imported_secret(digest, &state)).transpose()?;
+    let imported = body.digest.as_deref().map(imported_secret).transpose()?;
     let text = ApiKey::from_random(body.env.into(), &imported.as_ref().map_or_else(random, |secret| Ok(seed_of(secret)))?);
     let is_import = imported.is_some();
     let lifetime = KeyLifetime::of(&state);
@@ -186,13 +186,9 @@ async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &State) 
     Ok(IssuedKey { written: (&applied).into(), id, key: None, expires_at, warnings })
 }
 
-fn imported_secret(digest: &str, state: &State) -> Result<KeySecret> {
+fn imported_secret(digest: &str) -> Result<KeySecret> {
     let not_imported = || AdminError::bad_request("only a `digest` of the form `sha256:HEX` can be imported: create a new key instead");
     let digest = parse_imported_digest(digest).ok_or_else(not_imported)?;
-    // Older edges would not recognize the key.
-    if state.feature_level() < FeatureLevel::V3 {
-        return Err(AdminError::bad_request("an imported key needs feature level 3: finalize the upgrade first"));
-    }
     Ok(KeySecret { digest: digest.to_vec().into(), label: "sk-…".to_owned(), ..KeySecret::default() })
 }
 
@@ -275,9 +271,6 @@ pub(super) async fn rotate(admin: Admin, Path(path): Path<KeyPath>, Write(contex
     let lifetime = KeyLifetime::of(&state);
     let expires_at = lifetime.of_rotation(&key, body.expires_at, now)?;
     let is_changed = expires_at != key.expires_at;
-    if is_changed && state.feature_level() < FeatureLevel::V7 {
-        return Err(AdminError::bad_request("a rotation with a new expiry needs feature level 7: finalize the upgrade, or edit the key"));
-    }
     let mut previous_until = if overlap == 0 { 0 } else { now.saturating_add(overlap) };
     // Only the new secret gets a longer life.
     let latest = if is_before(expires_at, key.expires_at) { expires_at } else { key.expires_at };

@@ -15,8 +15,8 @@ use tidegate_admin::api::{NamedKey, PeopleList, PersonDisabled, PersonErased, Pe
 use tidegate_admin::read::{RequestQuery, Spender};
 use tidegate_admin::{AdminError, Json, Path, Query, Result};
 use tidegate_identity::{Claims, PersonId};
+use tidegate_proto::Kind;
 use tidegate_proto::v1::{ErasePerson, Key, Person, SetPersonDisabled, command};
-use tidegate_proto::{FeatureLevel, Kind};
 
 use self::directory::Directory;
 use super::keys::{WaitQuery, confirm};
@@ -114,7 +114,7 @@ pub(super) async fn disable(
         name: known.map(|person| person.name).filter(|name| !name.is_empty()),
         keys,
         key_names,
-        outdated_edges: admin.upgrades().edges_below(FeatureLevel::V4).await,
+        outdated_edges: None,
     }))
 }
 
@@ -213,12 +213,8 @@ impl Admin {
         if edge_queries::requests(self, query).await.requests.is_empty() { Err(nobody(usage_id)) } else { Ok(id) }
     }
 
-    /// The name of the person of a new personal key. An older edge would serve that key without the person's limits.
+    /// The name of the person of a new personal key.
     pub(super) async fn person_for_key(&self, state: &State, id: &str) -> Result<String> {
-        if let Some(edges) = self.upgrades().edges_below(FeatureLevel::V4).await {
-            let message = format!("a personal key needs feature level 4, which is not supported by {edges}: upgrade those edges");
-            return Err(AdminError::new(StatusCode::CONFLICT, "feature_level", message));
-        }
         let is_id = PersonId::parse(id).is_some() || PersonId::split_usage_key(id).is_some();
         Ok(if is_id { resolve(state, id)? } else { self.find_person(state, id).await? }.to_string())
     }

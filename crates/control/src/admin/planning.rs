@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde_json::Value;
+use tidegate_proto::Kind;
 use tidegate_proto::v1::FieldManager;
-use tidegate_proto::{FeatureLevel, Kind};
 
 pub(super) use catalog::CatalogUse;
 
@@ -104,8 +104,7 @@ impl Planner<'_> {
     fn finish(self) -> Plan {
         let Planner { state, mut plan, .. } = self;
         plan.changes.retain(|id, body| state.newest().get(id).map(|resource| &resource.body) != body.as_ref());
-        let stores_managers = state.feature_level() >= FeatureLevel::V4;
-        plan.managers.retain(|id, managers| stores_managers && state.managers(id) != managers.as_slice());
+        plan.managers.retain(|id, managers| state.managers(id) != managers.as_slice());
         plan
     }
 

@@ -4,9 +4,8 @@
 //! `secret-admin`. Every route that writes resources of the client's choice asks [`Review`]. To revert a rollout needs no review, because it
 //! returns to what most edges still use.
 //!
-//! A sealed secret is bound to the destinations that use it now, in the newest configuration or in the one before a running rollout. So the
-//! rule holds at every feature level. From level 4 they are also stored beside the secret: that binds a secret which nothing uses, and lets
-//! edges check for themselves.
+//! A sealed secret is bound to the destinations that use it now, in the newest configuration or in the one before a running rollout. They are
+//! also stored beside the secret: that binds a secret which nothing uses, and lets edges check for themselves.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,8 +14,8 @@ use http::StatusCode;
 use prost::Message;
 use tidegate_admin::api::{IdView, NeededRole, PlanView};
 use tidegate_admin::{AdminError, Principal, Result, Role};
+use tidegate_proto::Kind;
 use tidegate_proto::v1::{CredentialBinding, Destination, SealedCredential};
-use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_spec::process::console::Binding;
 pub use tidegate_spec::resource::provider::Inspection;
 
@@ -91,9 +90,6 @@ impl Review<'_> {
 
     /// The destinations of a secret that the change seals.
     pub(super) fn destinations_of_new(self, provider: &str, credential: &str, staging: Staging) -> Vec<Destination> {
-        if self.state.feature_level() < FeatureLevel::V4 {
-            return Vec::new();
-        }
         let id = Id::new(Kind::Provider, provider);
         let before = self.in_use(&id);
         let after = self.after(&id, before.clone(), staging);
@@ -109,9 +105,6 @@ impl Review<'_> {
     /// The new destinations of the stored secrets of these providers, where they differ from the stored ones.
     pub(super) fn bindings<'i>(self, ids: impl Iterator<Item = &'i Id>, staging: Staging) -> Vec<CredentialBinding> {
         let mut bindings = Vec::new();
-        if self.state.feature_level() < FeatureLevel::V4 {
-            return bindings;
-        }
         for id in ids.filter(|id| id.kind() == Some(Kind::Provider)) {
             let before = self.in_use(id);
             let after = self.after(id, before.clone(), staging);

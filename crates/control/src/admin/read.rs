@@ -9,7 +9,7 @@ use tidegate_admin::read::{
 };
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::Rate;
-use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_proto::Kind;
 use tidegate_runtime::BoxFuture;
 
 use super::{Admin, edge_queries, usage};
@@ -39,10 +39,6 @@ impl ReadSource for Admin {
 
     fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport> {
         let state = self.parts.published.load();
-        if state.feature_level() < FeatureLevel::V6 {
-            let message = "uptime is recorded for reports from feature level 6 on: finish the upgrade with `tidegate control finalize`";
-            return Err(AdminError::new(http::StatusCode::CONFLICT, "feature_level", message));
-        }
         query.report(state.health().archive(), self.parts.clock.unix_millis())
     }
 

@@ -7,7 +7,6 @@ use tidegate_admin::api::requests::{Recover, Rejoin};
 use tidegate_admin::api::{Recovery, Rejoined, RejoiningNode};
 use tidegate_admin::{AdminError, Json, Permission, Result, Role};
 use tidegate_durable::{Readers, Replacement};
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::EditCluster;
 
 use super::Admin;
@@ -48,13 +47,13 @@ pub(super) async fn recover(admin: Admin, Write(context, body): Write<Recover>) 
         unreachable_nodes: survey.members.iter().filter(|member| !survey.responds(member)).map(|member| member.name.clone()).collect(),
         revision: state.revision(),
         known_until_ms: time_of(&state).max(heard_ms),
-        edges_follow: state.feature_level() >= FeatureLevel::V6,
+        edges_follow: true,
     }))
 }
 
 /// A cluster that `is_replaced` can use no quorum, so it may be recovered if its successor is lost.
 fn obstacle(survey: &Survey, new_id: &str, is_replaced: bool) -> Option<String> {
-    let mut others = survey.responses.iter().filter_map(|(_, node)| node.as_ref()).filter(|node| node.name != survey.own.name);
+    let mut others = survey.responses.iter().map(|(_, node)| node).filter(|node| node.name != survey.own.name);
     if survey.members.is_empty() {
         Some("this node has no data: send the command to a survivor, or use `tidegate control restore`".to_owned())
     } else if let Some((_, node, _)) = survey.outsiders().into_iter().find(|(.., kinship)| *kinship == Kinship::Successor) {

@@ -5,7 +5,7 @@ mod survey;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 use std::{fs, io};
 
@@ -34,6 +34,8 @@ pub(crate) struct Standing {
     pub(crate) changing: tokio::sync::Mutex<()>,
     /// Requested when the node must start again, to finish a [`Transition`].
     pub(crate) restart: Shutdown,
+    /// Whether an operator has asked for older data to be migrated: by `--migrate`, or by restoring it.
+    pub(crate) may_migrate: AtomicBool,
 }
 
 #[derive(Default)]
@@ -150,10 +152,8 @@ impl Standing {
         }
         let mut survey = Survey { own, members: self.consensus.status().members, responses: Vec::new() };
         while let Some(Ok((address, response))) = asked.join_next().await {
-            match response {
-                Ok(node) => survey.responses.push((address, Some(node))),
-                Err(status) if status.code() == tonic::Code::Unimplemented => survey.responses.push((address, None)),
-                Err(_) => {}
+            if let Ok(node) = response {
+                survey.responses.push((address, node));
             }
         }
         if let Some((_, node, _)) = survey.outsiders().into_iter().find(|(.., kinship)| *kinship == Kinship::Successor) {

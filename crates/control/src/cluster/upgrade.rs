@@ -1,7 +1,7 @@
-//! Upgrades: starts a new cluster at the newest feature level, finalizes an upgrade, and keeps settings within the level.
+//! Upgrades: finalizes an upgrade from the previous release, and keeps settings within the feature level.
 //!
 //! This is the shell that asks nodes and edges. `support` and `settings` decide; the state holds the level, and the proposer holds every log entry
-//! to it.
+//! to it. Older data is the job of `migrate`.
 
 mod settings;
 mod support;
@@ -9,7 +9,6 @@ mod support;
 use std::time::Duration;
 
 use thiserror::Error;
-use tidegate_consensus::{Consensus, InitError};
 use tidegate_proto::v1::Command;
 use tidegate_proto::{FeatureLevel, Problem};
 use tidegate_runtime::Shutdown;
@@ -18,9 +17,9 @@ use tidegate_runtime::backoff::{Backoff, BackoffBounds};
 pub use settings::{ResourceChange, required_level};
 use support::{NodeSupport, Support};
 
-use crate::log::proposer::{Proposer, SubmitError};
+use crate::log::proposer::{Proposer, SubmitError, UPGRADE_ACTOR};
 use crate::log::published::Published;
-use crate::log::state::{State, raise_feature_level};
+use crate::log::state::raise_feature_level;
 use crate::sync::edges::Edges;
 
 /// Manages the cluster's feature level. Clones share everything.
@@ -29,15 +28,6 @@ pub struct Upgrades {
     proposer: Proposer,
     published: Published,
     edges: Edges,
-}
-
-/// What a node's configuration says about upgrades.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct UpgradeConfig {
-    /// The level to finalize at, as soon as every node and edge supports it.
-    pub(crate) finalize: Option<FeatureLevel>,
-    /// Whether the node has a `cluster` section, which binaries of level 1 do not know.
-    pub(crate) auto_join: bool,
 }
 
 /// Why an upgrade cannot be finalized. The level is unchanged.
@@ -60,16 +50,6 @@ impl Upgrades {
     /// The upgrades of this node's cluster.
     pub fn new(proposer: Proposer, published: Published, edges: Edges) -> Self {
         Self { proposer, published, edges }
-    }
-
-    /// Bootstraps a cluster at the newest level. When the node belongs to that cluster already, its level stays.
-    pub(crate) async fn bootstrap(&self, consensus: &Consensus, cluster_id: &str) -> Result<(), InitError> {
-        let is_new = consensus.status().node_id == 0;
-        consensus.init(cluster_id).await?;
-        if is_new && let Err(error) = self.raise(FeatureLevel::NEWEST, "a new cluster").await {
-            tracing::warn!(%error, "the new cluster is not at the newest feature level: run `tidegate control finalize`");
-        }
-        Ok(())
     }
 
     /// Checks that every member and every connected edge supports `level`. They are asked now, because any of them may have been rolled back.
@@ -99,20 +79,15 @@ impl Upgrades {
         if problems.is_empty() { Ok(()) } else { Err(problems) }
     }
 
-    /// Names the connected edges that support less than `level`; `None` when there are none.
-    pub(crate) async fn edges_below(&self, level: FeatureLevel) -> Option<String> {
-        support::edges_below(&self.edges.everywhere().await.edges, level, FeatureLevel::V1)
-    }
-
-    /// Records level 2 for a cluster that ran that release, and finalizes when the configuration says so. Runs on every node, because the leader
-    /// may be an older binary. Ends when the cluster is at the newest level, or with `shutdown`.
-    pub(crate) async fn maintain(self, config: UpgradeConfig, shutdown: Shutdown) {
+    /// Finalizes at `level` as soon as every node and edge supports it. Runs on every node, because the leader may be an older binary. Ends when the
+    /// cluster is at that level, or with `shutdown`.
+    pub(crate) async fn finalize_when_supported(self, level: FeatureLevel, shutdown: Shutdown) {
         let mut backoff = Backoff::new(CHECK_INTERVAL, fastrand::u64(..));
         let mut logged = String::new();
-        while self.published.load().feature_level() < FeatureLevel::NEWEST {
+        while self.published.load().feature_level() < level {
             let round = async {
                 tokio::time::sleep(backoff.next_wait()).await;
-                self.maintain_once(config).await
+                self.try_to_finalize(level).await
             };
             // Dropping a round is safe: its only effect is one idempotent log entry.
             let outcome = tokio::select! {
@@ -127,39 +102,22 @@ impl Upgrades {
     }
 
     /// What fails here for want of a leader is tried again in the next round.
-    async fn maintain_once(&self, config: UpgradeConfig) -> Result<(), FinalizeError> {
+    async fn try_to_finalize(&self, level: FeatureLevel) -> Result<(), FinalizeError> {
         if self.proposer.agreement().read_barrier().await.is_err() {
             return Ok(());
         }
         let state = self.published.load();
-        if !state.records_feature_level() && self.ran_level_2(&state, config).await {
-            let _ = self.raise(FeatureLevel::V2, "the cluster ran a release of this level").await;
-        }
-        if let Some(level) = config.finalize.filter(|level| *level > state.feature_level()) {
+        // Raising the level of older data would skip its migrations.
+        if state.is_migrated() && level > state.feature_level() {
             self.check_support(level).await?;
             let _ = self.raise(level, "`finalize_feature_level` of a control node").await;
         }
         Ok(())
     }
 
-    async fn ran_level_2(&self, state: &State, config: UpgradeConfig) -> bool {
-        if state.feature_level() >= FeatureLevel::V2 {
-            return true;
-        }
-        // A node of level 1 would have rejected these settings.
-        let has_settings = state
-            .newest()
-            .iter()
-            .any(|(id, resource)| id.kind().is_some_and(|kind| settings::required_level(kind, &resource.body) >= FeatureLevel::V2));
-        // Level 1 bootstraps only by `init` or `restore`, and audits both.
-        let by_command = state.audit().entries().any(|entry| entry.action.starts_with("init ") || entry.action.starts_with("restore as "));
-        let bootstrapped_itself = config.auto_join && state.audit().dropped() == 0 && !by_command;
-        self.support().await.suggests_level_2(has_settings || bootstrapped_itself)
-    }
-
     pub(crate) async fn raise(&self, level: FeatureLevel, reason: &str) -> Result<(), SubmitError> {
         let command = Command {
-            actor: "system/upgrade".to_owned(),
+            actor: UPGRADE_ACTOR.to_owned(),
             reason: reason.to_owned(),
             // With an id it is sent again when its outcome is unknown.
             request_id: format!("upgrade-{:032x}", fastrand::u128(..)),
@@ -174,22 +132,14 @@ impl Upgrades {
     /// Asks every other member what it and its edges support.
     async fn support(&self) -> Support {
         let gathered = self.edges.everywhere().await;
-        let agreement = self.proposer.agreement();
-        let status = agreement.status();
+        let status = self.proposer.agreement().status();
         let mut nodes = Vec::new();
         for member in status.members.into_iter().filter(|member| member.id != status.node_id) {
-            let level = match (gathered.node_levels.get(&member.id), agreement.consensus()) {
-                (Some(Some(level)), _) => Some(*level),
-                (Some(None), Some(consensus)) => {
-                    consensus.implements_names(member.id).await.map(|is_newer| if is_newer { FeatureLevel::V2 } else { FeatureLevel::V1 })
-                }
-                (Some(None), None) | (None, _) => None,
-            };
+            let level = gathered.node_levels.get(&member.id).map(|level| level.unwrap_or_default());
             nodes.push(NodeSupport { id: member.id, name: member.name, level });
         }
         Support { nodes, edges: gathered.edges }
     }
 }
 
-/// Short at first, so that a node sees its older peers before a rolling update replaces them.
 const CHECK_INTERVAL: BackoffBounds = BackoffBounds { base: Duration::from_millis(250), cap: Duration::from_secs(10) };

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use tidegate_consensus::{Application, Frozen, RestoreError};
-use tidegate_proto::FeatureLevel;
 
 use crate::log::machine::Machine;
 use crate::log::state::State;
@@ -17,10 +16,6 @@ impl Application for Applied {
 
     fn understands(&self, payload: &[u8]) -> Result<(), String> {
         Machine::understands(payload)
-    }
-
-    fn allows_auto_votes(&self) -> bool {
-        self.0.published().load().feature_level() >= FeatureLevel::V6
     }
 
     fn freeze(&self) -> Box<dyn Frozen> {

@@ -1,7 +1,7 @@
 //! Compresses large commands. An entry of the log holds 2 MiB, and a first configuration with thousands of endpoints has more: its body is
 //! then compressed, to about a tenth, so that it stays one command and one revision.
 //!
-//! A command that fits is never packed, because packing needs feature level 2.
+//! A command that fits is never packed.
 
 use bytes::Bytes;
 use prost::Message;

@@ -2,7 +2,7 @@
 //!
 //! The leader stamps the time. A node that does not lead passes the command on; while nobody leads, or the outcome is not known, it tries
 //! again under the same request id, which makes that safe. Every command passes through here on its way to the log, so this is where it is held to
-//! the cluster's feature level.
+//! the cluster's feature level, and held back while a migration runs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +34,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The way out when something needs a higher feature level.
 pub(crate) const FINALIZE_HELP: &str =
     "upgrade every control node and edge, then run `tidegate control finalize` (docs/operate/upgrades.md)";
+
+/// The actor of migrations and of automatic finalization.
+pub(crate) const UPGRADE_ACTOR: &str = "system/upgrade";
+const NOT_MIGRATED: &str = "the cluster's data is not migrated yet: see the log of the leader";
 
 /// Why a command did not take effect, or may not have.
 #[derive(Debug, Error)]
@@ -127,8 +131,8 @@ impl Proposer {
 
     async fn commit(&self, command: Command) -> Result<Applied, SubmitError> {
         let command = packing::pack(command).map_err(|TooLarge { bytes }| SubmitError::TooLarge { bytes })?;
-        // Also before it is relayed: an older leader rejects a command with fields that it does not know.
-        let command = self.within_feature_level(command)?;
+        // Also before it is relayed, so that the client gets this error with its code.
+        self.check_feature_level(&command)?;
         let deadline = Instant::now() + TIMEOUT.max(self.agreement.status().timing.leader_wait());
         let mut status = self.agreement.watch_status();
         let repeatable = !command.request_id.is_empty();
@@ -185,6 +189,7 @@ impl Proposer {
                 Here::Done(committed) => return ProposalOutcome::Done(committed.index, committed.reply.unwrap_or_default()),
                 Here::NotLeader(Some(leader)) => return self.there(&leader.instance.address, command).await,
                 Here::NotLeader(None) => return ProposalOutcome::NoLeader("this node has just lost the lead".to_owned()),
+                Here::NotMigrated => return ProposalOutcome::NoLeader(NOT_MIGRATED.to_owned()),
                 Here::Unknown => return ProposalOutcome::Unknown("the leader changed".to_owned()),
                 Here::Rejected(why) | Here::Stopped(why) => return ProposalOutcome::Stopped(why),
             }
@@ -242,6 +247,7 @@ impl Proposer {
             }
             Here::Done(_) => Ok(()),
             Here::NotLeader(_) => Err(SubmitError::NoLeader("this node does not lead".to_owned())),
+            Here::NotMigrated => Err(SubmitError::NoLeader(NOT_MIGRATED.to_owned())),
             Here::Unknown => Err(SubmitError::Unknown("the leader changed".to_owned())),
             Here::Rejected(why) | Here::Stopped(why) => Err(SubmitError::Stopped(why)),
         }
@@ -255,26 +261,31 @@ impl Proposer {
                 let leader_address = leader.map(|leader| leader.instance.address).unwrap_or_default();
                 proposed::Outcome::NotLeading(NotLeading { leader_address })
             }
+            // The other node asks again.
+            Here::NotMigrated => proposed::Outcome::NotLeading(NotLeading::default()),
             Here::Unknown => proposed::Outcome::Unknown("the leader changed".to_owned()),
             Here::Rejected(why) | Here::Stopped(why) => proposed::Outcome::Rejected(why),
         };
         Proposed { outcome: Some(outcome) }
     }
 
-    /// The command without the optional fields that the cluster's feature level does not allow.
-    fn within_feature_level(&self, mut command: Command) -> Result<Command, SubmitError> {
-        let current = self.published.load().feature_level();
-        command.clear_fields_above(current);
+    fn check_feature_level(&self, command: &Command) -> Result<(), SubmitError> {
+        // A node that has just joined does not have the level yet.
+        let current = self.published.load().feature_level().max(FeatureLevel::OLDEST);
         let needed = command.required_level();
         let raises_level = matches!(command.body, Some(command::Body::SetFeatureLevel(_)));
-        if needed > current && !raises_level { Err(SubmitError::FeatureLevel { needed, current }) } else { Ok(command) }
+        if needed > current && !raises_level { Err(SubmitError::FeatureLevel { needed, current }) } else { Ok(()) }
     }
 
-    async fn here(&self, command: Command) -> Here {
-        let mut command = match self.within_feature_level(command) {
-            Ok(command) => command,
-            Err(error) => return Here::Rejected(error.to_string()),
-        };
+    async fn here(&self, mut command: Command) -> Here {
+        if let Err(error) = self.check_feature_level(&command) {
+            return Here::Rejected(error.to_string());
+        }
+        // A note changes nothing that a migration reads, and the one of a restore must not be lost.
+        let may_precede_migration = command.actor == UPGRADE_ACTOR || matches!(command.body, Some(command::Body::Note(_)));
+        if !self.published.load().is_migrated() && !may_precede_migration {
+            return Here::NotMigrated;
+        }
         command.leader_time_ms = self.clock.unix_millis();
         match self.agreement.propose(command.encode_to_vec().into()).await {
             Ok(committed) => match Reply::decode(committed.response) {
@@ -294,6 +305,7 @@ impl Proposer {
 enum Here {
     Done(Committed),
     NotLeader(Option<Member>),
+    NotMigrated,
     Unknown,
     Rejected(String),
     Stopped(String),

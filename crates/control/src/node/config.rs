@@ -10,7 +10,7 @@ use prometheus::Registry;
 use secrecy::SecretString;
 use thiserror::Error;
 use tidegate_consensus::{ConsensusConfig, StartError, Timing};
-use tidegate_proto::FeatureLevel;
+use tidegate_proto::{FeatureLevel, MIGRATE_HELP, OLDEST_VERSION};
 use tidegate_runtime::mesh::IdentityFiles;
 use tidegate_runtime::ops::BindError;
 use tidegate_runtime::ops::OpsAddress;
@@ -33,6 +33,8 @@ pub struct ControlConfig {
     pub auto_join: Option<AutoJoin>,
     /// The feature level to finalize an upgrade at, as soon as every node and edge supports it.
     pub finalize_feature_level: Option<FeatureLevel>,
+    /// Whether the node may migrate data that is older than the previous release.
+    pub migrate: bool,
     /// Where other control nodes connect.
     pub raft_listen: SocketAddr,
     /// Where edges connect.
@@ -88,6 +90,7 @@ impl From<ControlNode> for ControlConfig {
                 bootstrap_delay: BOOTSTRAP_DELAY,
             }),
             finalize_feature_level: resolved.finalize_feature_level,
+            migrate: false,
             raft_listen: file.raft.listen,
             sync_listen: file.sync.listen,
             admin_listen: file.admin.listen,
@@ -157,6 +160,15 @@ pub enum NodeError {
     /// The disk cannot be trusted, or settings cannot work.
     #[error("start consensus")]
     Consensus(#[from] StartError),
+    /// The data needs a migration, which was not asked for.
+    #[error(
+        "the data in {} is below feature level {}: a release before {OLDEST_VERSION} wrote it, or the upgrade to {OLDEST_VERSION} was not \
+         finalized. Nothing was changed. Version {} can migrate it, and there is no rollback from that: {MIGRATE_HELP}",
+        .0.display(),
+        FeatureLevel::OLDEST,
+        env!("CARGO_PKG_VERSION")
+    )]
+    NeedsMigration(PathBuf),
     /// The data of the previous cluster cannot be moved.
     #[error("set the data of the previous cluster aside")]
     Transition(#[source] io::Error),

@@ -10,7 +10,6 @@ use std::time::Duration;
 use secrecy::SecretString;
 use tidegate_consensus::{ConsensusConfig, InitError, Timing};
 use tidegate_ledger::Retention;
-use tidegate_proto::FeatureLevel;
 use tidegate_runtime::client_address::ClientAddresses;
 use tidegate_runtime::mesh::{Dial, PlainListener};
 use tidegate_runtime::sealing::PublicKeyring;
@@ -91,6 +90,7 @@ impl EmbeddedNode {
             },
             auto_join: None,
             finalize_feature_level: None,
+            migrate: true,
             raft_listen: NO_ADDRESS,
             sync_listen: NO_ADDRESS,
             admin_socket: None,
@@ -110,7 +110,7 @@ impl EmbeddedNode {
         Ok(Self { node, dial })
     }
 
-    /// Bootstraps the cluster `new_id` unless the node has a cluster, and waits until it leads and has applied its whole log.
+    /// Bootstraps the cluster `new_id` unless the node has a cluster, and waits until it leads, has applied its whole log and has migrated older data.
     ///
     /// # Errors
     /// If the node cannot write to its disk.
@@ -122,11 +122,7 @@ impl EmbeddedNode {
             // For a cluster that exists, this only completes a bootstrap that a crash has interrupted.
             consensus.init(if own_id.is_empty() { new_id } else { &own_id }).await?;
             consensus.read_barrier().await.map_err(|error| failed(&error))?;
-            let state = self.node.published().load();
-            if state.revision() == 0 && state.feature_level() < FeatureLevel::NEWEST {
-                self.node.admin().upgrades().raise(FeatureLevel::NEWEST, "a new cluster").await.map_err(|error| failed(&error))?;
-            }
-            Ok(())
+            self.node.admin().wait_until_migrated().await.map_err(|error| InitError::Rejected(error.message))
         })
     }
 }

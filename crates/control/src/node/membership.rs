@@ -20,7 +20,6 @@ use tokio::time::{Instant, sleep};
 use crate::admin::Admin;
 use crate::cluster::standing::{Standing, answers_to};
 use crate::cluster::transition::Transition;
-use crate::cluster::upgrade::Upgrades;
 
 /// The cluster that a node is to belong to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -112,7 +111,6 @@ fn membership(status: &Status) -> Membership {
 pub(super) struct Entry {
     pub(super) standing: Arc<Standing>,
     pub(super) admin: Admin,
-    pub(super) upgrades: Upgrades,
     /// Why it has no place yet, for people.
     pub(super) waits: watch::Sender<String>,
 }
@@ -184,7 +182,7 @@ impl Entry {
             NextStep::Bootstrap if was_removed => {
                 return Some("the node was removed from its cluster, and no peer belongs to it".to_owned());
             }
-            NextStep::Bootstrap => self.upgrades.bootstrap(consensus, &wish.cluster_id).await.map(|()| {
+            NextStep::Bootstrap => consensus.init(&wish.cluster_id).await.map(|()| {
                 tracing::info!(cluster = wish.cluster_id, "bootstrapped the cluster");
             }),
             NextStep::Wait(why) => return Some(why),

@@ -6,7 +6,6 @@ use std::time::Duration;
 use prometheus::{GaugeVec, Registry};
 use tidegate_consensus::RegionLink;
 use tidegate_metrics::opts;
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::GoAway;
 use tidegate_runtime::{Clock, Shutdown};
 
@@ -100,7 +99,7 @@ impl Monitor {
         for member in &survey.members {
             self.member_up.with_label_values(&[&member.name, &member.region]).set(survey.responds(member).into());
         }
-        if let Some(interval) = self.interval.filter(|_| state.feature_level() >= FeatureLevel::V6) {
+        if let Some(interval) = self.interval {
             let newest = Some(state.cluster().last_backup_ms).filter(|time| *time != 0).unwrap_or(self.started_ms);
             self.backup_age.with_label_values::<&str>(&[]).set(self.clock.unix_millis().saturating_sub(newest) as f64 / 1e3);
             self.backup_interval.with_label_values::<&str>(&[]).set(interval.as_secs_f64());

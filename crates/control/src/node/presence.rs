@@ -107,6 +107,9 @@ pub(super) async fn ready(condition: Condition, standing: Arc<Standing>, waits: 
                 condition.unmet("was removed from its cluster: stop this process, or let it in again with `tidegate control join`");
             }
             (None, 0) => condition.unmet("belongs to no cluster: `tidegate control init` or `join`"),
+            (None, _) if caught_up && !standing.published.load().is_migrated() => {
+                condition.unmet("waits until the cluster's data is migrated: see the log");
+            }
             (None, _) => match standing.fence().or(lack.filter(|_| !caught_up)) {
                 Some(why) => condition.unmet(why),
                 None => condition.met(),

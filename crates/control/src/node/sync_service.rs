@@ -17,7 +17,7 @@ use tidegate_proto::v1::{
     FreshnessRequest, GoAway, HealthReport, Hello, KeyInfo, ManageReply, ManageRequest, QueryEdgesReply, QueryEdgesRequest, RecordToken,
     ShareReports, SyncAddress, TokenReported, Welcome, control_message, edge_message,
 };
-use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_proto::{FeatureLevel, Kind, OLDEST_VERSION};
 use tidegate_runtime::mesh::{Peer, Role};
 use tidegate_runtime::{Clock, Tasks};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -135,6 +135,10 @@ impl Sync for SyncService {
             }
             return Err(Status::unavailable(NO_CLUSTER));
         };
+        check_version(&hello, &presence)?;
+        if !self.parts.published.load().is_migrated() {
+            return Err(Status::unavailable("the data of this control node is not migrated yet"));
+        }
         let followed = ClusterIdentity { id: hello.cluster_id.clone(), uid: hello.cluster_uid };
         if self.parts.published.load().cluster().predecessors.contains(&followed) {
             // Its position is one in another log.
@@ -229,18 +233,29 @@ fn deny_edges<T>(request: &Request<T>) -> Result<(), Status> {
     }
 }
 
+/// Rejects an edge that is older than the previous release. It would ignore settings and restrictions that it does not know.
+fn check_version(hello: &Hello, presence: &Presence) -> Result<(), Status> {
+    if hello.max_feature_level >= FeatureLevel::OLDEST.get() {
+        return Ok(());
+    }
+    let shortened = |text: &str| text[..text.floor_char_boundary(NAME_BYTES)].to_owned();
+    let reason = format!(
+        "edge `{}` has version {}, and control node `{}` of version {} needs {OLDEST_VERSION} or newer: upgrade the edge",
+        shortened(&hello.edge_id),
+        shortened(&hello.build),
+        presence.node,
+        presence.build
+    );
+    tracing::warn!(reason, "rejected an edge that is too old");
+    Err(Status::failed_precondition(reason))
+}
+
 /// Who the edge is: its certificate counts more than what the edge says itself.
 fn introduced(hello: &Hello, peer: Option<&Peer>, presence: &Presence) -> Result<Introduction, Status> {
     if !hello.cluster_id.is_empty() && hello.cluster_id != presence.cluster_id {
         return Err(Status::failed_precondition(format!(
             "this control node belongs to cluster `{}`, the edge follows `{}`; to let it follow this one, remove its state directory",
             presence.cluster_id, hello.cluster_id
-        )));
-    }
-    if hello.schema_max < SCHEMA {
-        return Err(Status::failed_precondition(format!(
-            "the edge speaks version {} of the sync protocol, this node needs {SCHEMA}; upgrade the edge",
-            hello.schema_max
         )));
     }
     let mut edge = hello.edge_id.clone();

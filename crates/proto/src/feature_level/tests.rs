@@ -109,27 +109,15 @@ fn commands(wanted: &dyn Fn(&FieldDescriptor) -> bool) -> Vec<(String, Command)>
     bodies.into_iter().map(command).collect()
 }
 
-/// Commands that wait for a level rather than lose a field. Without its person, a personal key would have none of their limits, and a rotated key
-/// would keep its old expiry.
-const HELD_BACK: [(&str, FeatureLevel); 2] = [("Command.create_key", FeatureLevel::V4), ("Command.rotate_key", FeatureLevel::V7)];
-
 #[test]
-fn a_command_loses_exactly_the_fields_above_the_level_or_is_held_back() {
+fn a_command_needs_the_level_of_its_newest_field() {
     let listed = listed();
-    for level in (1..=FeatureLevel::NEWEST.get()).map(FeatureLevel) {
+    for level in (FeatureLevel::OLDEST.get()..=FeatureLevel::NEWEST.get()).map(FeatureLevel) {
         let readable = commands(&|field| listed[&name_of(field)] <= level);
-        for ((body, mut command), (_, readable)) in commands(&|_| true).into_iter().zip(readable) {
-            let was_readable = listed[&body] <= level && command == readable;
-            assert_eq!(command.required_level() <= level, was_readable, "{body} with all fields at level {level}");
-            command.clear_fields_above(level);
-            if listed[&body] > level {
-                assert!(command.required_level() > level, "{body} passes at level {level}");
-            } else if HELD_BACK.iter().any(|&(name, until)| body == name && level < until) {
-                assert!(command.required_level() > level && readable.required_level() <= level, "{body} at level {level}");
-            } else {
-                assert_eq!(command, readable, "{body} at level {level}");
-                assert!(command.required_level() <= level, "{body} is held back at level {level}");
-            }
+        for ((body, command), (_, readable)) in commands(&|_| true).into_iter().zip(readable) {
+            let is_known = listed[&body] <= level;
+            assert_eq!(command.required_level() <= level, is_known && command == readable, "{body} with all fields at level {level}");
+            assert_eq!(readable.required_level() <= level, is_known, "{body} with the fields of level {level}");
         }
     }
 }

@@ -5754,7 +5754,7 @@ pub struct RaftAppendRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RaftAppendResponse {
-    /// With `conflict`, from 0.6.0 on. It saves the leader the round trips of a search.
+    /// With `conflict`. It saves the leader the round trips of a search.
     #[prost(message, optional, tag = "4")]
     pub conflict_hint: ::core::option::Option<RaftConflictHint>,
     #[prost(oneof = "raft_append_response::Outcome", tags = "1, 2, 3")]
@@ -5795,7 +5795,7 @@ pub struct RaftVoteRequest {
     pub vote: ::core::option::Option<RaftVote>,
     #[prost(message, optional, tag = "3")]
     pub last_log_id: ::core::option::Option<RaftLogId>,
-    /// The leader has asked for this election: its lease does not stand against it. Versions before 0.6.0 send and read only this field.
+    /// The leader has asked for this election: its lease does not stand against it. It does not count as an election in the metrics.
     #[prost(bool, tag = "4")]
     pub leadership_transfer: bool,
     /// The vote of that leader. Only its own followers ignore their lease.
@@ -6034,7 +6034,7 @@ pub struct RaftRoundTrip {
     pub node: u64,
     #[prost(uint64, tag = "2")]
     pub micros: u64,
-    /// Milliseconds since the last ping that got a response was sent. Absent before 0.6.0, whose nodes list only voters and have no `Tunnel`.
+    /// Milliseconds since the last ping that got a response was sent.
     #[prost(uint64, optional, tag = "3")]
     pub age_ms: ::core::option::Option<u64>,
     /// The member has responded without an interruption for a while.

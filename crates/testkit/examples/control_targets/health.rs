@@ -25,6 +25,7 @@ pub(crate) async fn reporter(address: String, number: usize, endpoints: u32) {
         region: "eu".into(),
         build: "m".into(),
         schema_max: 1,
+        max_feature_level: tidegate_proto::FeatureLevel::NEWEST.get(),
         instance: number as u64,
         ..Hello::default()
     };

@@ -32,6 +32,7 @@ pub(crate) async fn node(directory: &Path, place: NodeSetup<'_>) -> (Node, prome
     let config = ControlConfig {
         auto_join: None,
         finalize_feature_level: None,
+        migrate: false,
         consensus,
         raft_listen: any_port,
         sync_listen: any_port,

@@ -31,10 +31,7 @@ const PROOFS: [(&str, &[&str]); 19] = [
             "a_metadata_service_is_rejected_even_where_private_addresses_are_allowed",
         ],
     ),
-    (
-        "admit clients",
-        &["an_operator_cannot_let_anybody_call_models", "an_operator_cannot_restore_and_the_rules_hold_before_an_upgrade_is_finalized"],
-    ),
+    ("admit clients", &["an_operator_cannot_let_anybody_call_models", "an_operator_cannot_restore_and_the_rules_hold_for_an_old_backup"]),
     ("Decrypt stored credentials without an edge", &[NO_SECRET_ON_A_NODE, OTHER_SEALING_KEY]),
     ("make an edge send its variables", &["an_edge_reads_no_variable", "an_edge_reads_only_allowed_files_and_loses_only_the_credential"]),
     ("Read prompts or credentials", &[NO_SECRET_ON_A_NODE, "journal_and_exports_hold_no_secret_and_content_is_where_it_belongs"]),

@@ -14,7 +14,13 @@ use tokio_stream::StreamExt;
 async fn hangs(node: &ControlNode, name: &str, window: u32) -> impl Sized {
     let options = ChannelOptions { stream_window: window, connection_window: window, ..ChannelOptions::default() };
     let channel = channel(Arc::new(PlainDialer::default()), node.address(), Expect::role(Role::Control), options);
-    let hello = Hello { edge_id: name.to_owned(), region: "test".to_owned(), schema_max: 1, ..Hello::default() };
+    let hello = Hello {
+        edge_id: name.to_owned(),
+        region: "test".to_owned(),
+        schema_max: 1,
+        max_feature_level: tidegate_proto::FeatureLevel::NEWEST.get(),
+        ..Hello::default()
+    };
     let first = tokio_stream::once(EdgeMessage { body: Some(edge_message::Body::Hello(hello)) });
     let stream = first.chain(tokio_stream::pending());
     SyncClient::new(channel).follow(stream).await.expect("it is let in").into_inner()

@@ -51,6 +51,9 @@ pub(crate) struct ControlArgs {
     /// Configuration file.
     #[arg(long, short, value_name = "FILE", env = "TIDEGATE_CONTROL_CONFIG", required = true, value_hint = ValueHint::FilePath)]
     config: Option<PathBuf>,
+    /// Migrate data of a release before 0.6.0, or of an upgrade to 0.6.0 that was not finalized. Back up first: there is no rollback.
+    #[arg(long)]
+    migrate: bool,
     #[command(subcommand)]
     command: Option<ControlCommand>,
 }
@@ -190,6 +193,7 @@ pub(super) fn run(args: &ControlArgs, global: &Global, output: &mut Output) -> a
             crate::open_files::raise(crate::open_files::FOR_CONTROL_NODE);
         }
         control.node.admin_socket = admin_socket;
+        control.node.migrate = args.migrate;
         // A new one each time: its end drops every task that could still hold the node's files.
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(THREADS)

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde_json::Value;
-use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_proto::Kind;
 use tidegate_spec::catalog::Supplied;
 
 use super::{Planner, parse, reference};
@@ -58,14 +58,10 @@ impl Planner<'_> {
                 Some(_) | None => {}
             }
         }
-        for (id, mut spec) in entries {
-            if let Some(fields) = spec.as_object_mut().filter(|_| self.state.feature_level() < FeatureLevel::V6) {
-                fields.shift_remove("price_changes");
-            }
+        for (id, spec) in entries {
             self.supply(&id, spec, &served_by_others);
         }
-        // `prices_updated` is a setting of that level.
-        for provider in priced.iter().filter(|_| self.state.feature_level() >= FeatureLevel::V3) {
+        for provider in &priced {
             self.date_prices(&Id::new(Kind::Provider, provider), &day);
         }
     }
@@ -103,7 +99,7 @@ impl Planner<'_> {
         }
         let alone = expand(&given);
         let providers = given.len();
-        // A client before 0.3.0 stored the catalog's models like its own. Their names tell them apart.
+        // Data from before 0.3.0 has the catalog's models like the user's own. Their names tell them apart.
         let is_own = |(id, body): &(Id, Bytes)| {
             !self.is_from_catalog(id) && alone.entries.get(id).is_none_or(|entry| entry["name"] != parse(body)["name"])
         };

@@ -45,7 +45,7 @@ impl Planner<'_> {
             return;
         }
         let providers = self.removed(Kind::Provider);
-        // Before feature level 4, nothing recorded where an entry came from.
+        // Data from before 0.3.0 does not record where an entry came from.
         let named = providers.iter().filter(|provider| self.intent.removes.contains(provider));
         let likely: BTreeSet<Id> = named.flat_map(|provider| self.catalog_entries_of(provider).into_keys()).collect();
         let is_supplied = |planner: &Self, id: &Id| planner.is_from_catalog(id) || (planner.managers(id).is_empty() && likely.contains(id));

@@ -6,8 +6,8 @@ use tidegate_proto::v1::{ClusterRecord, FormerMember, NodeDescription};
 pub(crate) struct Survey {
     pub(crate) own: NodeDescription,
     pub(crate) members: Vec<MemberStatus>,
-    /// By Raft address. Nodes before 0.5.0 respond without a description.
-    pub(crate) responses: Vec<(String, Option<NodeDescription>)>,
+    /// By Raft address.
+    pub(crate) responses: Vec<(String, NodeDescription)>,
 }
 
 /// What another node's cluster is to ours.
@@ -36,7 +36,7 @@ pub(crate) fn kinship(own: &NodeDescription, other: &NodeDescription) -> Kinship
         () if own.predecessors.iter().any(|cluster| other.predecessors.contains(cluster)) => Kinship::Rival,
         // A founder that was installed again, and has not heard of the recovery in time.
         () if theirs.uid != 0 && own.predecessors.iter().any(|cluster| cluster.id == theirs.id) => Kinship::Rival,
-        // Below feature level 6, only the operator's file says so.
+        // A cluster that was begun anew has no predecessor on record, so only the operator's file says so.
         () if other.configured_id == ours.id && !answers_to(other, &ours.id) => Kinship::Predecessor,
         () => Kinship::Unrelated,
     }
@@ -49,16 +49,15 @@ pub(crate) fn answers_to(node: &NodeDescription, id: &str) -> bool {
 
 impl Survey {
     pub(crate) fn responds(&self, member: &MemberStatus) -> bool {
-        let is_it = |(address, node): &(String, Option<NodeDescription>)| {
-            *address == member.address
-                && node.as_ref().is_none_or(|node| node.node_id == member.id && kinship(&self.own, node) == Kinship::Same)
+        let is_it = |(address, node): &(String, NodeDescription)| {
+            *address == member.address && node.node_id == member.id && kinship(&self.own, node) == Kinship::Same
         };
         member.id == self.own.node_id || self.responses.iter().any(is_it)
     }
 
     /// The nodes of this cluster that have described themselves, other than this one.
     pub(crate) fn fellows(&self) -> impl Iterator<Item = &NodeDescription> {
-        let all = self.responses.iter().filter_map(|(_, node)| node.as_ref());
+        let all = self.responses.iter().map(|(_, node)| node);
         all.filter(|node| kinship(&self.own, node) == Kinship::Same && node.node_id != self.own.node_id)
     }
 
@@ -78,8 +77,7 @@ impl Survey {
 
     /// Each node of a related cluster once, with its address.
     pub(crate) fn outsiders(&self) -> Vec<(&str, &NodeDescription, Kinship)> {
-        let described = self.responses.iter().filter_map(|(address, node)| Some((address.as_str(), node.as_ref()?)));
-        let mut all: Vec<_> = described.map(|(address, node)| (address, node, kinship(&self.own, node))).collect();
+        let mut all: Vec<_> = self.responses.iter().map(|(address, node)| (address.as_str(), node, kinship(&self.own, node))).collect();
         all.retain(|(.., kinship)| !matches!(kinship, Kinship::Same | Kinship::Unrelated));
         all.sort_by(|a, b| a.1.name.cmp(&b.1.name));
         all.dedup_by(|a, b| a.1.name == b.1.name);

@@ -22,7 +22,7 @@ pub struct ResourceChange<'a> {
     pub after: &'a [u8],
 }
 
-/// A setting above level 1 that a change adds to a resource.
+/// A gated setting that a change adds to a resource.
 #[derive(Debug)]
 pub(super) struct Introduced {
     pub(super) resource: Option<ResourceId>,
@@ -33,18 +33,22 @@ pub(super) struct Introduced {
 }
 
 impl ResourceChange<'_> {
-    /// The settings above level 1 that the resource did not have before. Those that it keeps are in force already.
+    /// The settings that the previous release does not know, and that the resource did not have before. Those that it keeps are in force already.
     pub(super) fn introduced(&self) -> Vec<Introduced> {
-        let before = used(self.kind, self.before);
-        let new = used(self.kind, self.after).into_iter().filter(|setting| !before.contains(setting));
+        self.introduced_of(&GATED)
+    }
+
+    fn introduced_of(&self, gated: &[Setting]) -> Vec<Introduced> {
+        let before = used(gated, self.kind, self.before);
+        let new = used(gated, self.kind, self.after).into_iter().filter(|setting| !before.contains(setting));
         let resource = || self.name.map(|name| ResourceId { kind: self.kind.to_string(), name: name.to_owned() });
         new.map(|setting| Introduced { resource: resource(), path: setting.path, value: setting.value, level: setting.level }).collect()
     }
 }
 
-/// The lowest level whose binaries know every setting in the JSON of a resource.
+/// The lowest level whose binaries know every gated setting in the JSON of a resource.
 pub fn required_level(kind: Kind, json: &[u8]) -> FeatureLevel {
-    used(kind, json).iter().map(|setting| setting.level).max().unwrap_or_default()
+    used(&GATED, kind, json).iter().map(|setting| setting.level).max().unwrap_or_default()
 }
 
 /// A field, or one value of a field.
@@ -57,9 +61,9 @@ struct Setting {
     value: Option<&'static str>,
 }
 
-/// The settings above level 1 in the JSON of a resource. JSON that does not parse has none; validation reports it.
-fn used(kind: Kind, json: &[u8]) -> Vec<&'static Setting> {
-    let mut gated = GATED.iter().filter(|setting| setting.kind == kind).peekable();
+/// Those of the `gated` settings that are in the JSON of a resource. JSON that does not parse has none; validation reports it.
+fn used<'a>(gated: &'a [Setting], kind: Kind, json: &[u8]) -> Vec<&'a Setting> {
+    let mut gated = gated.iter().filter(|setting| setting.kind == kind).peekable();
     let Some(json) = gated.peek().and_then(|_| serde_json::from_slice::<Value>(json).ok()) else { return Vec::new() };
     gated.filter(|setting| contains(&json, setting.path, setting.value)).collect()
 }
@@ -77,8 +81,8 @@ fn contains(json: &Value, path: &str, value: Option<&str>) -> bool {
 }
 
 /// Every line of the list is `LEVEL KIND SETTING...`, and a setting is `PATH` or `PATH=VALUE`.
-fn listed() -> impl Iterator<Item = Setting> {
-    let lines = include_str!("settings.txt").lines().filter_map(|line| {
+fn listed(list: &'static str) -> impl Iterator<Item = Setting> {
+    let lines = list.lines().filter_map(|line| {
         let mut words = line.split_whitespace();
         Some((FeatureLevel::new(words.next()?.parse().ok()?)?, words.next()?.parse().ok()?, words))
     });
@@ -90,16 +94,19 @@ fn listed() -> impl Iterator<Item = Setting> {
     })
 }
 
-/// The settings above level 1, without those that lie within a listed field of the same level.
-static GATED: LazyLock<Vec<Setting>> = LazyLock::new(|| {
-    let gated: Vec<Setting> = listed().filter(|setting| setting.level > FeatureLevel::V1).collect();
+/// The settings that the previous release does not know, without those that lie within a listed field of the same level.
+fn gated(list: &'static str) -> Vec<Setting> {
+    let gated: Vec<Setting> = listed(list).filter(|setting| setting.level > FeatureLevel::OLDEST).collect();
     let is_within = |inner: &Setting, outer: &Setting| {
         let below =
             inner.path.strip_prefix(outer.path).is_some_and(|rest| rest.starts_with('.') || (rest.is_empty() && inner.value.is_some()));
         below && outer.value.is_none() && (outer.kind, outer.level) == (inner.kind, inner.level)
     };
-    listed().filter(|setting| gated.contains(setting) && !gated.iter().any(|outer| is_within(setting, outer))).collect()
-});
+    listed(list).filter(|setting| gated.contains(setting) && !gated.iter().any(|outer| is_within(setting, outer))).collect()
+}
+
+const LIST: &str = include_str!("settings.txt");
+static GATED: LazyLock<Vec<Setting>> = LazyLock::new(|| gated(LIST));
 
 #[cfg(test)]
 mod tests {
@@ -141,7 +148,7 @@ mod tests {
             collect(&schema, &schema["properties"][&section], "", &mut found);
             // Most sections are maps from a name to a resource.
             let in_schema: BTreeSet<&str> = found.iter().map(|path| path.strip_prefix("*.").unwrap_or(path)).collect();
-            let of_kind = listed().filter(|setting| setting.kind == kind);
+            let of_kind = listed(LIST).filter(|setting| setting.kind == kind);
             let listed: Vec<String> = of_kind
                 .map(|Setting { path, value, .. }| value.map_or_else(|| path.to_owned(), |value| format!("{path}={value}")))
                 .collect();
@@ -149,12 +156,19 @@ mod tests {
             let new: Vec<_> = in_schema.difference(&listed).collect();
             assert!(new.is_empty(), "add {new:?} of `{kind}` to settings.txt with an unreleased level");
             let gone: Vec<_> = listed.difference(&in_schema).collect();
-            assert!(gone.is_empty(), "released binaries accept {gone:?} of `{kind}`, so the schema must keep them");
+            assert!(
+                gone.is_empty(),
+                "released binaries accept {gone:?} of `{kind}`, so the schema must keep them, or they must be retired"
+            );
         }
     }
 
     #[test]
     fn a_change_introduces_the_newer_settings_that_the_resource_did_not_have() {
+        let gated = gated(
+            "7 defaults sticky\n8 defaults refuse_unknown\n8 model output_modalities=rerank\n\
+             8 provider dialect=openai-responses quirks.efforts quirks.efforts=low models models.*.prefill",
+        );
         let table = [
             (Kind::Defaults, json!(null), json!({ "sticky": false }), vec![]),
             (Kind::Defaults, json!(null), json!({ "refuse_unknown": false }), vec![("refuse_unknown", None)]),
@@ -171,7 +185,7 @@ mod tests {
             let before = before.to_string();
             let after = after.to_string();
             let change = ResourceChange { kind, name: Some("x"), before: before.as_bytes(), after: after.as_bytes() };
-            let introduced: Vec<_> = change.introduced().into_iter().map(|setting| (setting.path, setting.value)).collect();
+            let introduced: Vec<_> = change.introduced_of(&gated).into_iter().map(|setting| (setting.path, setting.value)).collect();
             assert_eq!(introduced, expected, "{kind} {after}");
         }
     }

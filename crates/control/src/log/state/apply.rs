@@ -42,7 +42,6 @@ pub(super) fn apply(state: &mut State, index: u64, term: u64, command: &Command)
     let reply = match outcome {
         Ok((next, applied)) => {
             *state = next;
-            feature_level::observe(state, command);
             Reply { outcome: Some(reply::Outcome::Applied(applied)) }
         }
         Err(rejection) => rejected(state, rejection),

@@ -1,4 +1,4 @@
-//! The cluster's record of its predecessors, their members, its regions and its backups. It is empty below feature level 6.
+//! The cluster's record of its predecessors, their members, its regions and its backups.
 
 use std::sync::Arc;
 

@@ -134,6 +134,7 @@ pub(super) fn top_up(draft: &mut Draft<'_>, TopUp { organisation, id, micro_doll
 
 /// Call it before an organization gets the new `body`. A statement needs the time of each change of its `credits`.
 pub(super) fn note_configured(draft: &mut Draft<'_>, id: &Id, body: Option<&Bytes>) {
+    // Replay: 0.6.0 made these entries only once it was finalized, and every node must get the same ones from the same log.
     if id.kind() == Some(Kind::Organisation) && draft.state.feature_level >= FeatureLevel::V7 {
         let [before, after] = [draft.body(id), body].map(|body| body.and_then(|body| configured(body)).unwrap_or(0));
         if before != after {

@@ -117,11 +117,6 @@ impl Health {
         self.leader_time_ms
     }
 
-    /// Whether it holds anything that only feature level 2 and higher write.
-    pub(super) fn has_level_2_fields(&self) -> bool {
-        self.cells.values().any(|agreed| agreed.cell.state != 0) || self.history.values().any(|history| history.has_seconds())
-    }
-
     /// Takes an agreed batch in.
     pub fn apply(&mut self, batch: HealthBatch, leader_time_ms: u64) {
         let hour_before = self.leader_time_ms / HOUR_MS;

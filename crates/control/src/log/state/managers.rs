@@ -20,7 +20,7 @@ pub(super) struct Managers {
 }
 
 impl State {
-    /// Empty for a resource that was last written below feature level 4.
+    /// Empty for a resource that was last written before managers were stored.
     pub fn managers(&self, id: &Id) -> &[FieldManager] {
         self.managers.newest.get(id).map_or(&[], |managers| managers)
     }

@@ -14,10 +14,7 @@ use tidegate_proto::v1::{
     MetaSection, OwnershipSection, PricesSection, RequestsSection, ResourcesSection, RolloutsSection,
 };
 
-use super::{
-    Audit, BrokenChain, Changes, CreditEntries, Grants, Health, History, Managers, Prices, Requests, Resources, Rollouts, State,
-    feature_level,
-};
+use super::{Audit, BrokenChain, Changes, CreditEntries, Grants, Health, History, Managers, Prices, Requests, Resources, Rollouts, State};
 
 /// Number of the format of the sections together; goes up when an older build could not read a newer snapshot.
 pub const FORMAT: u32 = 1;
@@ -87,7 +84,6 @@ impl State {
             section(HEALTH, &|| self.health.to_section().encode_to_vec()),
         ];
         if !self.grants.is_empty() {
-            // Builds that do not know it read every other snapshot.
             sections.push(section(GRANTS, &|| self.grants.to_section().encode_to_vec()));
         }
         if !self.credit_entries.is_empty() {
@@ -96,11 +92,9 @@ impl State {
         if !self.managers.is_empty() {
             sections.push(section(OWNERSHIP, &|| self.managers.to_section().encode_to_vec()));
         }
-        if self.feature_level >= FeatureLevel::V3 {
-            let cluster = (self.feature_level >= FeatureLevel::V6).then(|| self.cluster().clone());
-            let stored = FeatureLevelSection { level: self.feature_level.get(), cluster_uid: self.cluster_uid, cluster };
-            sections.push(section(FEATURE_LEVEL, &|| stored.encode_to_vec()));
-        }
+        let cluster = Some(self.cluster().clone());
+        let stored = FeatureLevelSection { level: self.feature_level.get(), cluster_uid: self.cluster_uid, cluster };
+        sections.push(section(FEATURE_LEVEL, &|| stored.encode_to_vec()));
         sections
     }
 
@@ -143,7 +137,7 @@ impl State {
         }
         let mut completed = Requests::default();
         requests.requests.into_iter().for_each(|request| completed.push(request));
-        let mut state = State {
+        Ok(State {
             applied: meta.applied,
             term: meta.term,
             revision: meta.revision,
@@ -163,9 +157,13 @@ impl State {
             health: Health::from_section(health).ok_or(SectionError::Digest(HEALTH))?,
             grants: Grants::from_section(grants).ok_or(SectionError::Digest(GRANTS))?,
             credit_entries: CreditEntries::from_section(credits),
-        };
-        feature_level::infer_from_contents(&mut state);
-        Ok(state)
+        })
+    }
+
+    /// The feature level of the state in these sections, without reading the rest.
+    pub(crate) fn level_in(sections: &[(String, Bytes)]) -> Result<FeatureLevel, SectionError> {
+        let stored: FeatureLevelSection = take_optional(&mut sections.iter().cloned().collect(), FEATURE_LEVEL)?;
+        Ok(FeatureLevel::new(stored.level).unwrap_or_default())
     }
 
     fn meta(&self, change_floor: tidegate_proto::v1::ChangeRecord) -> MetaSection {

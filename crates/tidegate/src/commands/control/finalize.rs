@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use http::Method;
+use tidegate_admin::api::Finalized;
 use tidegate_admin::api::requests::Finalize;
-use tidegate_admin::api::{Finalized, NodeStatus};
 
 use crate::admin_client::{AdminClient, ControlPlane, Reason};
 use crate::commands::apply::confirmed;
@@ -38,10 +38,6 @@ pub(crate) struct FinalizeArgs {
 
 pub(super) fn run(args: &FinalizeArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let client = AdminClient::new(&args.plane)?;
-    anyhow::ensure!(
-        client.get::<NodeStatus>("/status")?.feature_level.current.is_some(),
-        "this control node is older than 0.2.0: upgrade every control node and edge first"
-    );
     let request = |level: Option<u32>, dry_run: bool| {
         let body = Finalize { level, dry_run, reason: args.reason.or("tidegate control finalize") };
         client.send_json::<Finalized>(Method::POST, "/cluster/finalize", &body)

@@ -232,6 +232,9 @@ impl Mesh<'_> {
         command
             .args([role, "--no-color", &DemoMember::flag(self.plan.ports, region), "--config"])
             .arg(self.plan.path(&format!("{name}.yaml")));
+        if role == "control" {
+            command.arg("--migrate");
+        }
         self.processes.lock().start(name, command)
     }
 

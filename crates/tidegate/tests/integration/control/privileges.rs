@@ -262,7 +262,7 @@ async fn an_operator_cannot_let_anybody_call_models() {
 
 /// The backup has the provider `sim` with a sealed credential that has no stored destinations.
 #[tokio::test]
-async fn an_operator_cannot_restore_and_the_rules_hold_before_an_upgrade_is_finalized() {
+async fn an_operator_cannot_restore_and_the_rules_hold_for_an_old_backup() {
     let cluster = Cluster::empty();
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/integration/upgrade/fixtures/42da86a/data/backup");
     let backup = zstd::decode_all(&std::fs::read(fixture).unwrap()[..]).unwrap();
@@ -270,15 +270,13 @@ async fn an_operator_cannot_restore_and_the_rules_hold_before_an_upgrade_is_fina
         assert_eq!(cluster.send(token, Method::POST, "/cluster/restore?cluster_id=new", backup.clone()).await.0, status, "{token}");
     }
     let spec = cluster.get("/resources/provider/sim").await["spec"].take();
+    assert_eq!(cluster.destinations().await, json!([spec["base_url"]]), "the migration has bound the credential");
     let change = |more: Value| json!({ "upserts": [upsert("provider", "sim", with(spec.clone(), &more))], "immediate": true });
     cluster.lacks(OPERATOR, "secret-admin", "/apply", change(json!({ "base_url": B }))).await;
     cluster.ok(OPERATOR, "/apply", change(json!({ "name": "Sim" }))).await;
     cluster.ok(OPERATOR, "/apply", change(without_secret(B))).await;
     cluster.lacks(OPERATOR, "secret-admin", "/apply", change(json!({ "base_url": B }))).await;
     cluster.ok(SECRETS, "/apply", change(json!({ "base_url": A }))).await;
-    assert_eq!(cluster.destinations().await, Value::Null, "the previous release must still read the state");
-
-    cluster.ok(OPERATOR, "/cluster/finalize", json!({})).await;
     assert_eq!(cluster.destinations().await, json!([A]));
     cluster.lacks(OPERATOR, "secret-admin", "/apply", change(json!({ "base_url": B }))).await;
 }
