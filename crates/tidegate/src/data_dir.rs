@@ -7,6 +7,7 @@
 //! | `ledger/` | the edge's journal |
 //! | `responses/` | cached and stored responses |
 //! | `backups/` | scheduled backups, unless `backups.directory` is set |
+//! | `before-migration/` | a copy of the data of an older release |
 //! | `lock` | locked while a server has the directory |
 //! | `server.json` | the addresses of the last start; locked while they are served |
 

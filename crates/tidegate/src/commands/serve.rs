@@ -14,6 +14,7 @@ mod config_file;
 mod console;
 mod control_plane;
 mod empty_start;
+mod migration;
 pub(super) mod server;
 pub(super) mod settings;
 

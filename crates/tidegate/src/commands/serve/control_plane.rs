@@ -18,6 +18,7 @@ use tidegate_proto::v1::SealedCredential;
 use tidegate_runtime::listen;
 use tidegate_runtime::sealing::{Binding, Keyring, Sealed};
 
+use super::migration;
 use super::settings::{Setup, ensure_sealing_key, new_sealing_key};
 use crate::commands::{control, providers};
 use crate::data_dir::{LockedDataDir, Secret};
@@ -99,6 +100,7 @@ async fn open(setup: &Setup, admin: Option<SocketAddr>, restore: Option<&Restore
     if let Some(text) = restore.and_then(|restore| restore.sealing_key.as_ref()) {
         directory.write_secret(Secret::SealingKey, text)?;
     }
+    migration::copy_if_due(directory)?;
     ensure_sealing_key(directory)?;
     let keyring = Keyring::read(&directory.secret_path(Secret::SealingKey))?;
     let embedded = EmbeddedConfig {
@@ -124,6 +126,7 @@ async fn open(setup: &Setup, admin: Option<SocketAddr>, restore: Option<&Restore
         embedded.node.shutdown(STOP_TIMEOUT).await;
         return Err(error);
     }
+    migration::finish(directory);
     for credential in undecryptable(&embedded.node, &keyring) {
         let help = "restore `secrets/sealing-key`, or set the credential again with `tidegate providers set-credential`";
         tracing::error!(credential, help, "the sealing key does not decrypt a provider credential");
