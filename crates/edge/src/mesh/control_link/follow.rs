@@ -317,7 +317,7 @@ impl Link {
                         self.shared().metrics.control_stream("unreachable");
                         tracing::debug!(%error, wait_ms = wait.as_millis() as u64, "trying another control node");
                     }
-                    OpenError::Rejected { .. } => {
+                    OpenError::Rejected { .. } | OpenError::TooOld(_) => {
                         self.shared().metrics.control_stream("refused");
                         tracing::warn!(%error, "trying another control node");
                     }

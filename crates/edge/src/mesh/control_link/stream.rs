@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use thiserror::Error;
 use tidegate_proto::v1::sync_client::SyncClient;
-use tidegate_proto::v1::{ControlMessage, EdgeMessage, Goodbye, Hello, edge_message};
+use tidegate_proto::v1::{ControlMessage, EdgeMessage, Goodbye, Hello, Nack, control_message, edge_message};
+use tidegate_proto::{FeatureLevel, MIGRATE_HELP};
 use tidegate_runtime::mesh::{ChannelOptions, Dial, Expect, HANDSHAKE_TIMEOUT, Role, channel, dial_error};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -20,6 +21,8 @@ pub(super) struct Stream {
     pub(super) endpoint: ControlEndpoint,
     /// The connection, for other calls.
     pub(super) channel: Channel,
+    /// The first message, until it is taken.
+    first: Option<ControlMessage>,
     incoming: Streaming<ControlMessage>,
     outgoing: mpsc::Sender<EdgeMessage>,
 }
@@ -32,6 +35,8 @@ pub(super) enum OpenError {
     /// The node can be reached and rejects this edge.
     #[error("control node {address} rejects this edge: {reason}")]
     Rejected { address: String, reason: String },
+    #[error("{0}")]
+    TooOld(String),
 }
 
 /// A channel to a control node, which connects when it is used.
@@ -55,16 +60,48 @@ pub(super) async fn open(Connection { endpoint, channel }: Connection, hello: He
     let (outgoing, queue) = mpsc::channel(OUTGOING);
     // The queue is new and has room.
     let _ = outgoing.try_send(EdgeMessage { body: Some(edge_message::Body::Hello(hello)) });
-    match timeout(OPEN_TIMEOUT, client.follow(ReceiverStream::new(queue))).await {
-        Ok(Ok(response)) => Ok(Stream { endpoint, channel, incoming: response.into_inner(), outgoing }),
-        Ok(Err(status)) => Err(of_status(address, &status)),
-        Err(_elapsed) => Err(OpenError::Unreachable { address, reason: format!("no response within {} s", OPEN_TIMEOUT.as_secs()) }),
+    let opening = async {
+        let mut incoming = client.follow(ReceiverStream::new(queue)).await?.into_inner();
+        let first = incoming.message().await?;
+        Ok((first, incoming))
+    };
+    let stream = match timeout(OPEN_TIMEOUT, opening).await {
+        Ok(Ok((first, incoming))) => Stream { endpoint, channel, first, incoming, outgoing },
+        Ok(Err(status)) => return Err(of_status(address, &status)),
+        Err(_elapsed) => {
+            return Err(OpenError::Unreachable { address, reason: format!("no response within {} s", OPEN_TIMEOUT.as_secs()) });
+        }
+    };
+
+    if let Some(reason) = stream.first.as_ref().and_then(too_old) {
+        // The node logs this. Its index is 0, so it stops no rollout.
+        stream.say(edge_message::Body::Nack(Nack { reason: reason.clone(), stage: "version".to_owned(), ..Nack::default() }));
+        stream.leave().await;
+        return Err(OpenError::TooOld(reason));
     }
+    Ok(stream)
+}
+
+/// Why this edge cannot follow the node that has sent this message.
+fn too_old(message: &ControlMessage) -> Option<String> {
+    let Some(control_message::Body::Welcome(welcome)) = &message.body else { return None };
+    (welcome.feature_level < FeatureLevel::OLDEST.get()).then(|| {
+        format!(
+            "control node `{}` of version {} is below feature level {}, which an edge of version {} needs: {MIGRATE_HELP}",
+            welcome.node,
+            welcome.build,
+            FeatureLevel::OLDEST,
+            env!("CARGO_PKG_VERSION")
+        )
+    })
 }
 
 impl Stream {
     /// The next message; `Ok(None)` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<ControlMessage>, Status> {
+        if let Some(first) = self.first.take() {
+            return Ok(Some(first));
+        }
         self.incoming.message().await
     }
 
