@@ -34,7 +34,7 @@ pub use store::SERVER_EDGE;
 pub(crate) use store::{Question, Series};
 
 impl MeshUsage {
-    /// Starts the tasks, which end when `tasks` are asked to stop. They do nothing below feature level 3.
+    /// Starts the tasks, which end when `tasks` are asked to stop. They do nothing until this node is in a cluster.
     pub fn start(&self, tasks: &Tasks) {
         let stop = || tasks.shutdown().clone();
         tasks.spawn("usage-writer", self.clone().write_until(stop()));

@@ -78,4 +78,5 @@ pub use api::operations::{EdgeSource, settings_of};
 pub use api::routes;
 pub use edge::{Bound, Edge, Services, StartError, Stopped};
 pub use mesh::control_link;
+pub use mesh::usage::{RedisImport, import_from_redis};
 pub use providers::probe::probe;

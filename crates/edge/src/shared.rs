@@ -168,9 +168,9 @@ impl Shared {
         self.metrics.state_revision.with_label_values(&["snapshot"]).set(revision);
     }
 
-    /// The totals on control nodes, from the feature level at which they store them.
+    /// The totals on control nodes; `None` on a standalone edge.
     pub(crate) fn stored_totals(&self) -> Option<&MeshTotals> {
-        self.spend.mesh_totals.as_ref().filter(|totals| totals.unsent().is_wanted())
+        self.spend.mesh_totals.as_ref()
     }
 
     /// New requests need one of these keys.

@@ -33,6 +33,6 @@ while at <= #ARGV do
   at = at + 7
   if keep > 0 then redis.call('EXPIRE', key, keep) end
 end
--- Versions before 0.3.0 move only the first field, so a difference shows what they have passed on.
+-- Only 0.6.0 reads the second field. After a rollback, it would leave records between the two places out of its reports.
 redis.call('HSET', KEYS[1], ARGV[1], ARGV[3], ARGV[1] .. ':own', ARGV[3])
 return ARGV[3]

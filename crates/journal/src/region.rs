@@ -30,6 +30,8 @@ pub use import::{OriginalRows, Originals};
 /// A region's ledger.
 pub struct RegionLedger {
     link: RedisLink,
+    /// Of the region.
+    name: Arc<str>,
     /// Start of every key, slot tag included.
     prefix: String,
     /// The ledger was found to have lost what was passed on to it.
@@ -54,7 +56,13 @@ impl RegionLedger {
     /// The options cannot be used.
     pub fn new(options: &RedisOptions, region: &str) -> Result<Self, StoreError> {
         let link = RedisLink::new(options.clone(), CALL_TIMEOUT)?;
-        Ok(Self { link, prefix: format!("tidegate:{{ledger:{}}}", escaped(region)), lost: Notify::new(), is_short: Once::new() })
+        Ok(Self {
+            link,
+            name: region.into(),
+            prefix: format!("tidegate:{{ledger:{}}}", escaped(region)),
+            lost: Notify::new(),
+            is_short: Once::new(),
+        })
     }
 
     /// A generation that an edge of this region served.

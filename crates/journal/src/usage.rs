@@ -9,9 +9,7 @@ pub mod outbox;
 
 use std::collections::VecDeque;
 use std::io;
-use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
@@ -20,34 +18,31 @@ use tidegate_ledger::{Facets, Filter, Increments, Period, Row, UsageTotals};
 use tidegate_proto::v1::{RollupPeriod, RollupRow, UsageBatch, UsageRows, UsageSequences};
 use tokio::sync::Notify;
 
-use crate::segment::Position;
-
+pub(crate) use collector::begin_outbox;
 pub use collector::{Collector, Start};
 
 /// Whether control nodes have the usage that edges added to the region's Redis without reporting it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Import {
-    /// They have, or there is none.
+    /// Redis has not responded yet, or there is no Redis.
     #[default]
-    Done,
-    /// Redis has the only copy of some.
+    Unknown,
+    /// Redis has the only copy of some, until `tidegate import redis` is run.
     Due,
-    /// Redis was wiped after an import, and an older edge has refilled it. Those totals may include usage that is reported, so they are left out.
-    Ambiguous,
+    /// They have, or there is none.
+    Done,
 }
 
 /// What control nodes have not acknowledged yet.
 pub struct Unsent {
-    is_wanted: Box<dyn Fn() -> bool + Send + Sync>,
-    reports_line_items: Box<dyn Fn() -> bool + Send + Sync>,
+    is_accepted: AtomicBool,
+    reports_line_items: bool,
     /// Of the journal. Without one, everything is in memory.
     directory: Option<PathBuf>,
     /// Names this process in its batches.
     source: Bytes,
     is_unsettled: AtomicBool,
     import: Mutex<Import>,
-    /// See [`Unsent::leave_to_import`].
-    left_to_import: OnceLock<Range<Position>>,
     state: Mutex<State>,
     /// What the writer of an edge without a journal has left for the collector; `None` before [`Unsent::begin_in_memory`].
     inbox: Mutex<Option<Inbox>>,
@@ -89,26 +84,25 @@ struct Inbox {
 }
 
 impl Unsent {
-    /// `is_wanted` says whether the control plane stores usage. Once true, it stays true.
-    pub fn new(directory: Option<PathBuf>, open: Increments, is_wanted: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+    /// `directory` is that of the journal.
+    pub fn new(directory: Option<PathBuf>, open: Increments) -> Self {
         Self {
-            is_wanted: Box::new(is_wanted),
-            reports_line_items: Box::new(|| false),
+            is_accepted: AtomicBool::new(false),
+            reports_line_items: false,
             directory,
             source: new_source(),
             is_unsettled: AtomicBool::new(false),
             import: Mutex::default(),
-            left_to_import: OnceLock::new(),
             state: Mutex::new(State { open, ..State::default() }),
             inbox: Mutex::default(),
             changed: Notify::new(),
         }
     }
 
-    /// Also reports the totals of line items, while `are_wanted` says so.
+    /// Says whether the totals of line items are reported too.
     #[must_use]
-    pub fn with_line_items(self, are_wanted: impl Fn() -> bool + Send + Sync + 'static) -> Self {
-        Self { reports_line_items: Box::new(are_wanted), ..self }
+    pub fn with_line_items(self, reports_line_items: bool) -> Self {
+        Self { reports_line_items, ..self }
     }
 
     /// Adds counts that have no record to the next batch. A crash before that loses them.
@@ -119,9 +113,14 @@ impl Unsent {
         }
     }
 
-    /// Whether the control plane stores usage.
-    pub fn is_wanted(&self) -> bool {
-        (self.is_wanted)()
+    /// Notes that a control node has accepted this edge.
+    pub fn set_accepted(&self) {
+        self.is_accepted.store(true, Ordering::Relaxed);
+    }
+
+    /// A journal gets its outbox only from then on. So an edge that is started before its mesh is migrated leaves the journal as it was.
+    pub fn is_accepted(&self) -> bool {
+        self.is_accepted.load(Ordering::Relaxed)
     }
 
     /// Whether records are turned into batches.
@@ -153,11 +152,6 @@ impl Unsent {
     /// Notes the state of the region's import, which the next batch tells control nodes.
     pub fn set_import(&self, import: Import) {
         *self.import.lock() = import;
-    }
-
-    /// Names the part of the journal that an older version has passed on to Redis. With [`Start::Redis`], the collector waits for this call.
-    pub(crate) fn leave_to_import(&self, part: Range<Position>) {
-        self.left_to_import.get_or_init(|| part);
     }
 
     /// For an edge without a journal: its totals so far. Every later record must go to [`Unsent::push_frames`].

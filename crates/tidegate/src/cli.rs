@@ -118,7 +118,7 @@ pub(crate) enum Command {
     Health(HealthArgs),
     /// List live edges and their configuration revisions.
     Edges(EdgesArgs),
-    /// Convert the configuration and keys of another gateway.
+    /// Convert the configuration and keys of another gateway, or import usage from Redis.
     #[command(subcommand)]
     Import(ImportCommand),
     /// Sign in to a gateway with your company account.

@@ -87,11 +87,9 @@ pub struct LedgerStatus {
     pub journal: bool,
     /// Destinations that cannot be written to.
     pub failing: Vec<String>,
-    /// What the region's Redis has that control nodes lack: `everything` before the upgrade is finalized, `history` until that is imported,
-    /// `ambiguous` if an older edge has refilled it, or `nothing`. Null without Redis or without a control plane.
+    /// What the region's Redis has that control nodes lack: `history` until `tidegate import redis` is run, or `nothing`. Null without Redis or
+    /// without a control plane, and until both have responded.
     pub only_in_redis: Option<String>,
-    /// True if that Redis has no usage from before an upgrade, imported or not.
-    pub nothing_to_import: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

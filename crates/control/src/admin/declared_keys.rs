@@ -12,7 +12,6 @@ use super::key_lifetime::KeyLifetime;
 use super::keys::{KeyPath, belongs, present};
 use super::request::Write;
 use crate::log::state::State;
-use crate::usage::UsageError;
 
 pub(super) async fn reinstate(
     admin: Admin,
@@ -62,9 +61,6 @@ impl Admin {
             return Ok(true);
         }
         let (Some(usage), id) = (&self.parts.usage, id.to_owned()) else { return Ok(false) };
-        match usage.report(move |store| store.names_of([&*id].into_iter())).await {
-            Err(UsageError::FeatureLevel) => Ok(false),
-            names => Ok(!names?.is_empty()),
-        }
+        Ok(!usage.report(move |store| store.names_of([&*id].into_iter())).await?.is_empty())
     }
 }

@@ -30,7 +30,6 @@ impl From<UsageError> for AdminError {
     fn from(error: UsageError) -> AdminError {
         let message = error.to_string();
         match error {
-            UsageError::FeatureLevel => AdminError::new(StatusCode::CONFLICT, "feature_level", message),
             UsageError::Behind => AdminError::unavailable("behind", message),
             UsageError::NotReplicated => AdminError::unavailable("outcome_unknown", message),
             UsageError::TooLarge(_) => AdminError::bad_request(message),

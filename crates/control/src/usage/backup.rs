@@ -4,7 +4,7 @@
 //! "TGBACK03" | length of the snapshot, u64 | the snapshot of consensus | the store's dump
 //! ```
 //!
-//! Below feature level 3 a backup is the snapshot alone, which the previous release can restore.
+//! A backup of 0.1.0 is the snapshot alone.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -46,7 +46,6 @@ impl MeshUsage {
         let began = Instant::now();
         while let Err(error) = self.require_seeded().await {
             match error {
-                UsageError::FeatureLevel => return Ok(Box::new(move |out| out.write_all(&snapshot))),
                 UsageError::Behind if stale => break,
                 UsageError::Behind if began.elapsed() < SEEDED_WITHIN => sleep(SEEDED_WITHIN / 100).await,
                 error => return Err(error),

@@ -12,7 +12,6 @@ use prometheus::Registry;
 use thiserror::Error;
 use tidegate_consensus::{MemberStatus, Room};
 use tidegate_ledger::{Period, Retention, RetentionClock};
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{UsageBatch, UsageErasure, UsageLogPosition, UsageRows};
 use tidegate_runtime::{Clock, Shutdown};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
@@ -56,7 +55,7 @@ impl From<&UsageSettings> for UsageConfig {
 pub struct UsageParts {
     /// Its limits.
     pub config: UsageConfig,
-    /// Its folder, which is made at feature level 3.
+    /// Its folder, which is made once this node is in a cluster.
     pub directory: PathBuf,
     /// The region of this node.
     pub region: String,
@@ -75,9 +74,6 @@ pub struct UsageParts {
 /// Why usage cannot be read or stored.
 #[derive(Debug, Clone, Error)]
 pub enum UsageError {
-    /// The upgrade is not finalized.
-    #[error("control nodes store usage from feature level 3: run `tidegate control finalize`, or ask edges with `tidegate usage --url`")]
-    FeatureLevel,
     /// The node is new, or cut off from the others.
     #[error("this control node has not caught up with the usage totals of the others")]
     Behind,
@@ -210,7 +206,7 @@ impl MeshUsage {
 
     /// Stores batches on this node, and returns a position of its log that includes them.
     pub(super) async fn commit(&self, batches: Vec<UsageBatch>) -> Result<UsageLogPosition, UsageError> {
-        self.require_level()?;
+        self.require_state()?;
         let (committed, outcome) = oneshot::channel();
         self.0.waiting.lock().push((batches, committed));
         self.0.arrived.notify_one();
@@ -237,8 +233,9 @@ impl MeshUsage {
         matches!(status.members.as_slice(), [only] if only.id == status.node_id)
     }
 
-    pub(super) fn require_level(&self) -> Result<(), UsageError> {
-        if self.0.parts.published.load().feature_level() >= FeatureLevel::V3 { Ok(()) } else { Err(UsageError::FeatureLevel) }
+    /// The store stays closed until this node is in a cluster, because a restore may still replace it.
+    pub(super) fn require_state(&self) -> Result<(), UsageError> {
+        if self.0.parts.published.load().applied() > 0 { Ok(()) } else { Err(UsageError::Behind) }
     }
 
     pub(super) async fn require_seeded(&self) -> Result<(), UsageError> {
@@ -259,7 +256,7 @@ impl MeshUsage {
         &self,
         work: impl FnOnce(&Store) -> io::Result<T> + Send + 'static,
     ) -> Result<T, UsageError> {
-        self.require_level()?;
+        self.require_state()?;
         let inner = Arc::clone(&self.0);
         Ok(tidegate_runtime::spawn_blocking(move || work(&inner.store)).await.map_err(io::Error::other)??)
     }
@@ -326,7 +323,7 @@ impl MeshUsage {
                     pause = if has_more { COMMIT_PAUSE } else { pause };
                     (bytes > max_bytes && !has_more).then_some(UsageError::Full)
                 }
-                Err(UsageError::FeatureLevel) => None,
+                Err(UsageError::Behind) => None,
                 Err(error) => Some(error),
             };
             if let (Some(error), false) = (&problem, failing) {

@@ -17,14 +17,13 @@ pub(super) fn is_in_flux(edges: &[UsageEdge], region: &str, now_ms: u64) -> bool
     edges.iter().any(|edge| edge.region == region && !edge.stopped && (edge.unsettled || is_late(edge)))
 }
 
-/// Every region that has edges or had some. `connected` shows those that serve and never report, such as edges of an older version.
+/// Every region that has edges or had some. `connected` shows those that serve and never report.
 /// `without_usage` are the regions that have served requests, of which the store has none: only their Redis can have these.
 pub(crate) fn regions(reported: &[UsageEdge], connected: &[EdgeStatus], without_usage: &[String], now_ms: u64) -> Vec<RegionProgress> {
     let reporting: BTreeSet<(&str, &str)> = reported.iter().filter(|edge| !edge.stopped).map(|edge| (&*edge.region, &*edge.name)).collect();
     let silent = connected.iter().filter(|edge| !reporting.contains(&(&*edge.region, &*edge.edge)));
-    // A new edge gets time for its first report, unless it is of 0.1.0, which states no feature level.
-    let is_due = |edge: &EdgeStatus| edge.max_feature_level == 0 || now_ms.saturating_sub(edge.connected_since_ms) > BEHIND_MS;
-    let silent = silent.filter(|edge| is_due(edge));
+    // A new edge gets time for its first report.
+    let silent = silent.filter(|edge| now_ms.saturating_sub(edge.connected_since_ms) > BEHIND_MS);
     let reporting_since =
         |edge: &&EdgeStatus| reported.iter().any(|last| last.name == edge.edge && last.until_ms > edge.connected_since_ms);
     let silent = silent.filter(|edge| !reporting_since(edge));
@@ -56,7 +55,7 @@ pub(crate) fn regions(reported: &[UsageEdge], connected: &[EdgeStatus], without_
     regions.into_iter().map(shown).collect()
 }
 
-/// Whether a running edge says that the region's import is unfinished, or the last one that reported did.
+/// Whether a running edge says that the region's import is due, or the last one that reported did.
 fn is_importing(reported: &[UsageEdge], region: &str, now_ms: u64) -> bool {
     let edges = || reported.iter().filter(|edge| edge.region == region);
     let running = edges().filter(|edge| !edge.stopped && !is_behind(edge, now_ms));
@@ -85,12 +84,11 @@ mod tests {
             region: region.into(),
             edge: format!("{region}-1"),
             connected_since_ms,
-            max_feature_level: 4,
             ..EdgeStatus::default()
         };
-        let regions = regions(&reported, &[connected("current", 0), connected("new", 90_000), connected("old-version", 0)], &[], 100_000);
+        let regions = regions(&reported, &[connected("current", 0), connected("new", 90_000), connected("silent", 0)], &[], 100_000);
         let shown: Vec<_> = regions.iter().map(|one| (&*one.region, one.behind, one.complete_until.is_some())).collect();
-        assert_eq!(shown, [("current", false, true), ("cut-off", true, true), ("old-version", true, false), ("stopped", false, true)]);
+        assert_eq!(shown, [("current", false, true), ("cut-off", true, true), ("silent", true, false), ("stopped", false, true)]);
         assert_eq!(regions[1].edges_behind, ["cut-off-1"]);
         assert_eq!(["cut-off", "current", "stopped"].map(|region| is_in_flux(&reported, region, 100_000)), [true, false, false]);
     }
@@ -98,14 +96,13 @@ mod tests {
     #[test]
     fn a_region_whose_usage_has_not_arrived_is_behind_from_the_start() {
         let reported = [UsageEdge { region: "eu".into(), until_ms: 99_000, ..UsageEdge::default() }];
-        let first_release = EdgeStatus { region: "ap".into(), edge: "ap-1".into(), connected_since_ms: 99_999, ..EdgeStatus::default() };
-        let regions = regions(&reported, &[first_release], &["eu".into(), "us".into()], 100_000);
+        let regions = regions(&reported, &[], &["eu".into(), "us".into()], 100_000);
         let shown: Vec<_> = regions.iter().map(|one| (&*one.region, one.behind, one.importing)).collect();
-        assert_eq!(shown, [("ap", true, false), ("eu", false, false), ("us", true, true)]);
+        assert_eq!(shown, [("eu", false, false), ("us", true, true)]);
     }
 
     #[test]
-    fn a_region_is_behind_until_an_edge_has_finished_its_import() {
+    fn a_region_is_behind_while_an_edge_says_that_its_import_is_due() {
         let edge = |until_ms, stopped, importing| UsageEdge { region: "eu".into(), until_ms, stopped, importing, ..UsageEdge::default() };
         for (reported, expected) in [
             (vec![edge(98_000, false, true), edge(99_000, false, false)], true),

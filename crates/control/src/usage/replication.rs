@@ -25,7 +25,7 @@ pub(super) async fn run(usage: MeshUsage, stop: Shutdown) {
     let shared = Arc::new(Followed::default());
     let mut followed: BTreeMap<(u64, String), AbortHandle> = BTreeMap::new();
     loop {
-        let others = if usage.require_level().is_ok() { usage.others() } else { Vec::new() };
+        let others = if usage.require_state().is_ok() { usage.others() } else { Vec::new() };
         let members: BTreeSet<(u64, String)> = others.into_iter().map(|member| (member.id, member.address)).collect();
         followed.extract_if(.., |member, _| !members.contains(member)).for_each(|(_, task)| task.abort());
         while tasks.try_join_next().is_some() {}

@@ -18,7 +18,7 @@ pub(super) async fn run(usage: MeshUsage, stop: Shutdown) {
     let mut states = usage.0.parts.published.watch();
     let mut before = states.borrow_and_update().clone();
     let source = Bytes::copy_from_slice(&fastrand::u128(..).to_be_bytes());
-    // Names wait here while the store takes nothing, as before an upgrade is finalized.
+    // Names wait here while the store takes nothing.
     let mut names = Vec::new();
     let mut sequence = 0;
     loop {
@@ -33,7 +33,7 @@ pub(super) async fn run(usage: MeshUsage, stop: Shutdown) {
             names.extend(revoked(&before, &state));
         }
         before = state;
-        if names.is_empty() || usage.require_level().is_err() {
+        if names.is_empty() {
             continue;
         }
         let count = names.len().min(NAMES_AT_ONCE);

@@ -10,13 +10,11 @@ use tidegate_journal::region::RegionLedger;
 use tidegate_journal::segment::Directory;
 use tidegate_journal::usage::{Start, Unsent};
 use tidegate_ledger::Increments;
-use tidegate_proto::FeatureLevel;
 use tidegate_quota::{Gate, GateOptions, Settlement, StoreError, SystemClock};
 use tidegate_runtime::{Clock, Tasks};
 
 use super::error::StartError;
 use crate::active_config::auth::Keys;
-use crate::active_config::cluster_level::ClusterLevel;
 use crate::active_config::state::RoutingState;
 use crate::config::{ControlLinkConfig, EdgeConfig, StoreConfig};
 use crate::mesh::probing;
@@ -31,7 +29,6 @@ pub(super) struct Accounting {
     pub(super) ledger: Arc<Ledger>,
     pub(super) totals: TotalsSource,
     pub(super) mesh_totals: Option<MeshTotals>,
-    pub(super) cluster_level: Arc<ClusterLevel>,
     pub(super) writers: Writers,
     gate: Arc<Gate>,
 }
@@ -60,8 +57,7 @@ impl Accounting {
         let (gate, gate_worker) = Gate::new(store, Arc::new(SystemClock), options, registry)?;
         let quotas = Arc::new(Quotas::new(Arc::clone(&gate), remote, QuotaMetrics::register(registry)?));
         let ledger_metrics = LedgerMetrics::register(registry)?;
-        let cluster_level = Arc::new(ClusterLevel::default());
-        let reporting = link.map(|link| reporting(config, &link.edge, &cluster_level));
+        let reporting = link.map(|link| reporting(config, &link.edge));
         let mesh_totals = reporting.as_ref().map(|reporting| MeshTotals::new(Arc::clone(&reporting.unsent)));
         let (ledger, unfinished) = {
             let threads = config.workers.wanted();
@@ -90,7 +86,7 @@ impl Accounting {
             }
         }
         let totals = totals_source(config, &ledger, &passing_on)?;
-        Ok(Self { quotas, ledger, totals, mesh_totals, cluster_level, writers: Writers { settling, passing_on, directory }, gate })
+        Ok(Self { quotas, ledger, totals, mesh_totals, writers: Writers { settling, passing_on, directory }, gate })
     }
 
     /// Raises the counters of budgets to what the ledger says was spent.
@@ -123,15 +119,12 @@ fn totals_source(config: &EdgeConfig, ledger: &Arc<Ledger>, passing_on: &Tasks) 
     Ok(TotalsSource::Region(region))
 }
 
-/// How this edge reports its usage, once the cluster is at the feature level for it.
-fn reporting(config: &EdgeConfig, edge: &str, level: &Arc<ClusterLevel>) -> Reporting {
+/// How this edge reports its usage.
+fn reporting(config: &EdgeConfig, edge: &str) -> Reporting {
     let open = if config.ledger.end_users { Increments::with_end_users() } else { Increments::default() };
-    let level = Arc::clone(level);
-    let same_level = Arc::clone(&level);
-    let has_line_items = config.ledger.line_items;
-    let unsent = Unsent::new(config.ledger.directory.clone(), open, move || level.get() >= Some(FeatureLevel::V3));
+    let unsent = Unsent::new(config.ledger.directory.clone(), open);
     Reporting {
-        unsent: Arc::new(unsent.with_line_items(move || has_line_items && same_level.get() >= Some(FeatureLevel::V4))),
+        unsent: Arc::new(unsent.with_line_items(config.ledger.line_items)),
         start: if config.quota.is_shared() { Start::Redis } else { Start::OwnTotals },
         region: config.region.clone(),
         edge: edge.to_owned(),

@@ -115,7 +115,7 @@ impl Edge {
         let accounting = Accounting::open(&config, link, clock, &registry).await?;
         let keys = Keys::of_config(&state.config.keys, state.config.keys_pepper.as_ref(), &state.config.defaults);
         accounting.restore_budgets(&config, &state, &keys, clock).await;
-        let Accounting { quotas, ledger, totals, mesh_totals, cluster_level, writers, .. } = accounting;
+        let Accounting { quotas, ledger, totals, mesh_totals, writers, .. } = accounting;
 
         let freshness = || link.map_or_else(Freshness::own_authority, |link| Freshness::following(link.key_grace));
         let (quality, inspections) = Quality::new(following.is_some());
@@ -128,7 +128,7 @@ impl Edge {
                 revoked_keys: RevokedKeys::default(),
             },
             link: ControlLinkState {
-                cluster_level,
+                cluster_level: Arc::default(),
                 shares: ShareLink::default(),
                 routed: freshness(),
                 management: Management::new(following.is_some()),

@@ -14,7 +14,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::Status;
 
 pub(crate) use backfill::resend_after_restore;
-pub(crate) use import::import_from_redis;
+pub(crate) use import::watch_import;
+pub use import::{RedisImport, import_from_redis};
 
 use super::control_link::Nodes;
 use crate::config::ControlEndpoint;
@@ -32,7 +33,7 @@ pub(crate) async fn report(shared: Arc<Shared>, endpoints: Vec<ControlEndpoint>,
         () = sender.run() => {}
         () = stop.requested() => {}
     }
-    while totals.unsent().is_wanted() && !totals.unsent().next().is_empty() {
+    while !totals.unsent().next().is_empty() {
         // A batch without usage only says that this edge has stopped, which is not worth waiting for.
         let is_saved = totals.unsent().is_saved();
         let sent = timeout(if is_saved { LAST_WORD } else { UPLOAD_TIMEOUT }, sender.send()).await;
@@ -71,13 +72,11 @@ impl Sender<'_> {
         let unsent = self.totals.unsent();
         let mut cluster = self.totals.cluster();
         loop {
-            if unsent.next().is_empty() || !unsent.is_wanted() {
+            if unsent.next().is_empty() {
                 // All branches only wait, and a notice that nobody took is kept.
                 tokio::select! {
                     () = unsent.changed() => {}
                     _ = cluster.changed() => {}
-                    // Batches wait for the feature level to rise, which sends no notice.
-                    () = sleep(LOOK_EVERY), if !unsent.is_wanted() && unsent.has_begun() => {}
                     () = self.totals.failed.notified() => {
                         self.connect();
                         sleep(LOOK_EVERY).await;

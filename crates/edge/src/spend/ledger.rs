@@ -235,7 +235,7 @@ impl Ledger {
     /// After the stop: the destinations that lack records of this edge. Where control nodes store usage, Redis has only a copy and does not count.
     pub(crate) fn unsaved(&self, exports_to_region: bool) -> Vec<Destination> {
         let failing = self.failing();
-        let unsent = self.unsent.as_ref().filter(|unsent| unsent.is_wanted() || unsent.has_begun());
+        let unsent = self.unsent.as_ref().filter(|unsent| unsent.is_accepted() || unsent.has_begun());
         let lacks = |destination: &Destination| match destination {
             Destination::Journal => self.metrics.lost_at_shutdown() > 0,
             Destination::Region => exports_to_region && unsent.is_none() && !self.progress.is_in_region(),

@@ -1,7 +1,6 @@
 //! Asks control nodes for the usage totals of the mesh.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -29,8 +28,6 @@ pub(crate) struct MeshTotals {
     pub(crate) failed: Notify,
     /// Control nodes have got old usage, which counters may lack.
     pub(crate) backfilled: Notify,
-    /// The requests that Redis had when its import was last found complete.
-    pub(crate) imported_requests: AtomicU64,
 }
 
 impl MeshTotals {
@@ -43,7 +40,6 @@ impl MeshTotals {
             permits: Semaphore::new(LOOKUPS_AT_ONCE),
             failed: Notify::new(),
             backfilled: Notify::new(),
-            imported_requests: AtomicU64::new(0),
         }
     }
 
@@ -53,6 +49,7 @@ impl MeshTotals {
 
     /// The edge follows this cluster.
     pub(crate) fn follow(&self, cluster_id: &str) {
+        self.unsent.set_accepted();
         self.cluster_id.send_if_modified(|known| std::mem::replace(known, cluster_id.to_owned()) != cluster_id);
     }
 

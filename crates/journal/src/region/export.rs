@@ -7,7 +7,6 @@
 //! it would count twice.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,13 +20,13 @@ use tidegate_runtime::{BoxFuture, Clock, Shutdown};
 use tokio::time::Instant;
 
 use super::passed::Passed;
-use super::{RegionLedger, Series, bytes_of, owner_of, parsed, row};
+use super::{RegionLedger, Series, bytes_of, owner_of, row};
 use crate::checkpoint;
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::Position;
 use crate::tail::{Tail, Tailed};
-use crate::usage::{Import, Unsent, outbox};
+use crate::usage::{Unsent, begin_outbox, outbox};
 
 /// The task's state.
 pub struct Export {
@@ -51,7 +50,7 @@ pub struct Export {
     pub gate: Arc<Gate>,
     /// What goes to control nodes; `None` on a standalone edge.
     pub unsent: Option<Arc<Unsent>>,
-    /// The journal had no record when the process started, and no totals were passed on since.
+    /// The journal had no record when the process started.
     pub is_new: bool,
 }
 
@@ -89,19 +88,25 @@ struct Batch {
 
 impl Export {
     /// Runs until a stop is requested and everything that is written was passed on, or the store is away.
-    pub fn run(mut self, stop: Shutdown) -> BoxFuture<'static, ()> {
+    pub fn run(self, stop: Shutdown) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut series = if outbox::exists(&self.directory) { Series::Copy } else { Series::Original };
             if self.is_new {
                 self.progress.reached_region(self.progress.written());
             }
-            if let Some(unsent) = &self.unsent {
-                // Reports must not wait for a Redis that is down.
-                if self.region.has_originals().await.unwrap_or(false) {
-                    unsent.set_import(Import::Due);
+            let has_outbox = outbox::exists(&self.directory);
+            let series = if has_outbox || self.unsent.is_some() { Series::Copy } else { Series::Original };
+            let mut needs_outbox = series == Series::Copy && !has_outbox;
+            while needs_outbox && self.unsent.as_ref().is_some_and(|unsent| !unsent.is_accepted()) {
+                if stop.is_requested() {
+                    return;
                 }
-                unsent.leave_to_import(self.passed_by_older_version().await.unwrap_or_default());
+                pause(&stop, LOOK_EVERY).await;
             }
+            // This needs no Redis, so a new edge reports to control nodes even while Redis is down. After a failure, the loop tries again.
+            if needs_outbox && self.is_new {
+                needs_outbox = self.begin_outbox(Position::default(), Vec::new()).await.is_err();
+            }
+
             let mut failing = false;
             let mut next: Option<Next> = None;
             // The place that the region's ledger should have. It is also remembered while the ledger cannot be asked; otherwise a loss would go
@@ -111,10 +116,6 @@ impl Export {
             loop {
                 let stopping = stop.is_requested();
                 let written = self.progress.written();
-                // This needs no Redis, so a new edge reports to control nodes even while Redis is down.
-                if self.is_new && self.must_hand_over(series) && self.begin_outbox(Position::default()).await.is_ok() {
-                    series = Series::Copy;
-                }
                 let begun = match next.take() {
                     Some(next) if Instant::now() < look_at => Ok(next),
                     // This is checked even when there is nothing to pass on: when the ledger was wiped, others wait for what this journal has of it.
@@ -124,9 +125,7 @@ impl Export {
                     }
                 };
                 let result = match begun {
-                    Ok(next) if self.must_hand_over(series) && matches!(next.from, Source::Journal { .. }) => {
-                        self.hand_over(next).await.inspect(|_| series = Series::Copy)
-                    }
+                    Ok(next) if needs_outbox => self.hand_over(next).await.inspect(|_| needs_outbox = false),
                     Ok(next) => self.step(next, series).await,
                     Err(error) => Err(error),
                 };
@@ -176,38 +175,21 @@ impl Export {
         }
     }
 
-    /// The part of the journal that another version has passed on since this one last ran, if an import will read this Redis. 0.1.0 knows no
-    /// outbox, and adds to the original totals after a rollback.
-    async fn passed_by_older_version(&self) -> Result<Range<Position>, StoreError> {
-        if !outbox::exists(&self.directory) || !self.region.saw_handover().await? {
-            return Ok(Range::default());
-        }
-        let fields = [self.journal.clone(), format!("{}:own", self.journal)];
-        let response = self.region.link.run("place", cmd("HMGET").arg(self.places_key()).arg(&fields)).await?;
-        let (place, own): (Option<String>, Option<String>) = parsed("place", response)?;
-        Ok(summed_until(&own.unwrap_or_default())..summed_until(&place.unwrap_or_default()))
-    }
-
-    fn must_hand_over(&self, series: Series) -> bool {
-        series == Series::Original && self.unsent.as_ref().is_some_and(|unsent| unsent.is_wanted())
-    }
-
     /// Divides the journal at the place that the region's ledger has: control nodes import what is before it from Redis, and get the rest from this
     /// edge.
     async fn hand_over(&self, next: Next) -> Result<Step, StoreError> {
-        self.region.handed_over().await?;
-        if let Some(unsent) = &self.unsent
-            && self.region.has_originals().await?
-        {
-            unsent.set_import(Import::Due);
-        }
-        self.begin_outbox(summed_until(&next.place)).await?;
+        let (from, rows) = match &next.from {
+            Source::Totals { until, rows, passed } => (*until, rows.get(*passed..).unwrap_or_default().to_vec()),
+            Source::Journal { .. } => (summed_until(&next.place), Vec::new()),
+        };
+        self.begin_outbox(from, rows).await?;
         Ok(Step::On(next, 0))
     }
 
-    async fn begin_outbox(&self, from: Position) -> Result<(), StoreError> {
+    async fn begin_outbox(&self, from: Position, rows: Vec<Row>) -> Result<(), StoreError> {
         let directory = self.directory.clone();
-        blocking(move || outbox::create(&directory, from, Vec::new())).await
+        let region = Arc::clone(&self.region.name);
+        blocking(move || begin_outbox(&directory, from, rows, &region)).await
     }
 
     /// Asks which place of the journal the region's ledger has, and continues from there.
@@ -271,7 +253,7 @@ impl Export {
         Source::Journal { tail: Tail::new(self.directory.clone(), READER, read, Arc::clone(&self.progress)), summed }
     }
 
-    async fn step(&mut self, Next { place: before, from }: Next, series: Series) -> Result<Step, StoreError> {
+    async fn step(&self, Next { place: before, from }: Next, series: Series) -> Result<Step, StoreError> {
         match from {
             Source::Totals { until, rows, passed } => {
                 let end = rows.len().min(passed + ROWS_AT_ONCE);
@@ -305,8 +287,7 @@ impl Export {
     }
 
     /// False when the region's ledger was not at `before`: then nothing was taken over.
-    async fn pass_on(&mut self, batch: &Batch, series: Series, before: &str, after: &str) -> Result<bool, StoreError> {
-        self.is_new &= batch.totals.is_empty();
+    async fn pass_on(&self, batch: &Batch, series: Series, before: &str, after: &str) -> Result<bool, StoreError> {
         self.region.make_room().await?;
         let response = self.region.link.run("records", &self.command(batch, series, before, after)).await?;
         Ok(bytes_of(&response) == Some(after.as_bytes()))

@@ -1,16 +1,12 @@
-//! Reads the original totals for control nodes, a few rows at a time.
-//!
-//! Redis does not say whether an import is due: a restored cluster lacks what an earlier one has acknowledged. The edge compares
-//! [`Originals::requests`] with what the cluster has.
+//! Reads the original totals for `tidegate import redis`, a few rows at a time.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::sync::Arc;
 
-use redis::cmd;
 use tidegate_ledger::{Period, Row};
 use tidegate_quota::StoreError;
 
-use super::{RegionLedger, Series, parsed};
+use super::{RegionLedger, Series};
 
 /// The original totals at one moment.
 #[derive(Debug)]
@@ -19,11 +15,9 @@ pub struct Originals {
     pub owners: BTreeSet<String>,
     /// The requests in all of them. It grows with every record that is added.
     pub requests: u64,
-    /// An edge has handed its journal over in this Redis, or an import has read it. False in a Redis that was wiped since.
-    pub saw_handover: bool,
 }
 
-/// The rows of one owner that are still to be read.
+/// The original rows that are still to be read.
 pub struct OriginalRows<'a> {
     region: &'a RegionLedger,
     keys: Vec<(Period, String)>,
@@ -39,7 +33,7 @@ impl RegionLedger {
         while let Some(rows) = rest.next().await? {
             requests += Row::sum(&rows).requests;
         }
-        Ok(Originals { owners, requests, saw_handover: self.saw_handover().await? })
+        Ok(Originals { owners, requests })
     }
 
     /// The rows of one of [`Originals::owners`].
@@ -49,57 +43,20 @@ impl RegionLedger {
             keys: periods.iter().map(|period| (*period, self.totals_key(Series::Original, owner, *period))).collect(),
         }
     }
-
-    /// Takes or renews the region's lease on importing; false while another edge has it. It only saves work: imports may overlap.
-    pub async fn lease_import(&self, holder: &[u8], time: Duration) -> Result<bool, StoreError> {
-        let key = format!("{}:importing", self.prefix);
-        let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX).max(1);
-        parsed("import lease", self.link.run("import lease", cmd("EVAL").arg(LEASE).arg(1).arg(key).arg(holder).arg(millis)).await?)
-    }
-
-    /// Notes that control nodes have acknowledged an import. The value is a count of handovers, by which 0.2.0 decides whether to import again.
-    pub async fn imported(&self) -> Result<(), StoreError> {
-        self.link.run("imported", cmd("HSETNX").arg(self.handover_key()).arg("imported").arg(0)).await.map(drop)
-    }
-
-    /// Notes that an edge adds nothing more to the original totals.
-    pub(super) async fn handed_over(&self) -> Result<(), StoreError> {
-        self.link.run("handover", cmd("HINCRBY").arg(self.handover_key()).arg("edges").arg(1)).await.map(drop)
-    }
-
-    pub(super) async fn saw_handover(&self) -> Result<bool, StoreError> {
-        self.exists(&self.handover_key()).await
-    }
-
-    pub(super) async fn has_originals(&self) -> Result<bool, StoreError> {
-        self.exists(&self.owners_key(Series::Original)).await
-    }
-
-    async fn exists(&self, key: &str) -> Result<bool, StoreError> {
-        parsed("exists", self.link.run("exists", cmd("EXISTS").arg(key)).await?)
-    }
-
-    fn handover_key(&self) -> String {
-        format!("{}:handover", self.prefix)
-    }
 }
 
 impl OriginalRows<'_> {
-    /// Whether every row was read.
-    pub fn is_done(&self) -> bool {
-        self.keys.is_empty()
-    }
-
-    /// The rows of one period, or of several small ones. `None` after the last.
+    /// The rows of one period, or of several small ones. `None` after the last. After an error, the next call reads the same rows.
     pub async fn next(&mut self) -> Result<Option<Vec<Row>>, StoreError> {
-        if self.is_done() {
+        if self.keys.is_empty() {
             return Ok(None);
         }
-        let (rows, read) = self.region.first_rows(&self.keys).await?;
+        let (mut rows, read) = self.region.first_rows(&self.keys).await?;
         self.keys.drain(..read);
+        // Redis keeps totals since the beginning without their region, and budgets are restored by region.
+        for row in rows.iter_mut().filter(|row| row.period == Period::Total) {
+            row.facets.region = Arc::clone(&self.region.name);
+        }
         Ok(Some(rows))
     }
 }
-
-const LEASE: &str = "if (redis.call('GET', KEYS[1]) or ARGV[1]) ~= ARGV[1] then return 0 end \
-    redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2]) return 1";

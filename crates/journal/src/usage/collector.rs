@@ -1,7 +1,6 @@
 //! The thread that turns records into batches.
 
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -73,8 +72,6 @@ struct Journal {
     tail: Tail,
     outbox: Outbox,
     read: Position,
-    /// Records that control nodes get from Redis.
-    skipped: Range<Position>,
 }
 
 impl Collector {
@@ -116,23 +113,18 @@ impl Collector {
     fn begin(&self) -> io::Result<Option<Run<'_>>> {
         let journal = match self.unsent.directory.as_deref() {
             Some(directory) => {
-                if self.start == Start::OwnTotals && self.unsent.is_wanted() && !outbox::exists(directory) {
-                    begin_with_own_totals(directory, &self.region)?;
+                if !outbox::exists(directory) {
+                    if self.start == Start::Redis || !self.unsent.is_accepted() {
+                        return Ok(None);
+                    }
+                    let checkpoint = checkpoint::read(directory)?.unwrap_or_default();
+                    begin_outbox(directory, checkpoint.position, checkpoint.rollups.rows().collect(), &self.region)?;
                 }
-                let left_to_import = self.unsent.left_to_import.get().cloned();
-                if !outbox::exists(directory) || (self.start == Start::Redis && left_to_import.is_none()) {
-                    return Ok(None);
-                }
-                let (mut outbox, waiting) = Outbox::open(directory)?;
-                let skipped = self.written_by_first_releases(directory, left_to_import.unwrap_or_default(), outbox.position)?;
-                if !skipped.is_empty() && skipped.start == outbox.position {
-                    // The next start cannot tell any more who has passed these records on.
-                    outbox.append(skipped.end, &[])?;
-                }
+                let (outbox, waiting) = Outbox::open(directory)?;
                 let mut state = self.unsent.state.lock();
                 waiting.into_iter().for_each(|entry| state.enqueue(entry.batches, Some(entry.number)));
                 let tail = Tail::new(directory.to_owned(), Destination::Control.as_str(), outbox.position, Arc::clone(&self.progress));
-                Some(Journal { tail, read: outbox.position, outbox, skipped })
+                Some(Journal { tail, read: outbox.position, outbox })
             }
             None => {
                 let Some(rows) = self.unsent.inbox.lock().as_mut().map(|inbox| std::mem::take(&mut inbox.earlier)) else { return Ok(None) };
@@ -156,28 +148,12 @@ impl Collector {
             swept: Instant::now(),
         }))
     }
-
-    /// The end of `part` that is not sealed and that 0.1.0 has written. 0.2.0 adds only to the copy in Redis, and its records have line items.
-    fn written_by_first_releases(&self, directory: &Path, part: Range<Position>, sealed: Position) -> io::Result<Range<Position>> {
-        let mut start = part.start.max(sealed);
-        let mut tail = Tail::new(directory.to_owned(), Destination::Control.as_str(), sealed, Arc::clone(&self.progress));
-        while start < part.end
-            && let Tailed::Record(record, until) = tail.next_record()?
-            && until <= part.end
-        {
-            if !record.line_items.is_empty() {
-                // A process begins a segment of its own.
-                start = start.max(Position { segment: until.segment + 1, offset: 0 });
-            }
-        }
-        Ok(start..part.end)
-    }
 }
 
 impl Run<'_> {
     /// Whether only a new record is urgent. With Redis, its loss is too.
     fn is_idle(&self) -> bool {
-        self.journal.is_some() && self.collector.start == Start::OwnTotals && self.records == 0 && !self.was_importing
+        self.journal.is_some() && self.collector.start == Start::OwnTotals && self.records == 0
     }
 
     fn round(&mut self, has_ended: bool) -> io::Result<()> {
@@ -199,7 +175,7 @@ impl Run<'_> {
             (false, false) => {
                 after(HEARTBEAT)
                     || self.was_unsettled != unsent.is_unsettled.load(Ordering::Relaxed)
-                    || self.was_importing != (unsent.import() != Import::Done)
+                    || self.was_importing != (unsent.import() == Import::Due)
             }
             (false, true) => false,
         };
@@ -251,13 +227,13 @@ impl Run<'_> {
     /// Makes batches of what is open. After an error, everything is as it was.
     fn seal(&mut self, is_last: bool) -> io::Result<()> {
         let Collector { unsent, region, edge, metrics, .. } = self.collector;
-        let open = |(period, facets, totals)| Row { period, facets: Clone::clone(facets), totals: Clone::clone(totals) };
+        let open = |(period, facets, &totals)| Row { period, facets: Clone::clone(facets), totals };
         let rows: Vec<Row> = unsent.state.lock().open.iter().map(open).collect();
         let first = self.sequence + 1;
         let unsettled = unsent.is_unsettled.load(Ordering::Relaxed);
-        let importing = unsent.import() != Import::Done;
+        let importing = unsent.import() == Import::Due;
         let mut batches = batches_of(&rows, &unsent.source, first, |added| UsageRows { added, ..UsageRows::default() })?;
-        if (unsent.reports_line_items)() {
+        if unsent.reports_line_items {
             let items = unsent.state.lock().open.line_items();
             let next = first + batches.len() as u64;
             batches.extend(batches_of(&items, &unsent.source, next, |line_items| UsageRows { line_items, ..UsageRows::default() })?);
@@ -301,13 +277,9 @@ impl Run<'_> {
 
 impl Journal {
     fn next_record(&mut self) -> io::Result<Option<GenerationRecord>> {
-        while let Tailed::Record(record, until) = self.tail.next_record()? {
-            self.read = until;
-            if until <= self.skipped.start || until > self.skipped.end {
-                return Ok(Some(*record));
-            }
-        }
-        Ok(None)
+        let Tailed::Record(record, until) = self.tail.next_record()? else { return Ok(None) };
+        self.read = until;
+        Ok(Some(*record))
     }
 }
 
@@ -320,11 +292,11 @@ fn next_in(frames: &mut impl io::Read) -> io::Result<Option<GenerationRecord>> {
     Ok(None)
 }
 
-fn begin_with_own_totals(directory: &Path, region: &str) -> io::Result<()> {
-    let checkpoint = checkpoint::read(directory)?.unwrap_or_default();
+/// Makes the outbox of a journal. `rows` are the totals before `from` that control nodes get from nobody else.
+pub(crate) fn begin_outbox(directory: &Path, from: Position, rows: Vec<Row>, region: &str) -> io::Result<()> {
     // Named after the journal, so that a copy of this volume does not count again.
     let source = Bytes::copy_from_slice(&blake3::hash(segment::journal_id(directory)?.as_bytes()).as_bytes()[..16]);
-    outbox::create(directory, checkpoint.position, earlier(checkpoint.rollups.rows().collect(), region, &source)?)
+    outbox::create(directory, from, earlier(rows, region, &source)?)
 }
 
 fn earlier(mut rows: Vec<Row>, region: &str, source: &Bytes) -> io::Result<Vec<UsageBatch>> {

@@ -27,8 +27,11 @@ fn serve(directory: &Path, records: usize) -> Position {
 }
 
 /// One process, whose journal ends at `end`.
-fn collect(directory: &Path, end: Position, is_wanted: bool) -> Arc<Unsent> {
-    let unsent = Arc::new(Unsent::new(Some(directory.to_owned()), Increments::default(), move || is_wanted));
+fn collect(directory: &Path, end: Position, is_accepted: bool) -> Arc<Unsent> {
+    let unsent = Arc::new(Unsent::new(Some(directory.to_owned()), Increments::default()));
+    if is_accepted {
+        unsent.set_accepted();
+    }
     let progress = Arc::new(Progress::default());
     progress.advance(end);
     progress.end();
@@ -58,7 +61,7 @@ fn every_record_is_in_one_batch_over_restarts_and_waits_until_it_is_acknowledged
     let mut totals = Rollups::default();
     (0..7).for_each(|_| totals.add(&record()));
     checkpoint::replace(directory, &checkpoint::encode(&totals, Requests::default(), serve(directory, 7), 0)).unwrap();
-    assert!(!collect(directory, serve(directory, 1), false).has_begun() && !outbox::exists(directory), "before the upgrade is finalized");
+    assert!(!collect(directory, serve(directory, 1), false).has_begun() && !outbox::exists(directory), "no control node was reached");
 
     let first = collect(directory, serve(directory, 2), true);
     assert_eq!(requests(&first.next()), [7, 3]);

@@ -7405,14 +7405,14 @@ pub struct UsageRows {
     /// The totals that an edge had before it began to report. Each row counts in its own period only.
     #[prost(message, repeated, tag = "2")]
     pub earlier: ::prost::alloc::vec::Vec<RollupRow>,
-    /// The totals in a region's Redis from before its edges began to report. Any edge may send them again: the largest counts of a row are kept.
+    /// The totals in a region's Redis from before its edges began to report. An import may send them again: the largest counts of a row are kept.
     #[prost(message, repeated, tag = "3")]
     pub imported: ::prost::alloc::vec::Vec<RollupRow>,
     #[prost(message, repeated, tag = "4")]
     pub revoked_keys: ::prost::alloc::vec::Vec<UsageKeyName>,
     #[prost(message, repeated, tag = "5")]
     pub erasures: ::prost::alloc::vec::Vec<UsageErasure>,
-    /// Daily rows of line items. From feature level 4.
+    /// Daily rows of line items.
     #[prost(message, repeated, tag = "6")]
     pub line_items: ::prost::alloc::vec::Vec<RollupRow>,
 }
@@ -7646,7 +7646,7 @@ pub mod usage_store_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The usage totals of the mesh, which every control node stores outside the Raft log. From feature level 3.
+    /// The usage totals of the mesh, which every control node stores outside the Raft log.
     ///
     /// Usage travels in numbered batches that never change. A node adds a batch to its totals once, whichever way and how often it arrives, so nodes
     /// that have the same batches have the same totals.
@@ -7972,7 +7972,7 @@ pub mod usage_store_server {
             request: tonic::Request<super::UsageEmpty>,
         ) -> std::result::Result<tonic::Response<Self::CopyStream>, tonic::Status>;
     }
-    /// The usage totals of the mesh, which every control node stores outside the Raft log. From feature level 3.
+    /// The usage totals of the mesh, which every control node stores outside the Raft log.
     ///
     /// Usage travels in numbered batches that never change. A node adds a batch to its totals once, whichever way and how often it arrives, so nodes
     /// that have the same batches have the same totals.

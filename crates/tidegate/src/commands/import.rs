@@ -1,4 +1,6 @@
-//! `tidegate import …`: converts another gateway's configuration.
+//! `tidegate import …`: converts another gateway's configuration, or imports usage from Redis.
+
+mod redis;
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -21,6 +23,8 @@ use crate::output::Output;
 pub(crate) enum ImportCommand {
     /// Convert LiteLLM's `config.yaml`, also inside Helm values or a ConfigMap, and the keys in its database.
     Litellm(LitellmArgs),
+    /// Send control nodes the usage that only a region's Redis has, after a migration.
+    Redis(redis::RedisArgs),
 }
 
 /// `tidegate import litellm`.
@@ -51,7 +55,14 @@ pub(crate) struct LitellmArgs {
     force: bool,
 }
 
-pub(super) fn run(ImportCommand::Litellm(args): &ImportCommand, output: &mut Output) -> anyhow::Result<ExitCode> {
+pub(super) fn run(command: &ImportCommand, output: &mut Output) -> anyhow::Result<ExitCode> {
+    match command {
+        ImportCommand::Litellm(args) => run_litellm(args, output),
+        ImportCommand::Redis(args) => redis::run(args, output),
+    }
+}
+
+fn run_litellm(args: &LitellmArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let Imported { yaml, findings, summary } = match litellm(args) {
         Ok(imported) => imported,
         Err(problem) => {

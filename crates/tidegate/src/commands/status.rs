@@ -132,9 +132,9 @@ fn lines(edge: &EdgeStatus) -> Vec<String> {
             "  Redis may evict counters ({policy}): set `maxmemory-policy noeviction`, or give it enough memory (docs/guides/quotas.md)"
         )
     }));
-    lines.extend(
-        edge.ledger.only_in_redis.as_deref().filter(|_| !edge.ledger.nothing_to_import).map(|what| format!("  {}", redis_advice(what))),
-    );
+    if edge.ledger.only_in_redis.as_deref() == Some("history") {
+        lines.push("  keep Redis: it has the only copy of some usage. Run `tidegate import redis --config EDGE_FILE` once".to_owned());
+    }
     if !edge.ledger.journal {
         lines.push("  no journal: usage is lost when this edge exits (`ledger.directory`)".to_owned());
     }
@@ -205,18 +205,6 @@ fn problems(edge: &EdgeStatus) -> Vec<String> {
     problems
 }
 
-/// Whether the region's Redis may be replaced, from what only it has.
-fn redis_advice(only_in_redis: &str) -> &'static str {
-    match only_in_redis {
-        "nothing" => "Redis may be replaced: the control plane has imported its usage totals",
-        "everything" => "keep Redis: it has the only copy of the region's usage totals until the upgrade is finalized",
-        "ambiguous" => {
-            "an older edge has refilled Redis with usage totals that cannot be imported: reports may lack some (docs/operate/upgrades.md)"
-        }
-        _ => "keep Redis: its usage totals are being imported, and reports are incomplete until then",
-    }
-}
-
 fn since(unix_seconds: Option<u64>) -> String {
     unix_seconds.map(|since| format!(" since {}", moment(since))).unwrap_or_default()
 }
@@ -269,7 +257,7 @@ mod tests {
             "version": "0.1.0", "region": "eu", "revision": 7, "unready": [], "requests": 0,
             "counters": { "store": "memory", "answers": true, "settlements_waiting": 0 }, "ledger": { "journal": true, "failing": [] },
         });
-        assert!(super::problems(&read(&rejected)).is_empty(), "an edge of an older version");
+        assert!(super::problems(&read(&rejected)).is_empty());
         rejected["credentials_out"] = json!([{ "provider": "acme", "credential": "old", "reason": "key_leaked", "again_in_seconds": 90 }]);
         let lines = super::lines(&read(&rejected));
         assert!(lines[1].contains("acme rejects the credential `old`: it was leaked") && lines[1].contains("90 s"), "{lines:?}");

@@ -57,7 +57,9 @@ pub(super) fn behind(report: &UsageReport) -> impl Iterator<Item = String> {
         |RegionProgress { region, complete_until, edges_behind, importing, .. }| {
             let name = visible(region);
             if *importing {
-                return format!("warning: region {name} is incomplete: usage from before the upgrade is still only in its Redis");
+                return format!(
+                    "warning: region {name} is incomplete: usage from before the upgrade is only in its Redis; run `tidegate import redis`"
+                );
             }
             let since = complete_until.as_ref().map(|time| format!(" since {time}")).unwrap_or_default();
             format!("warning: region {name} is behind: usage{since} may be missing from {}", visible(&edges_behind.join(", ")))

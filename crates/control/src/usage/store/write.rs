@@ -199,7 +199,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Below feature level 4, totals since the beginning are imported without their region. They count only as far as they exceed what all regions
+    /// 0.2.0 has imported totals since the beginning without their region. They count only as far as they exceed what all regions
     /// have imported for the owner of this row. Zero for other periods.
     fn imported_without_region(&self, row: &Row) -> io::Result<UsageTotals> {
         let mut without = UsageTotals::default();

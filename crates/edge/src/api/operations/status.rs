@@ -1,9 +1,8 @@
 //! `GET /status`, for `tidegate status`: whether an edge serves, and whether its counters and records arrive.
 //!
-//! It works when nothing else does: its only call to another process, for `only_in_redis`, may fail.
+//! It works when nothing else does: it calls no other process.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use tidegate_admin::api::{
     BlockedCredential, ControlPlaneStatus, EdgeStatus, Failing, FileStatus, LedgerStatus, QuotaStoreStatus, RejectedField,
@@ -13,13 +12,11 @@ use tidegate_admin::{FeatureLevelView, Json, OverrideView, State};
 use tidegate_journal::progress::Destination;
 use tidegate_journal::usage::Import;
 use tidegate_routing::Timestamp;
-use tokio::time::timeout;
 
 use super::EdgeSource;
 use crate::shared::Shared;
 
 pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>) -> Json<EdgeStatus> {
-    let (only_in_redis, requests) = only_in_redis(&shared).await.unzip();
     let gate = shared.spend.quotas.gate();
     let state = shared.state.load();
     let file = shared.file.load();
@@ -66,8 +63,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         ledger: LedgerStatus {
             journal: shared.config.ledger.directory.is_some(),
             failing: shared.spend.ledger.failing().into_iter().map(Destination::as_str).map(str::to_owned).collect(),
-            nothing_to_import: requests == Some(Some(0)) && only_in_redis != Some("ambiguous") && shared.stored_totals().is_some(),
-            only_in_redis: only_in_redis.map(str::to_owned),
+            only_in_redis: only_in_redis(&shared).map(str::to_owned),
         },
         files_failing_since: problems.files.get(),
         credentials_out: credentials_out.collect(),
@@ -82,21 +78,10 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     })
 }
 
-/// With the number of requests that Redis has from before the upgrade, if it responds.
-async fn only_in_redis(shared: &Shared) -> Option<(&'static str, Option<u64>)> {
-    let region = shared.spend.totals.region()?;
-    let totals = shared.spend.mesh_totals.as_ref()?;
-    let unsent = totals.unsent();
-    let requests = timeout(REDIS_TIMEOUT, region.originals()).await.ok().and_then(Result::ok).map(|found| found.requests);
-    let what = match unsent.import() {
-        _ if !unsent.is_wanted() || !unsent.has_begun() => "everything",
-        Import::Due => "history",
-        Import::Ambiguous => "ambiguous",
-        // Operators replace Redis on this response, and an older edge may have added to it since the last check.
-        Import::Done if requests.is_some_and(|count| count != 0 && count != totals.imported_requests.load(Ordering::Relaxed)) => "history",
-        Import::Done => "nothing",
-    };
-    Some((what, requests))
+fn only_in_redis(shared: &Shared) -> Option<&'static str> {
+    match shared.spend.mesh_totals.as_ref()?.unsent().import() {
+        Import::Unknown => None,
+        Import::Due => Some("history"),
+        Import::Done => Some("nothing"),
+    }
 }
-
-const REDIS_TIMEOUT: Duration = Duration::from_millis(500);

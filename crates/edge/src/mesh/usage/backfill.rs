@@ -23,7 +23,7 @@ pub(crate) async fn resend_after_restore(shared: Arc<Shared>, stop: Shutdown) {
         let mut cluster = totals.cluster();
         loop {
             cluster.mark_unchanged();
-            if !totals.unsent().has_begun() || !totals.unsent().is_wanted() || totals.client().is_err() {
+            if !totals.unsent().has_begun() || totals.client().is_err() {
                 sleep(LOOK_EVERY).await;
             } else if let Err(error) = resend(totals).await {
                 tracing::debug!(%error, "the control plane has not said yet which usage it has");

@@ -209,7 +209,7 @@ impl Writer {
 
     /// Takes what every thread has left; false when there was nothing.
     fn fetch(&mut self) -> bool {
-        if let Some(unsent) = self.unsent.as_ref().filter(|unsent| self.disk.is_none() && !self.hands_over && unsent.is_wanted()) {
+        if let Some(unsent) = self.unsent.as_ref().filter(|unsent| self.disk.is_none() && !self.hands_over && unsent.is_accepted()) {
             unsent.begin_in_memory(self.running.lock().rollups().rows().collect());
             self.hands_over = true;
         }

@@ -61,7 +61,7 @@ pub(in crate::commands) fn services(
 
 type Dialing = (Arc<dyn Dial>, Option<Arc<Identity>>);
 
-fn dial(files: &ControlFiles, services: &Services, tasks: &Tasks) -> anyhow::Result<Dialing> {
+pub(in crate::commands) fn dial(files: &ControlFiles, services: &Services, tasks: &Tasks) -> anyhow::Result<Dialing> {
     let Some(identity) = &files.identity else { return Ok((Arc::new(PlainDialer::default()), None)) };
     let clock = Clock::start();
     let load = |now| Identity::load(identity.clone(), Identity::DEFAULT_OVERLAP, now);
