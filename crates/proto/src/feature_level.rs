@@ -72,6 +72,12 @@ impl Command {
 /// The version of the release of [`FeatureLevel::OLDEST`], for messages.
 pub const OLDEST_VERSION: &str = "0.6.0";
 
+/// Whether `version` is that of a release before [`OLDEST_VERSION`]. A version that cannot be read is not.
+pub fn is_too_old(version: &str) -> bool {
+    let numbers = |version: &str| version.split('.').map(|number| number.parse().ok()).collect::<Option<Vec<u32>>>();
+    numbers(version).is_some_and(|version| Some(version) < numbers(OLDEST_VERSION))
+}
+
 /// What to do with a mesh that is below [`FeatureLevel::OLDEST`].
 pub const MIGRATE_HELP: &str = "back up with the old version, stop all control nodes and edges, and start the new control nodes with \
     `--migrate`, or the chart with `control.migrate=true` (docs/operate/upgrades.md#from-an-older-release)";

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tidegate_proto::{OLDEST_VERSION, is_too_old};
 
 use super::{LinkStatus, RaftRole};
 use crate::FeatureLevelView;
@@ -112,8 +113,17 @@ impl ClusterStatus {
         if self.raft.leader.is_none() && problems.is_empty() {
             warnings.push("this control node knows no leader. Edges keep serving, but nothing can be changed".to_owned());
         }
-        let silent = self.members.iter().filter(|member| member.responds == Some(false));
-        warnings.extend(silent.map(|member| format!("control node `{}` does not respond. Check its process and its disk", member.name)));
+        for member in self.members.iter().filter(|member| member.responds == Some(false)) {
+            let help = match member.build.as_deref() {
+                Some(version) if is_too_old(version) => {
+                    format!(
+                        "It last ran {version}, and this cluster needs {OLDEST_VERSION} or newer: start the new version with `--migrate`"
+                    )
+                }
+                Some(_) | None => "Check its process and its disk".to_owned(),
+            };
+            warnings.push(format!("control node `{}` does not respond. {help}", member.name));
+        }
         warnings
     }
 

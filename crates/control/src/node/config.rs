@@ -163,7 +163,8 @@ pub enum NodeError {
     /// The data needs a migration, which was not asked for.
     #[error(
         "the data in {} is below feature level {}: a release before {OLDEST_VERSION} wrote it, or the upgrade to {OLDEST_VERSION} was not \
-         finalized. Nothing was changed. Version {} can migrate it, and there is no rollback from that: {MIGRATE_HELP}",
+         finalized. Nothing was changed. Version {} can migrate it, and there is no rollback from that: {MIGRATE_HELP}. If you run \
+         {OLDEST_VERSION}, `tidegate control finalize` with that version is enough",
         .0.display(),
         FeatureLevel::OLDEST,
         env!("CARGO_PKG_VERSION")

@@ -121,3 +121,12 @@ fn a_command_needs_the_level_of_its_newest_field() {
         }
     }
 }
+
+#[test]
+fn only_a_version_before_the_previous_release_is_too_old() {
+    for (version, expected) in
+        [("0.1.0", true), ("0.5.12", true), ("0.6.0", false), ("0.10.0", false), ("1.0.0", false), ("", false), ("dev", false)]
+    {
+        assert_eq!(super::is_too_old(version), expected, "{version}");
+    }
+}
