@@ -217,8 +217,12 @@ def bare(schema: Any) -> Any:
 def close(place: dict[str, Any]) -> None:
     """Lets the error of a mistyped key name the keys that there are."""
     if "properties" in place:
-        spellings = [pattern.strip("^$") for pattern in place.get("patternProperties", {})]
-        place["propertyNames"] = {"enum": sorted([*place["properties"], *spellings])}
+        patterns = place.get("patternProperties", {})
+        retired = [pattern for pattern, inner in patterns.items() if inner.get("deprecated")]
+        spellings = [pattern.strip("^$") for pattern in patterns if pattern not in retired]
+        names = {"enum": sorted([*place["properties"], *spellings])}
+        # Retired settings are accepted, but not suggested.
+        place["propertyNames"] = {"if": {"not": {"pattern": "|".join(retired)}}, "then": names} if retired else names
 
 
 def hint(place: dict[str, Any]) -> None:

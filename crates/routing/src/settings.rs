@@ -6,16 +6,14 @@ use serde::{Deserialize, Serialize};
 
 /// Tuning of health checks, circuit breakers and load balancing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Routing", deny_unknown_fields))]
-#[serde(default)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(deny_unknown_fields, transform = allow_retired))]
+#[serde(default, rename = "Routing")]
 pub struct Settings {
     /// Power of the expected price in a weight. 2 is the market's documented behaviour: a third of the price, nine times
     /// the traffic.
     pub price_exponent: i32,
     /// Power of the price in mode `price`: 4, so that almost everything goes to the cheapest.
     pub steep_price_exponent: i32,
-    /// No effect: the failure score moves traffic away from an endpoint that fails more than its peers.
-    pub success_exponent: i32,
     /// Free concurrency below which a weight shrinks, as a share of the limit.
     pub headroom_free_share: f64,
     /// Remaining rate limit below which a weight shrinks, as a share of the limit.
@@ -24,61 +22,27 @@ pub struct Settings {
     pub exploration_share: f64,
     /// Samples in the window below which an endpoint counts as unknown.
     pub exploration_samples: f64,
-    /// No effect: the failure score moves traffic away from an endpoint that fails more than its peers.
-    pub thompson: bool,
-    /// No effect: a conversation leaves an endpoint that is slow by `slow_factor`.
-    pub sticky_cost_ratio: f64,
     /// An endpoint is slow when its responses take this many times as long as they usually do there.
     pub slow_factor: f64,
     /// How much longer than at another endpoint of the model they must take, too.
     pub slow_margin: Duration,
     /// Traffic leaves a slow or slower endpoint only for one that costs at most this many times as much; 0 never moves it to a paid one.
     pub slow_price_multiple: f64,
-    /// No effect: an endpoint that is down goes last, and is still used if nothing else is left.
-    pub ejection_share: f64,
     /// Output tokens assumed when throughput is what counts.
     pub throughput_output_tokens: u32,
 
-    /// No effect: the failure score moves traffic away from an endpoint that fails more than its peers.
-    pub success_prior: f64,
-    /// No effect: the failure score moves traffic away from an endpoint that fails more than its peers.
-    pub success_prior_samples: f64,
-    /// No effect: a region avoids what is down in another until it has a success of its own.
-    pub remote_samples: f64,
-    /// No effect: a region avoids what is down in another until it has a success of its own.
-    pub remote_fade: Duration,
-    /// No effect: the failure score moves traffic away from an endpoint that fails more than its peers.
-    pub degraded_weight: f64,
     /// Share of failures in the window above which an endpoint had an outage (mode `simple`): below 95 % is the public
     /// boundary of "degraded".
     pub outage_ratio: f64,
 
     /// Consecutive failed or overdue attempts that open a circuit breaker. Envoy uses 5, Linkerd 7.
     pub breaker_consecutive: u32,
-    /// No effect: the failure score moves traffic away from an endpoint that fails more than its peers.
-    pub breaker_consecutive_degraded: u32,
-    /// No effect: the failure score moves traffic away from an endpoint that fails more than its peers.
-    pub breaker_ratio_samples: f64,
-    /// No effect: the failure score moves traffic away from an endpoint that fails more than its peers.
-    pub breaker_ratio: f64,
-    /// No effect: failure rates move traffic away from an endpoint that fails more than its peers.
-    pub breaker_peer_samples: f64,
-    /// No effect: failure rates move traffic away from an endpoint that fails more than its peers.
-    pub breaker_peer_factor: f64,
-    /// No effect: failure rates move traffic away from an endpoint that fails more than its peers.
-    pub breaker_peer_margin: f64,
     /// Time until the first trial of an endpoint that is down, or whose circuit breaker is open.
     pub breaker_open: Duration,
     /// Time between later trials. One request from the region in this time is no burst of load. While probes watch an outage, it is 6 times as long.
     pub breaker_open_cap: Duration,
     /// Relative spread of every block, so that edges do not come back together.
     pub jitter: f64,
-    /// No effect: a circuit breaker closes when a trial succeeds, and the edges of a region take turns at trials.
-    pub breaker_forget: Duration,
-    /// No effect: a circuit breaker closes when a trial succeeds, and the edges of a region take turns at trials.
-    pub breaker_close_successes: u32,
-    /// No effect: a circuit breaker closes when a trial succeeds, and the edges of a region take turns at trials.
-    pub probe_probability: f64,
     /// Check for free whether providers' hosts can be reached. That tells a fault of your network from theirs, and `/health/region` needs it.
     pub probe_hosts: bool,
     /// Daily budget per region, in US dollars, for small probe requests to endpoints that fail or are silent. Uptime needs them. 0 disables them.
@@ -88,16 +52,10 @@ pub struct Settings {
     /// Initial share of the weight during `ramp`. Envoy's slow start has the same floor.
     pub ramp_floor: f64,
 
-    /// No effect: the expected time to first token rises and falls by `first_token_fall`.
-    pub first_token_rise: Duration,
-    /// No effect: the expected time to first token rises and falls by `first_token_fall`.
-    pub first_token_rise_least: Duration,
     /// Time constant of the expected time to first token.
     pub first_token_fall: Duration,
     /// A sample counts at most this many times the current 95th percentile: first-token times are heavy-tailed.
     pub first_token_clip: f64,
-    /// No effect: failure rates move traffic away from an endpoint that fails quickly.
-    pub failure_penalty: Duration,
     /// Maximum `Retry-After` of a server error that is honored.
     pub failure_penalty_cap: Duration,
     /// Time constant of the output speed.
@@ -109,27 +67,6 @@ pub struct Settings {
     /// How much slower than the peers' median an endpoint without data is taken to be.
     pub unknown_first_token_factor: f64,
 
-    /// No effect: edges learn a provider's limit from its 429s. To bound concurrency, set an endpoint's `max_concurrency`.
-    pub limit_initial: f64,
-    /// No effect: edges learn a provider's limit from its 429s. To bound concurrency, set an endpoint's `max_concurrency`.
-    pub limit_least: f64,
-    /// No effect: edges learn a provider's limit from its 429s. To bound concurrency, set an endpoint's `max_concurrency`.
-    pub limit_most: f64,
-    /// No effect: edges learn a provider's limit from its 429s. To bound concurrency, set an endpoint's `max_concurrency`.
-    pub limit_tolerance: f64,
-    /// No effect: edges learn a provider's limit from its 429s. To bound concurrency, set an endpoint's `max_concurrency`.
-    pub limit_smoothing: f64,
-    /// No effect: edges learn a provider's limit from its 429s. To bound concurrency, set an endpoint's `max_concurrency`.
-    pub limit_step: Duration,
-    /// No effect: edges learn a provider's limit from its 429s. To bound concurrency, set an endpoint's `max_concurrency`.
-    pub limit_samples: u32,
-    /// No effect: edges learn a provider's limit from its 429s. To bound concurrency, set an endpoint's `max_concurrency`.
-    pub limit_backoff: f64,
-    /// No effect: the expected time to first token rises and falls by `first_token_fall`.
-    pub limit_long: Duration,
-    /// No effect: edges learn a provider's limit from its 429s. To bound concurrency, set an endpoint's `max_concurrency`.
-    pub limit_short: Duration,
-
     /// First block after a 429 without `Retry-After`; doubles while 429s go on.
     pub rate_limit_block: Duration,
     /// Maximum block after a 429 without `Retry-After`.
@@ -140,15 +77,6 @@ pub struct Settings {
     pub credit_block: Duration,
     /// Longest block of a credential that the provider does not accept.
     pub unauthorized_block: Duration,
-
-    /// No effect: edges learn an account's limit from its 429s without settings.
-    pub cap_burst_share: f64,
-    /// No effect: edges learn an account's limit from its 429s without settings.
-    pub cap_backoff: f64,
-    /// No effect: edges learn an account's limit from its 429s without settings.
-    pub cap_growth: f64,
-    /// No effect: edges learn an account's limit from its 429s without settings.
-    pub cap_step: Duration,
 
     /// Retry budget earned per request.
     pub retry_share: f64,
@@ -181,8 +109,6 @@ pub struct Settings {
     pub quality_checks: bool,
     /// Share of the affected requests that an endpoint with poor responses stays eligible for, to see it recover. With 1, findings only alert.
     pub quality_trickle: f64,
-    /// No effect: every request avoids endpoints that are slower than their peers.
-    pub exacto_requests: u32,
     /// Minimum evaluated responses with tool calls for `valid_tool_calls` to be reported.
     pub exacto_tool_requests: u32,
     /// Time window of `valid_tool_calls`.
@@ -196,76 +122,39 @@ impl Default for Settings {
         Settings {
             price_exponent: 2,
             steep_price_exponent: 4,
-            success_exponent: 4,
             headroom_free_share: 0.2,
             headroom_rate_share: 0.1,
             exploration_share: 0.01,
             exploration_samples: 20.0,
-            thompson: false,
-            sticky_cost_ratio: 2.0,
             slow_factor: 3.0,
             slow_margin: Duration::from_secs(2),
             slow_price_multiple: 4.0,
-            ejection_share: 0.5,
             throughput_output_tokens: 2_000,
 
-            success_prior: 0.95,
-            success_prior_samples: 10.0,
-            remote_samples: 10.0,
-            remote_fade: Duration::from_secs(5),
-            degraded_weight: 0.25,
             outage_ratio: 0.05,
 
             breaker_consecutive: 5,
-            breaker_consecutive_degraded: 2,
-            breaker_ratio_samples: 20.0,
-            breaker_ratio: 0.5,
-            breaker_peer_samples: 50.0,
-            breaker_peer_factor: 3.0,
-            breaker_peer_margin: 0.1,
             breaker_open: Duration::from_secs(10),
             breaker_open_cap: Duration::from_secs(20),
             jitter: 0.2,
-            breaker_forget: Duration::from_secs(60),
-            breaker_close_successes: 3,
-            probe_probability: 1.0,
             probe_hosts: true,
             probe_spend_per_day: 0.1,
             ramp: Duration::from_secs(30),
             ramp_floor: 0.1,
 
-            first_token_rise: Duration::from_secs(1),
-            first_token_rise_least: Duration::from_millis(250),
             first_token_fall: Duration::from_secs(10),
             first_token_clip: 4.0,
-            failure_penalty: Duration::from_secs(5),
             failure_penalty_cap: Duration::from_secs(300),
             speed_fade: Duration::from_secs(30),
             first_token_guess: Duration::from_secs(1),
             speed_guess: 50.0,
             unknown_first_token_factor: 1.2,
 
-            limit_initial: 512.0,
-            limit_least: 4.0,
-            limit_most: 4_096.0,
-            limit_tolerance: 1.5,
-            limit_smoothing: 0.2,
-            limit_step: Duration::from_secs(1),
-            limit_samples: 10,
-            limit_backoff: 0.8,
-            limit_long: Duration::from_secs(60),
-            limit_short: Duration::from_secs(1),
-
             rate_limit_block: Duration::from_secs(1),
             rate_limit_block_cap: Duration::from_secs(60),
             retry_after_cap: Duration::from_secs(300),
             credit_block: Duration::from_secs(300),
             unauthorized_block: Duration::from_secs(600),
-
-            cap_burst_share: 0.05,
-            cap_backoff: 0.8,
-            cap_growth: 0.02,
-            cap_step: Duration::from_secs(10),
 
             retry_share: 0.2,
             retry_reserve: 3.0,
@@ -284,7 +173,6 @@ impl Default for Settings {
             uptime_min_requests: 100,
             quality_checks: true,
             quality_trickle: 0.05,
-            exacto_requests: 100,
             exacto_tool_requests: 200,
             exacto_tool_window: Duration::from_secs(2 * 60 * 60),
             exacto_endpoints: 4,
@@ -293,44 +181,45 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Released settings that are still accepted, but have no effect.
-    pub const OBSOLETE: [&str; 36] = [
-        "breaker_peer_samples",
+    /// Names of settings that no longer exist. Files and stored revisions may still have them, so readers skip them, whatever their value.
+    /// Never give a new setting one of these names.
+    pub const RETIRED: [&str; 36] = [
+        "breaker_close_successes",
+        "breaker_consecutive_degraded",
+        "breaker_forget",
         "breaker_peer_factor",
         "breaker_peer_margin",
-        "failure_penalty",
-        "cap_burst_share",
+        "breaker_peer_samples",
+        "breaker_ratio",
+        "breaker_ratio_samples",
         "cap_backoff",
+        "cap_burst_share",
         "cap_growth",
         "cap_step",
-        "success_exponent",
-        "thompson",
-        "success_prior",
-        "success_prior_samples",
         "degraded_weight",
-        "breaker_consecutive_degraded",
-        "breaker_ratio_samples",
-        "breaker_ratio",
         "ejection_share",
-        "remote_samples",
-        "remote_fade",
-        "breaker_forget",
-        "breaker_close_successes",
-        "probe_probability",
-        "limit_initial",
-        "limit_least",
-        "limit_most",
-        "limit_tolerance",
-        "limit_smoothing",
-        "limit_step",
-        "limit_samples",
-        "limit_backoff",
-        "limit_short",
-        "sticky_cost_ratio",
+        "exacto_requests",
+        "failure_penalty",
         "first_token_rise",
         "first_token_rise_least",
+        "limit_backoff",
+        "limit_initial",
+        "limit_least",
         "limit_long",
-        "exacto_requests",
+        "limit_most",
+        "limit_samples",
+        "limit_short",
+        "limit_smoothing",
+        "limit_step",
+        "limit_tolerance",
+        "probe_probability",
+        "remote_fade",
+        "remote_samples",
+        "sticky_cost_ratio",
+        "success_exponent",
+        "success_prior",
+        "success_prior_samples",
+        "thompson",
     ];
 
     /// Names of the settings whose value cannot work, with the reason.
@@ -375,9 +264,24 @@ impl Settings {
     }
 }
 
+/// As a pattern, so that a file or Helm values with such a name stay valid, while editors and the reference do not offer it.
+#[cfg(feature = "schema")]
+fn allow_retired(schema: &mut schemars::Schema) {
+    let pattern = format!("^({})$", Settings::RETIRED.join("|"));
+    schema.insert("patternProperties".to_owned(), serde_json::json!({ pattern: { "deprecated": true } }));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_setting_has_a_retired_name() {
+        let settings = serde_json::to_value(Settings::default()).unwrap();
+        for name in Settings::RETIRED {
+            assert!(settings.get(name).is_none(), "`{name}` would be skipped on reading");
+        }
+    }
 
     #[test]
     fn defaults_are_sound_and_problems_are_named_together() {

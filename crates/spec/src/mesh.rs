@@ -139,8 +139,8 @@ impl Validator<'_> {
         for (name, reason) in file.routing.problems() {
             self.error(root.get("routing").get(name), format!("`{name}` {reason}"), "leave it out to use the built-in value");
         }
-        for name in tidegate_routing::Settings::OBSOLETE.into_iter().filter(|name| root.get("routing").is_set(name)) {
-            self.warning(root.get("routing").get(name), format!("`{name}` has no effect"), "remove it");
+        for name in Settings::RETIRED.into_iter().filter(|name| root.get("routing").has(name)) {
+            self.warning(root.get("routing").get(name), format!("`{name}` is retired and has no effect"), "remove it");
         }
         if models.iter().any(|model| model.output_modalities.iter().any(|output| output == "realtime")) {
             for (name, _) in file.keys.0.iter().filter(|(_, key)| key.store_content) {

@@ -59,3 +59,12 @@ pub fn section_of(kind: Kind) -> &'static str {
         Kind::TopUps => "top_ups",
     }
 }
+
+/// Removes the retired settings from the spec of a resource.
+pub fn drop_retired(kind: Option<Kind>, spec: &mut serde_json::Value) {
+    if kind == Some(Kind::Routing)
+        && let Some(fields) = spec.as_object_mut()
+    {
+        fields.retain(|name, _| !tidegate_routing::Settings::RETIRED.contains(&name.as_str()));
+    }
+}

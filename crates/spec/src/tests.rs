@@ -1,6 +1,10 @@
+use tidegate_proto::v1::{Resource, ResourceId};
+use tidegate_routing::Settings;
+
 use super::document::{Severity, read_file};
 use super::{Config, Environment, Report, Secrets};
 use crate::process::OpsAddress;
+use crate::replicated::{CompileOptions, compile_resources, routing_settings};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -109,11 +113,35 @@ fn a_region_keeps_the_providers_that_it_reaches_and_knows_where_the_others_are()
 }
 
 #[test]
-fn a_released_setting_without_effect_is_accepted_with_a_warning() {
-    let (config, report) = checked("routing: {breaker_peer_factor: 4, outage_ratio: 0.4}\n", &Environment::default());
-    let obsolete = report.problems.iter().map(|problem| problem.message.as_str()).filter(|message| message.contains("no effect"));
-    assert_eq!(obsolete.collect::<Vec<_>>(), ["`breaker_peer_factor` has no effect"]);
-    assert!(config.is_some());
+fn a_retired_setting_is_skipped_with_a_warning() {
+    for name in Settings::RETIRED {
+        let text = format!("routing: {{{name}: 4, outage_ratio: 0.4}}\n");
+        assert_eq!(good(&text, &Environment::default()).mesh.settings, Settings { outage_ratio: 0.4, ..Settings::default() });
+        let warning = format!("`{name}` is retired and has no effect; remove it");
+        assert!(messages(&text).iter().any(|line| line.contains(&warning)), "{name}");
+    }
+}
+
+#[test]
+fn a_retired_name_is_unknown_if_misspelt_or_in_another_section() {
+    for text in ["routing: {thomson: true}", "defaults: {thompson: true}", "thompson: true"] {
+        assert!(matches!(&errors(text)[..], [error] if error.contains("unknown key")), "{text}");
+    }
+}
+
+#[test]
+fn a_stored_revision_may_have_retired_settings() {
+    let compiled = |body: &'static str| {
+        let id = ResourceId { kind: "routing".to_owned(), name: "mesh".to_owned() };
+        let resource = Resource { id: Some(id), body: body.into(), revision: 1 };
+        let options = CompileOptions { revision: 1, region: None, open: None, pepper: None, edge: None };
+        compile_resources([&resource].into_iter(), options, |_| Ok(())).map(|mesh| mesh.settings)
+    };
+    let body = r#"{"cap_step":"10s","jitter":"0.1","thompson":true}"#;
+    let expected = Settings { jitter: 0.1, ..Settings::default() };
+    assert_eq!(compiled(body).unwrap(), expected);
+    assert_eq!(routing_settings(body.as_bytes()), Some(expected));
+    assert_eq!(compiled(r#"{"thomson":true}"#).unwrap_err()[0].message, "unknown key `thomson`");
 }
 
 const SMALL: &str = "
@@ -341,7 +369,7 @@ fn a_key_without_a_value_is_absent_unless_it_is_unknown() {
     let text = "providers: {own: {base_url: 'http://localhost/v1', credentials: [none], connect_timeout: ~}}\ndefaults: {sticky: null}\nrouting:\n  ramp:\n";
     let mesh = good(text, &Environment::default()).mesh;
     assert_eq!((mesh.providers[0].connect_timeout.as_secs(), mesh.defaults.sticky), (5, true));
-    assert_eq!(mesh.settings, tidegate_routing::Settings::default());
+    assert_eq!(mesh.settings, Settings::default());
     for text in ["regoin:\n", "routing: {rmap: ~}", "routing: {rmap: 1s}"] {
         assert!(matches!(&errors(text)[..], [error] if error.contains("unknown key")), "{text}");
     }

@@ -9,6 +9,7 @@ use tidegate_admin::api::{ChangeResponse, ResourceList, ResourceView};
 use tidegate_admin::{AdminError, Json, Path, Permission, Query, Result, Role, flag};
 use tidegate_proto::Kind;
 use tidegate_spec::document::{SPELLINGS, Spelling};
+use tidegate_spec::resource::drop_retired;
 
 use super::Admin;
 use super::change::{Conflicts, Options, SecretInput, expect_revision};
@@ -148,7 +149,7 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest, source
     };
     for Upsert { kind, name, mut spec, from_catalog } in upserts {
         let id = once(&kind, &name)?;
-        respell(&id, &mut spec)?;
+        normalize(&id, &mut spec)?;
         if from_catalog && !matches!(id.kind(), Some(Kind::Model | Kind::Endpoint)) {
             return Err(AdminError::bad_request(format!("{id}: only models and endpoints can be `from_catalog`")));
         }
@@ -174,8 +175,9 @@ pub(super) fn writer(name: String, source: &str, mode: Mode) -> Result<Writer> {
     Ok(Writer { name, source: cut.as_deref().unwrap_or(source).replace(char::is_control, " "), mode })
 }
 
-/// Gives `organization` the spelling that is stored, as the reader of files does.
-pub(super) fn respell(id: &Id, spec: &mut Value) -> Result<()> {
+/// Drops retired settings, and gives `organization` the spelling that is stored, as the reader of files does.
+pub(super) fn normalize(id: &Id, spec: &mut Value) -> Result<()> {
+    drop_retired(id.kind(), spec);
     let Some(fields) = spec.as_object_mut().filter(|_| matches!(id.kind(), Some(Kind::Workspace | Kind::RoleBinding))) else {
         return Ok(());
     };

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::FieldManager;
+use tidegate_spec::resource::drop_retired;
 
 pub(super) use catalog::CatalogUse;
 
@@ -89,7 +90,7 @@ impl Planner<'_> {
         let mut body = Bytes::from(spec.to_string());
         // A file writes as text the fractions that a program has stored as numbers. That is no change.
         let stored = self.stored(id).filter(|stored| **stored != body && id.kind() != Some(Kind::Preset));
-        if let Some(stored) = stored.filter(|stored| with_exact_fractions(parse(stored)) == spec) {
+        if let Some(stored) = stored.filter(|stored| with_exact_fractions(spec_of(id, stored)) == spec) {
             body = stored.clone();
         }
         self.plan.changes.insert(id.clone(), Some(body));
@@ -122,7 +123,7 @@ impl Planner<'_> {
     }
 
     fn managed(&self, id: &Id) -> Option<Managed> {
-        Some(Managed { spec: parse(self.body(id)?), managers: self.managers(id).to_vec() })
+        Some(Managed { spec: spec_of(id, self.body(id)?), managers: self.managers(id).to_vec() })
     }
 
     fn is_from_catalog(&self, id: &Id) -> bool {
@@ -140,6 +141,13 @@ impl Planner<'_> {
         let changed = self.plan.changes.keys().filter(|id| id.kind() == Some(kind));
         stored.chain(changed).filter_map(|id| Some((id.clone(), self.body(id)?.clone()))).collect()
     }
+}
+
+/// A stored body without its retired settings, so that they cause neither a change nor a conflict. The next real change removes them.
+fn spec_of(id: &Id, body: &[u8]) -> Value {
+    let mut spec = parse(body);
+    drop_retired(id.kind(), &mut spec);
+    spec
 }
 
 fn parse(body: &[u8]) -> Value {

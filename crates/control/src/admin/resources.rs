@@ -18,6 +18,7 @@ use tidegate_admin::api::{ChangeResponse, IdView, ManagerView};
 use tidegate_admin::{AdminError, Json, Path, Permission, Query, Result, Role, Routes, flag};
 use tidegate_proto::Kind;
 use tidegate_spec::catalog::endpoint_name;
+use tidegate_spec::resource::drop_retired;
 
 pub(super) use kinds::routes;
 use kinds::{AnyKind, Spec, Typed};
@@ -25,7 +26,7 @@ use versions::{Precondition, Versioned};
 
 use super::Admin;
 use super::change::{Conflicts, Options};
-use super::configuration::{configuration_id, respell, writer};
+use super::configuration::{configuration_id, normalize, writer};
 use super::planning::{CatalogUse, Intent, with_exact_fractions};
 use super::request::{Consistency, ReasonOnly, Write, WriteContext};
 use crate::log::ownership::{API, Mode};
@@ -203,7 +204,7 @@ impl Request<'_> {
         if self.id.kind() == Some(Kind::Endpoint) {
             check_endpoint_name(self.id, &spec)?;
         }
-        respell(self.id, &mut spec)?;
+        normalize(self.id, &mut spec)?;
         let secrets = credentials::prepare(self.id, &mut spec, secrets)?;
         let mut intent = self.intent()?;
         intent.catalog = catalog.map_or(CatalogUse::AsBefore, |wanted| if wanted { CatalogUse::Always } else { CatalogUse::Never });
@@ -250,7 +251,8 @@ impl Resource<AnyKind> {
     fn of(state: &State, id: &Id) -> Option<Self> {
         let stored = state.newest().get(id)?;
         // An entry without a value in a file is stored as null.
-        let spec = serde_json::from_slice::<Option<Value>>(&stored.body).ok().flatten().unwrap_or_else(|| serde_json::json!({}));
+        let mut spec = serde_json::from_slice::<Option<Value>>(&stored.body).ok().flatten().unwrap_or_else(|| serde_json::json!({}));
+        drop_retired(id.kind(), &mut spec);
         Some(Resource {
             id: id.into(),
             revision: stored.revision,

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tidegate_admin::api::{ChangeAction, ChangeView, CredentialSpec, IdView, ManagerView, ResourceView, Spec};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{FieldManager, Key, Override, Person, Resource, SealedCredential};
+use tidegate_spec::resource::drop_retired;
 
 use crate::log::state::Id;
 
@@ -17,7 +18,9 @@ impl From<&Id> for IdView {
 
 pub(super) fn resource_view(id: &Id, resource: &Resource, managers: &[FieldManager]) -> ResourceView {
     let managers = (!managers.is_empty()).then(|| managers.iter().map(ManagerView::from).collect());
-    ResourceView { id: id.into(), revision: resource.revision, spec: spec_view(id, &resource.body), managers }
+    let mut spec = spec_view(id, &resource.body);
+    drop_retired(id.kind(), &mut spec);
+    ResourceView { id: id.into(), revision: resource.revision, spec, managers }
 }
 
 pub(super) fn spec_view(id: &Id, body: &Bytes) -> Value {

@@ -2,10 +2,12 @@
 //!
 //! Texts are given as written when a field asks for a text, so `0.10` reaches a price as `0.10` and not as a rounded float.
 //! Three rules hold for every struct: unknown keys are errors, a key without a value counts as absent, and a `Duration` is written as `30s`.
+//! The retired routing settings are skipped here, because files, stored revisions and an edge's kept state all pass through this reader.
 
 use std::fmt;
 
 use serde::de::{self, DeserializeSeed, Expected, IntoDeserializer, Unexpected, Visitor};
+use tidegate_routing::Settings;
 
 use super::tree::{Entry, Node, Span, Value, is_null_text};
 use super::typing;
@@ -359,9 +361,7 @@ impl<'de> de::Deserializer<'de> for &'de Node {
             return self.duration(visitor);
         }
         match &self.value {
-            Value::Mapping(_) => {
-                visitor.visit_map(Entries { fields: Some(fields), ..Entries::of(self) }).map_err(|error| error.about(self))
-            }
+            Value::Mapping(_) => visitor.visit_map(Entries::of_struct(self, name, fields)).map_err(|error| error.about(self)),
             _ => self.deserialize_map(visitor),
         }
     }
@@ -410,11 +410,24 @@ struct Entries<'de> {
     next: usize,
     /// The keys that a struct has. `None` for a mapping with names as keys.
     fields: Option<&'static [&'static str]>,
+    /// Keys that the struct no longer has.
+    retired: &'static [&'static str],
 }
 
 impl<'de> Entries<'de> {
     fn of(mapping: &'de Node) -> Self {
-        Entries { mapping, next: 0, fields: None }
+        Entries { mapping, next: 0, fields: None, retired: &[] }
+    }
+
+    fn of_struct(mapping: &'de Node, name: &str, fields: &'static [&'static str]) -> Self {
+        let retired: &[&str] = if name == "Routing" { &Settings::RETIRED } else { &[] };
+        Entries { mapping, next: 0, fields: Some(fields), retired }
+    }
+
+    fn is_skipped(&self, entry: &Entry) -> bool {
+        let key: &str = &entry.key;
+        let is_unset = entry.node.is_null() && self.fields.is_some_and(|fields| fields.contains(&key));
+        is_unset || self.retired.contains(&key)
     }
 }
 
@@ -422,8 +435,7 @@ impl<'de> de::MapAccess<'de> for Entries<'de> {
     type Error = ReadError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, ReadError> {
-        let is_unset = |entry: &&Entry| entry.node.is_null() && self.fields.is_some_and(|fields| fields.contains(&&*entry.key));
-        self.next += self.mapping.entries()[self.next..].iter().take_while(is_unset).count();
+        self.next += self.mapping.entries()[self.next..].iter().take_while(|entry| self.is_skipped(entry)).count();
         let Some(entry) = self.mapping.entries().get(self.next) else { return Ok(None) };
         self.next += 1;
         let key: &str = &entry.key;

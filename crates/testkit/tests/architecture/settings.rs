@@ -50,9 +50,9 @@ fn every_setting_is_read() -> TestResult {
     for file in ["tidegate.schema.json", "control.schema.json"] {
         let schema: Value = serde_json::from_str(&fs::read_to_string(root().join("docs").join(file))?)?;
         let objects = schema["$defs"].as_object().into_iter().flat_map(|all| all.values()).chain([&schema]);
-        for (name, setting) in objects.filter_map(|object| object["properties"].as_object()).flatten() {
+        for (name, _) in objects.filter_map(|object| object["properties"].as_object()).flatten() {
             let field = CONVERTED.iter().find(|(_, settings)| settings.contains(&name.as_str())).map_or(name.as_str(), |(field, _)| field);
-            if !read.contains(field) && !setting["description"].as_str().is_some_and(|text| text.starts_with("No effect")) {
+            if !read.contains(field) {
                 unread.insert(name.clone());
             }
         }

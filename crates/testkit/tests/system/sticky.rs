@@ -18,8 +18,6 @@ fn twins(change: fn(&mut ProviderDraft)) -> Topology {
         .with(|t| {
             t.defaults.mode = Mode::Simple;
             t.settings.retry_reserve = 1e6;
-            // How much slower an endpoint may be is for tests of the strategy; here the machine's noise must not decide.
-            t.settings.sticky_cost_ratio = 1e9;
         })
         .provider("a", change)
         .provider("b", change)

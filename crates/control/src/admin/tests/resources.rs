@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use tidegate_proto::Kind;
+use tidegate_proto::v1::{Change, Ownership};
 use tidegate_spec::catalog::Supplied;
 
 use super::*;
@@ -272,4 +273,67 @@ async fn rollbacks_reverts_and_snapshots_keep_managers() {
     assert_eq!(api.managers("model/a/b").await, ["api", "file"]);
     assert_eq!(api.ok(Method::POST, "/rollback", json!({ "to": first })).await["ownership_changes"], 1);
     assert_eq!(api.managers("model/a/b").await, ["api"]);
+}
+
+fn file_with_routing(spec: Value) -> Value {
+    json!({ "upserts": [upsert("routing", "mesh", spec)] })
+}
+
+impl Api {
+    /// Stores the routing settings as they are given, with `file` as their manager, and returns the revision.
+    async fn store_routing(&self, spec: &Value) -> u64 {
+        self.apply(file_with_routing(spec.clone())).await;
+        let state = self.published.load();
+        let id = Id::new(Kind::Routing, "mesh");
+        let ownership = vec![Ownership { id: Some((&id).into()), managers: state.managers(&id).to_vec() }];
+        let change = Change { ownership, ..state.change_to([(id, Some(Bytes::from(spec.to_string())))].into(), true) };
+        let command = Command { body: Some(command::Body::Change(change)), ..Command::default() };
+        Agreement::Alone(self.log.clone()).propose(prost::Message::encode_to_vec(&command).into()).await.unwrap();
+        assert_eq!(self.stored_routing(), *spec);
+        self.published.load().revision()
+    }
+
+    fn stored_routing(&self) -> Value {
+        serde_json::from_slice(&self.published.load().get(Kind::Routing, "mesh").unwrap().body).unwrap()
+    }
+}
+
+#[tokio::test]
+async fn retired_settings_are_not_stored() {
+    let api = Api::start().await;
+    let file = file_with_routing(json!({ "max_attempts": 2, "thompson": true }));
+    api.apply(file.clone()).await;
+    assert_eq!(api.stored_routing(), json!({ "max_attempts": 2 }));
+    assert_eq!(api.apply(file).await["changed"], 0);
+
+    api.put("routing/mesh", json!({ "max_attempts": 2, "ramp": "5s", "cap_step": "1s" })).await;
+    assert_eq!(api.stored_routing(), json!({ "max_attempts": 2, "ramp": "5s" }));
+    api.put("preset/p", json!({ "thompson": true })).await;
+    assert_eq!(api.get("/resources/preset/p").await["spec"], json!({ "thompson": true }), "only routing has retired names");
+}
+
+#[tokio::test]
+async fn stored_retired_settings_are_neither_shown_nor_a_change_nor_a_conflict() {
+    let api = Api::start().await;
+    let stored = json!({ "max_attempts": 2, "thompson": true });
+    let current = json!({ "max_attempts": 2 });
+    let revision = api.store_routing(&stored).await;
+    assert_eq!(api.managers("routing/mesh").await, ["file"]);
+    assert_eq!(api.get("/resources/routing/mesh").await["spec"], current);
+    assert_eq!(api.get("/resources?configuration").await["resources"][0]["spec"], current, "`tidegate export` reads this");
+
+    for spec in [&stored, &current] {
+        let plan = api.ok(Method::POST, "/plan", file_with_routing(spec.clone())).await;
+        assert_eq!(plan["changes"], json!([]), "{spec}");
+        assert_eq!(plan["ownership_changes"], 0, "{spec}");
+    }
+
+    // This removes `thompson`, which the file has set.
+    let edited = json!({ "max_attempts": 2, "ramp": "5s" });
+    api.put("routing/mesh?immediate", edited.clone()).await;
+    assert_eq!(api.stored_routing(), edited);
+
+    api.ok(Method::POST, "/rollback", json!({ "to": revision })).await;
+    assert_eq!(api.get("/resources/routing/mesh").await["spec"], current);
+    assert_eq!(api.apply(file_with_routing(stored)).await["changed"], 0);
 }
