@@ -446,12 +446,9 @@ fn vertex_is_asked_at_the_host_of_its_location() {
 }
 
 #[test]
-fn kek_timeout_is_also_read_under_its_former_name() {
-    for key in ["kek_timeout", "kek_patience"] {
-        let is_zero = |value: &str| {
-            let text = format!("control:\n  endpoints: [\"http://127.0.0.1:7202\"]\n  kek_command: [unwrap]\n  {key}: {value}\n");
-            errors(&text).iter().any(|line| line.contains("`kek_timeout` is zero"))
-        };
-        assert!(is_zero("0s") && !is_zero("5s"), "{key}");
-    }
+fn kek_timeout_must_not_be_zero() {
+    let with =
+        |value: &str| errors(&format!("control: {{endpoints: ['http://127.0.0.1:7202'], kek_command: [unwrap], kek_timeout: {value}}}"));
+    assert!(matches!(&with("0s")[..], [error] if error.contains("`kek_timeout` is zero")));
+    assert!(with("5s").is_empty());
 }

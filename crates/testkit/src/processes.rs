@@ -284,7 +284,7 @@ impl Processes {
         command.args(arguments).stdin(Stdio::null()).env("PROVIDER_KEY", "sk-of-the-proof");
         if !url.is_empty() {
             // Tests poll by themselves, also nodes that they have killed.
-            command.env("TIDEGATE_CONTROL", url).env("TIDEGATE_IDENTITY", self.file("certs/admin")).env("TIDEGATE_PATIENCE", "0");
+            command.env("TIDEGATE_CONTROL", url).env("TIDEGATE_IDENTITY", self.file("certs/admin")).env("TIDEGATE_TIMEOUT", "0");
         }
         self.wan.inside(region, || command.output()).expect("the region").expect("the binary runs")
     }

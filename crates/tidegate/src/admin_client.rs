@@ -72,7 +72,7 @@ pub(crate) struct ControlPlane {
     pub(crate) json: bool,
     /// Seconds to retry while the control node is unreachable or there is no leader. The default covers a leader change and one connection timeout.
     /// Scripts that start together with the mesh need more.
-    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = DEFAULT_TIMEOUT, env = timeout_variable())]
+    #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_TIMEOUT, env = "TIDEGATE_TIMEOUT")]
     pub(crate) timeout: u64,
 }
 
@@ -126,12 +126,6 @@ impl ControlPlane {
             }
         }
     }
-}
-
-/// The environment variable of `--timeout`. Its former name still works when the current one is not set.
-fn timeout_variable() -> &'static str {
-    let is_set = |name: &str| std::env::var_os(name).is_some();
-    if is_set("TIDEGATE_PATIENCE") && !is_set("TIDEGATE_TIMEOUT") { "TIDEGATE_PATIENCE" } else { "TIDEGATE_TIMEOUT" }
 }
 
 /// Why something is changed; lands in the audit log.

@@ -512,7 +512,7 @@ pub(crate) struct StatusArgs {
     #[arg(long, value_name = "COUNT")]
     pub(crate) replicas: Option<usize>,
     /// Seconds to wait for every edge to be healthy.
-    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = 0)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     pub(crate) timeout: u64,
 }
 
@@ -542,14 +542,14 @@ pub(crate) struct QuotaExplainArgs {
     #[arg(long)]
     pub(crate) edges: Option<u32>,
     /// Maximum number of edges per region, such as the autoscaler's limit. Default: `--edges`.
-    #[arg(long, alias = "most-edges")]
+    #[arg(long)]
     pub(crate) max_edges: Option<u32>,
     /// Number of regions that serve the key. Default: those in `defaults.quota_regions`, at least 1.
     #[arg(long)]
     pub(crate) regions: Option<u32>,
     /// Operations port of an edge, such as `http://127.0.0.1:9090`: shows its region's shares of the key's limits as they are now.
     /// Without `--config`, the default is that of the gateway on this machine.
-    #[arg(long, alias = "operations", value_name = "URL")]
+    #[arg(long, value_name = "URL")]
     pub(crate) url: Option<String>,
     #[command(flatten)]
     pub(crate) local: LocalGateway,
@@ -582,23 +582,8 @@ mod tests {
     }
 
     #[test]
-    fn renamed_flags_keep_their_old_names() {
-        for (command, new, old) in [
-            ("status", "--timeout=5", "--patience=5"),
-            ("edges", "--timeout=5", "--patience=5"),
-            ("ask hello --key=k", "--timeout=5", "--patience=5"),
-            ("kubernetes wait", "--timeout=5", "--patience=5"),
-            ("quota explain k --config=f", "--max-edges=5", "--most-edges=5"),
-            ("health", "--unhealthy", "--unwell"),
-            ("health", "--since=2026-11-01", "--from=2026-11-01"),
-            ("health", "--until=2026-11-01", "--to=2026-11-01"),
-            ("quota explain k", "--url=http://e", "--operations=http://e"),
-        ] {
-            let parse = |flag| {
-                let cli = Cli::try_parse_from(format!("tidegate {command} {flag}").split(' ')).unwrap();
-                format!("{cli:?}")
-            };
-            assert_eq!(parse(new), parse(old));
-        }
+    fn reports_also_take_their_days_as_from_and_to() {
+        let parse = |flags| format!("{:?}", Cli::try_parse_from(format!("tidegate health {flags}").split(' ')).unwrap());
+        assert_eq!(parse("--from=2026-11-01 --to=2026-11-02"), parse("--since=2026-11-01 --until=2026-11-02"));
     }
 }

@@ -40,10 +40,6 @@ pub struct ControlLinkConfig {
     pub kek_command: Option<Vec<String>>,
     /// Timeout of `kek_command`. Default: `10s`.
     pub kek_timeout: Option<Duration>,
-    /// Former name of `kek_timeout`, which takes precedence.
-    // A field and not a serde alias, so that the JSON Schema accepts it too.
-    #[serde(rename = "kek_patience")]
-    pub former_kek_timeout: Option<Duration>,
     /// Files and directories of this edge that the control plane's configuration may name. If unset, it may name CA files, but no `file:` secret.
     pub allowed_files: Option<Vec<PathBuf>>,
     /// How long known API keys are accepted without contact to the control plane. After that, requests get 503, never 401. This bounds how long a
@@ -184,7 +180,7 @@ impl Validator<'_> {
         if command.first().is_none_or(String::is_empty) {
             self.error(place, "no program", "write the program and its arguments: `[/opt/unwrap, --key, mesh]`");
         }
-        let timeout = raw.kek_timeout.or(raw.former_kek_timeout).unwrap_or(KEK_TIMEOUT);
+        let timeout = raw.kek_timeout.unwrap_or(KEK_TIMEOUT);
         if timeout.is_zero() {
             self.error(place, "`kek_timeout` is zero", "set a timeout such as `10s`");
         }

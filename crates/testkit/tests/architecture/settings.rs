@@ -32,7 +32,7 @@ const CONVERTED: &[(&str, &[&str])] = &[
     ("raft_address", &["advertise"]),
     ("route", &["methods"]),
     ("sentinel_auth", &["sentinel_username", "sentinel_password"]),
-    ("timeout", &["kek_timeout", "kek_patience"]),
+    ("timeout", &["kek_timeout"]),
     ("when", &["image_model", "image_quality"]),
 ];
 

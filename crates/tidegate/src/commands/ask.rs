@@ -44,7 +44,7 @@ pub(crate) struct AskArgs {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     ca: Option<PathBuf>,
     /// Seconds to retry until a response arrives.
-    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = 0)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     timeout: u64,
     /// Print the raw JSON response.
     #[arg(long)]

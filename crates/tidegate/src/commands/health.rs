@@ -41,7 +41,7 @@ pub(crate) struct HealthArgs {
     #[arg(long)]
     region: Option<String>,
     /// Only endpoints that are degraded, down, blocked, throttled or drained, that have a quality finding, or whose model is unavailable.
-    #[arg(long, alias = "unwell", conflicts_with_all = ["ReportArgs", "Days"])]
+    #[arg(long, conflicts_with_all = ["ReportArgs", "Days"])]
     unhealthy: bool,
     /// One line per endpoint, with routing's verdict and more figures.
     #[arg(long, conflicts_with_all = ["ReportArgs", "Days"])]

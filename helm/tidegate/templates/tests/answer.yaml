@@ -8,7 +8,7 @@
 # `helm test`: a request, through TLS where the edges' certificate is that of the mesh, and its answer.
 {{ include "tidegate.testPod" (dict
   "root" . "name" "answer"
-  "args" (concat (list "ask" "--model" "tidal/harbor" "--url" $url "--patience" "120") (ternary (list "--ca" "/etc/tidegate/identity/ca.crt") list $own) (list "Hello"))
+  "args" (concat (list "ask" "--model" "tidal/harbor" "--url" $url "--timeout" "120") (ternary (list "--ca" "/etc/tidegate/identity/ca.crt") list $own) (list "Hello"))
   "env" (list (dict "name" "TIDEGATE_KEY" "valueFrom" (dict "secretKeyRef" (dict "name" (printf "%s-key-demo" $name) "key" "key"))))
   "mounts" (ternary (list (dict "name" "identity" "mountPath" "/etc/tidegate/identity" "readOnly" true)) list $own)
   "volumes" (ternary (list (dict "name" "identity" "secret" (dict "secretName" (printf "%s-edge-identity" $name) "defaultMode" 288 "items" (list (dict "key" "ca.crt" "path" "ca.crt"))))) list $own)

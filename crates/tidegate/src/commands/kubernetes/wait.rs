@@ -23,7 +23,7 @@ pub(crate) struct WaitArgs {
     #[arg(long, default_value = "http://127.0.0.1:9090", value_hint = ValueHint::Url)]
     url: String,
     /// Seconds to wait.
-    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = 240)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 240)]
     timeout: u64,
 }
 
