@@ -287,6 +287,21 @@ mod tests {
     }
 
     #[test]
+    fn paths_are_relative_to_the_file_and_never_to_the_working_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("server.yaml");
+        // Tests run in the crate's directory, which has `src`.
+        std::fs::write(&path, "ledger: { directory: src }").unwrap();
+        let (rejected, report) = settings(Some(&path), &layers(), &Environment::default());
+        assert!(rejected.is_none());
+        assert!(report.first_error().unwrap().contains("`src` is in the working directory"));
+
+        std::fs::create_dir(folder.path().join("src")).unwrap();
+        let (accepted, _) = settings(Some(&path), &layers(), &Environment::default());
+        assert_eq!(accepted.unwrap().sections["ledger"]["directory"], json!(folder.path().join("src")));
+    }
+
+    #[test]
     fn each_problem_is_reported_by_one_part_with_its_line() {
         let file = file("organisatons: {}\nledger:\n  requird: true\n");
         let lines = |report: Report| report.findings().map(|finding| (finding.line, finding.message.to_owned())).collect::<Vec<_>>();

@@ -1,6 +1,4 @@
 //! Resolves the relative paths of a server's file against its directory.
-//!
-//! Releases before 0.4.0 resolved them against the working directory. So what exists there still wins, with a warning.
 
 use std::path::{Path, PathBuf};
 
@@ -50,14 +48,14 @@ impl Resolver<'_> {
             return;
         }
         let beside = self.directory.join(path);
-        let is_created = ["directory", "access_log", "security_file"].contains(&key) && !beside.exists();
-        if path.exists() || (is_created && rustix::fs::access(&self.directory, rustix::fs::Access::WRITE_OK).is_err()) {
-            let problem =
-                Problem::error(node.span, format!("`{}` is taken from the working directory, not from beside this file", path.display()));
-            self.problems.push(problem.warning().help("write the whole path"));
-        } else {
-            node.value = Value::Scalar { text: format!("{prefix}{}", beside.display()).into(), plain: false };
+        // Otherwise a server would silently start with an empty directory in place of the one that has its data.
+        if !beside.exists() && path.exists() {
+            let message = format!("`{}` is in the working directory, but paths are relative to this file", path.display());
+            let help = format!("write its absolute path, or move it to {}", beside.display());
+            self.problems.push(Problem::error(node.span, message).help(help));
+            return;
         }
+        node.value = Value::Scalar { text: format!("{prefix}{}", beside.display()).into(), plain: false };
     }
 }
 

@@ -54,16 +54,20 @@ def test_a_replaced_credential_stays_until_the_file_has_a_new_one(server, world,
     until(lambda: sent() == "third")
 
 
-@pytest.mark.parametrize("certificate_in", ["etc", "."], ids=["beside the file", "in the working directory, as before"])
-def test_relative_paths(server, certificate_in):
+def test_paths_are_relative_to_the_file(server):
     resources = server.resources("alpha")
     resources["providers"]["alpha"]["credentials"] = ["file:secret"]
-    server.write(f"{certificate_in}/secret", "of-the-file")
-    file = server.write("etc/server.yaml", resources | with_certificate(server, certificate_in))
+    server.write("etc/secret", "of-the-file")
+    file = server.write("etc/server.yaml", resources | with_certificate(server, "etc"))
     server.run("check", file)
     server.start("--config", file)
     assert server.client.get("https://127.0.0.1:8443/v1/models").status_code == 200
-    assert ("working directory" in server.log()) == (certificate_in == ".")
+
+
+def test_a_path_that_exists_only_in_the_working_directory_is_an_error(server):
+    done = server.attempt("check", server.write("etc/server.yaml", server.resources("alpha") | with_certificate(server, ".")))
+    assert done.returncode == 2
+    assert "`chain.pem` is in the working directory" in done.stdout + done.stderr
 
 
 def test_neither_the_flag_nor_the_variable_drops_tls(server):
