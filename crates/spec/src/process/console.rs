@@ -51,8 +51,8 @@ pub struct ConsoleConfig {
     /// The roles of people who sign in with OpenID Connect. Somebody without a binding here or in `role_bindings` cannot sign in.
     #[serde(default)]
     pub bindings: Vec<Binding>,
-    /// Whether older keys of members, which have no person, become personal keys at their creator's next sign-in. They then count against
-    /// that person's budgets and obey their mapping, as newer keys do. Default: `false`, with a warning if a binding gives `member`.
+    /// Whether API keys that a member has created, but that belong to no person, become personal keys at that member's next sign-in. They then
+    /// count against that person's budgets and obey their mapping. Keys that members create in the console are personal already.
     #[serde(default)]
     pub bind_existing_keys: bool,
     /// Publish `/status`, which shows the names and uptime of providers without sign-in.
@@ -205,18 +205,6 @@ impl Validator<'_> {
         }
     }
 
-    /// For a control node: a standalone edge has no keys of members.
-    pub(crate) fn existing_member_keys(&mut self, raw: &ConsoleConfig, place: Place<'_>) {
-        let member = raw.bindings.iter().position(|binding| binding.role == Role::Member);
-        if let Some(index) = member.filter(|_| !place.is_set("bind_existing_keys")) {
-            self.warning(
-                place.get("bindings").item(index).get("role"),
-                "existing keys that members created before 0.3.0 do not count against their person's budgets or obey their mapping",
-                "set `console.bind_existing_keys: true` to change that at each member's next sign-in, or `false` to keep it",
-            );
-        }
-    }
-
     fn session_key(&mut self, raw: &ConsoleConfig, place: Place<'_>) -> Option<SecretString> {
         let problems = self.report.problems.len();
         let key = self.secret(&raw.session_key_ref, place);
@@ -331,18 +319,17 @@ mod tests {
     }
 
     #[test]
-    fn members_need_a_decision_about_their_existing_keys() {
+    fn a_binding_of_members_causes_no_warning() {
         let section = "url: 'https://a', session_key: 'env:KEY', oidc: { issuer: 'https://i', client_id: c }, \
                        bindings: [{ role: member, groups: [g], workspace: w }]";
-        assert_eq!(errors(section), ["console.bindings[0].role"]);
-        assert!(errors(&format!("{section}, bind_existing_keys: true")).is_empty());
+        assert!(errors(section).is_empty());
     }
 
     #[test]
     fn a_role_has_only_the_scopes_that_it_is_made_for() {
         let with = |oidc: &str, binding: &str| {
             errors(&format!(
-                "url: 'https://a', session_key: 'env:KEY', oidc: {{ issuer: 'https://i', client_id: c, {oidc} }}, bindings: [{{ {binding} }}], bind_existing_keys: false"
+                "url: 'https://a', session_key: 'env:KEY', oidc: {{ issuer: 'https://i', client_id: c, {oidc} }}, bindings: [{{ {binding} }}]"
             ))
         };
         for good in

@@ -123,10 +123,7 @@ impl Validator<'_> {
         self.usage(&file.usage, root.get("usage"));
         let taken: Vec<SocketAddr> = listeners.iter().map(|(_, address, _)| *address).chain(file.operations.bound()).collect();
         let clients = self.client_addresses(&file.trusted_proxies, &file.log, root);
-        let console = file.console.as_ref().map(|raw| {
-            self.existing_member_keys(raw, root.get("console"));
-            self.console(raw, &taken, &clients, root.get("console"))
-        });
+        let console = file.console.as_ref().map(|raw| self.console(raw, &taken, &clients, root.get("console")));
         Resolved {
             raft_address,
             sync_address,
