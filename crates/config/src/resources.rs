@@ -210,7 +210,7 @@ impl ResourceFile {
         self.catalog_dates = priced.into_iter().map(|provider| (provider, day.clone())).collect();
     }
 
-    /// Gives each provider with endpoints from the catalog its `prices_updated`. That setting needs feature level 3.
+    /// Gives each provider with endpoints from the catalog its `prices_updated`.
     pub fn date_prices(&mut self) {
         for provider in self.resources.iter_mut().filter(|resource| resource.kind == Kind::Provider) {
             let (Some(day), Ok(mut body)) = (self.catalog_dates.get(&provider.name), serde_json::from_slice::<Json>(&provider.body)) else {

@@ -104,7 +104,7 @@ pub trait Source: Send + Sync + 'static {
     fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
         ids.iter().filter_map(|id| Some((id.clone(), Spender::of_token(id)?))).collect()
     }
-    /// Whether sign-ins and personal keys can be stored. A standalone edge cannot, and neither can a cluster below feature level 4.
+    /// Whether sign-ins and personal keys can be stored. A standalone edge cannot.
     fn stores_people(&self) -> bool;
     /// `None` unless they have signed in or were disabled.
     fn person(&self, id: &PersonId) -> Option<PersonInfo>;

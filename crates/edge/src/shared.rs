@@ -44,7 +44,7 @@ use crate::spend::mesh_totals::MeshTotals;
 use crate::spend::quota::Quotas;
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
-use crate::storage::{Evictions, Kind, Name, Owner, Storage};
+use crate::storage::{Kind, Name, Owner, Storage};
 pub(crate) use failures::Failed;
 
 /// One per edge process.
@@ -197,11 +197,10 @@ impl Shared {
 
     /// Puts a value into the storage, and counts what it evicts.
     pub(crate) async fn store(&self, name: &Name, owner: Owner, value: bytes::Bytes, ttl: std::time::Duration) -> Result<(), String> {
-        self.storage.put(name, owner, value, ttl, self.evictions()).await
+        self.storage.put(name, owner, value, ttl, self.eviction_counter()).await
     }
 
-    pub(crate) fn evictions(&self) -> Evictions<impl Fn(Kind)> {
-        let count = move |kind: Kind| self.metrics.policy("storage", kind.as_str(), "evicted");
-        Evictions { in_redis: self.may_store(tidegate_proto::FeatureLevel::V4), count }
+    pub(crate) fn eviction_counter(&self) -> impl Fn(Kind) {
+        move |kind| self.metrics.policy("storage", kind.as_str(), "evicted")
     }
 }

@@ -64,14 +64,6 @@ impl Kind {
     }
 }
 
-/// How a write makes room.
-pub(crate) struct Evictions<F> {
-    /// Whether the feature level allows the index of shares in Redis.
-    pub(crate) in_redis: bool,
-    /// Called for each value that is evicted.
-    pub(crate) count: F,
-}
-
 pub(crate) struct Storage {
     secret: [u8; 32],
     place: Place,
@@ -160,24 +152,24 @@ impl Storage {
         owner: Owner,
         value: Bytes,
         ttl: Duration,
-        evictions: Evictions<impl Fn(Kind)>,
+        on_eviction: impl Fn(Kind),
     ) -> Result<(), String> {
         let (link, cipher) = match &self.place {
             Place::Memory(values) => {
                 let mut values = values.lock();
                 let now = Instant::now();
-                values.put(*name, owner, value, now, now + ttl).into_iter().flatten().for_each(evictions.count);
+                values.put(*name, owner, value, now, now + ttl).into_iter().flatten().for_each(on_eviction);
                 return if values.contains(name) { Ok(()) } else { Err("its share of `storage.memory_bytes` is full".to_owned()) };
             }
             Place::Disk(disk) => {
                 let outcome = disk.run(name, Operation::Write(Write::Put { owner, value, ttl })).await?;
-                outcome.evicted.into_iter().for_each(evictions.count);
+                outcome.evicted.into_iter().for_each(on_eviction);
                 return if outcome.is_done { Ok(()) } else { Err("its share of `storage.disk_bytes` is full".to_owned()) };
             }
             Place::Redis(redis) => &**redis,
         };
         let stored = cipher.seal(name, &value)?;
-        make_room(link, shares::Entry { name, owner, bytes: stored.len(), ttl }, evictions).await?;
+        make_room(link, shares::Entry { name, owner, bytes: stored.len(), ttl }, on_eviction).await?;
         run(link, redis::cmd("SET").arg(key(name)).arg(stored).arg("EX").arg(ttl.as_secs())).await.map(drop)
     }
 
@@ -188,24 +180,24 @@ impl Storage {
         owner: Owner,
         amount: i64,
         ttl: Duration,
-        evictions: Evictions<impl Fn(Kind)>,
+        on_eviction: impl Fn(Kind),
     ) -> Result<i64, String> {
         let link = match &self.place {
             Place::Memory(values) => {
                 let mut values = values.lock();
                 let now = Instant::now();
                 let sum = amount + values.get(name, now, None).and_then(|value| value.first_chunk().copied()).map_or(0, i64::from_le_bytes);
-                values.put(*name, owner, sum.to_le_bytes().to_vec().into(), now, now + ttl).into_iter().flatten().for_each(evictions.count);
+                values.put(*name, owner, sum.to_le_bytes().to_vec().into(), now, now + ttl).into_iter().flatten().for_each(on_eviction);
                 return Ok(sum);
             }
             Place::Disk(disk) => {
                 let outcome = disk.run(name, Operation::Write(Write::Add { owner, amount, ttl })).await?;
-                outcome.evicted.into_iter().for_each(evictions.count);
+                outcome.evicted.into_iter().for_each(on_eviction);
                 return Ok(outcome.sum);
             }
             Place::Redis(redis) => &redis.0,
         };
-        make_room(link, shares::Entry { name, owner, bytes: 0, ttl }, evictions).await?;
+        make_room(link, shares::Entry { name, owner, bytes: 0, ttl }, on_eviction).await?;
         let redis::Value::Int(sum) = run(link, redis::cmd("INCRBY").arg(key(name)).arg(amount)).await? else {
             return Err("a counter in Redis is damaged".to_owned());
         };
@@ -223,14 +215,11 @@ impl Storage {
 }
 
 /// Enters a value into its owner's share of Redis, and deletes the values that it displaces.
-async fn make_room(link: &RedisLink, entry: shares::Entry<'_>, evictions: Evictions<impl Fn(Kind)>) -> Result<(), String> {
-    if !evictions.in_redis {
-        return Ok(());
-    }
+async fn make_room(link: &RedisLink, entry: shares::Entry<'_>, on_eviction: impl Fn(Kind)) -> Result<(), String> {
     let evicted = shares::add(link, &entry).await?;
     // One command each, because the keys are in different slots of a cluster.
     let deleted = try_join_all(evicted.iter().map(|(name, _)| delete(link, name))).await?;
-    evicted.iter().zip(deleted).filter(|(_, existed)| *existed).for_each(|((_, kind), _)| (evictions.count)(*kind));
+    evicted.iter().zip(deleted).filter(|(_, existed)| *existed).for_each(|((_, kind), _)| on_eviction(*kind));
     if evicted.iter().any(|(name, _)| name == entry.name) { Err("its share of `storage.redis` is full".to_owned()) } else { Ok(()) }
 }
 

@@ -83,11 +83,6 @@ impl HostCheck {
 }
 
 impl UptimeCount {
-    /// Whether a cluster below feature level 7 has a use for it.
-    pub fn is_of_level_6(&self) -> bool {
-        !self.is_unused() && self.provider.as_ref().is_none_or(|details| !details.slug.is_empty())
-    }
-
     /// Whether it is that of a provider which has got no request.
     pub fn is_unused(&self) -> bool {
         let is_empty = |details: &ProviderDetails| *details == ProviderDetails { slug: details.slug.clone(), ..ProviderDetails::default() };

@@ -20,8 +20,6 @@ use crate::validity::{ValidResponses, Validity};
 pub struct Report {
     /// Oldest first.
     pub samples: Vec<Sample>,
-    /// By [`Experiment::id`]. Only below feature level 5.
-    pub tallies: BTreeMap<u64, Tally>,
     /// By a hash of the slice.
     pub slices: BTreeMap<u64, (Slice, Tally)>,
     /// Oldest first.
@@ -36,7 +34,7 @@ pub struct Directives {
     pub findings: Vec<Finding>,
     /// By [`Experiment::id`].
     pub stops: BTreeMap<u64, Stop>,
-    /// The experiments that have begun below feature level 5. They keep that time's definition of a conversation, and so their assignment.
+    /// The experiments that began before 0.4.0. They keep that time's definition of a conversation, and so their assignment.
     pub earlier: BTreeSet<u64>,
     /// By the hash of a name: the micro-dollars that former experiments of that name have spent.
     pub spent_before: BTreeMap<u64, u64>,
@@ -54,8 +52,6 @@ pub struct Analysis {
     /// As in [`Directives`], like the next.
     earlier: BTreeSet<u64>,
     spent_before: BTreeMap<u64, u64>,
-    /// The records of feature level 5 may be written.
-    is_finalized: bool,
     /// The version of each record, and when it was handed out.
     written: BTreeMap<String, (u64, u64)>,
     ticked_ms: u64,
@@ -76,7 +72,7 @@ impl Report {
     /// Whether it has data of experiments, which nobody can measure again.
     #[must_use]
     pub fn has_experiments(&self) -> bool {
-        !(self.tallies.is_empty() && self.slices.is_empty() && self.feedback.is_empty())
+        !(self.slices.is_empty() && self.feedback.is_empty())
     }
 
     /// The tally of a slice. Without room for another, it is that of all further workspaces.
@@ -91,7 +87,6 @@ impl Report {
     pub fn take_part(&mut self) -> Self {
         Self {
             samples: self.samples.drain(..self.samples.len().min(MESSAGE_ITEMS)).collect(),
-            tallies: std::mem::take(&mut self.tallies),
             slices: std::iter::from_fn(|| self.slices.pop_first()).take(MAX_TALLIES).collect(),
             feedback: self.feedback.drain(..self.feedback.len().min(MESSAGE_ITEMS)).collect(),
         }
@@ -106,11 +101,6 @@ impl Report {
         for (slice, tally) in later.slices.into_values() {
             if self.slices.len() < MAX_NAMED_SLICES + MAX_TALLIES || self.slices.contains_key(&slice.without_workspace().id()) {
                 self.tally(slice).merge(&tally);
-            }
-        }
-        for (id, tally) in later.tallies {
-            if self.tallies.len() < MAX_TALLIES || self.tallies.contains_key(&id) {
-                self.tallies.entry(id).or_default().merge(&tally);
             }
         }
     }
@@ -143,7 +133,6 @@ impl Analysis {
         let mut findings = Vec::new();
         for (key, json) in records {
             let Some((kind, id)) = Record::parse(key) else { continue };
-            analysis.is_finalized |= matches!(kind, "experiment" | "slice" | "feedback" | "spent");
             match kind {
                 "finding" => findings.extend(tidegate_json::from_slice::<Finding>(json).ok()),
                 "incident" => analysis.incidents.extend(tidegate_json::from_slice::<Finding>(json).ok()),
@@ -158,11 +147,6 @@ impl Analysis {
         analysis.earlier = analysis.progress.iter().filter(|(_, progress)| progress.is_earlier()).map(|(id, _)| *id).collect();
         analysis.written = analysis.entries(now_ms).map(|entry| (entry.key, (entry.version, now_ms))).collect();
         analysis
-    }
-
-    /// From now on, it may store what needs feature level 5.
-    pub fn finalize(&mut self) {
-        self.is_finalized = true;
     }
 
     /// Takes a report. The data of an experiment that is not among `experiments` is dropped.
@@ -181,18 +165,15 @@ impl Analysis {
 
     fn take_of(&mut self, experiment: &Experiment, report: &Report, now_ms: u64) {
         let id = experiment.id();
-        let present = experiment.slice("");
-        let sliced = report.slices.values().filter(|(slice, _)| slice.experiment == id).map(|(slice, tally)| (slice, tally));
-        let tallies: Vec<(&Slice, &Tally)> = sliced.chain(report.tallies.get(&id).map(|tally| (&present, tally))).collect();
+        let tallies: Vec<&(Slice, Tally)> = report.slices.values().filter(|(slice, _)| slice.experiment == id).collect();
         let feedback: Vec<&Feedback> = report.feedback.iter().filter(|feedback| feedback.experiment == id).collect();
         if tallies.is_empty() && feedback.is_empty() {
             return;
         }
         let progress = self.progress.entry(id).or_default();
         progress.follow(experiment, now_ms);
-        tallies.iter().for_each(|(slice, tally)| progress.add(self.is_finalized.then_some(*slice), tally, now_ms));
-        feedback.iter().for_each(|feedback| progress.add_feedback(feedback, self.is_finalized, now_ms));
-        self.experiments_version += u64::from(progress.is_earlier() && self.earlier.insert(id));
+        tallies.iter().for_each(|(slice, tally)| progress.add(slice, tally, now_ms));
+        feedback.iter().for_each(|feedback| progress.add_feedback(feedback, now_ms));
         if !tallies.is_empty()
             && !self.stops.get(&id).is_some_and(|stop| stop.holds(experiment))
             && let Some(stop) = progress.stop(experiment, limit_of(&self.spent_before, experiment), now_ms)
@@ -220,7 +201,7 @@ impl Analysis {
         for (id, progress) in self.progress.extract_if(.., |id, _| !configured.contains_key(id)) {
             self.earlier.remove(&id);
             self.experiments_version += 1;
-            if self.is_finalized && progress.spent() > 0.0 {
+            if progress.spent() > 0.0 {
                 *self.spent_before.entry(hash::of_text(progress.name())).or_default() += (progress.spent() * 1e6).ceil() as u64;
             }
         }
@@ -319,7 +300,7 @@ impl Analysis {
             let samples = validity.total().map_or(0, |total| total.samples);
             Entry::of("validity", *id, samples, pause(samples * 50), validity)
         });
-        let progress = self.progress.iter().flat_map(move |(id, one)| one.entries(*id, self.is_finalized, now_ms));
+        let progress = self.progress.iter().flat_map(move |(id, one)| one.entries(*id, now_ms));
         let spent = self.spent_before.iter().map(|(name, spent)| Entry::of("spent", *name, *spent, 0, spent));
         findings.chain(stops).chain(spent).chain(incidents).chain(validity).chain(progress)
     }

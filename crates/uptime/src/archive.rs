@@ -125,7 +125,7 @@ impl Kept {
                 add(&mut sum, &count);
                 count.provider.and_then(|details| details.incident).into_iter().for_each(|new| self.add_incident(new));
             }
-            // Only minutes of feature level 7 are watched, and a lower level must not store the fields of intervals.
+            // Minutes that were stored before 0.6.0 have no watched time, and form no interval.
             if let Some(details) = sum.provider.as_mut().filter(|_| sum.watched_seconds > 0) {
                 let (start, attempts, failed) = (first * 60, details.served + details.failed, details.failed);
                 (details.intervals, details.error_rates) = (1, failed.saturating_mul(1_000_000) / attempts.max(1));

@@ -113,7 +113,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         controls: html! {
             @if cx.may(Right::Operate) && target.resource.is_some() { a.button href=(cx.link(&format!("/settings/{}s/edit", target.kind)).with("name", &target.name)) { "All settings" } }
         },
-        body: html! { (managers.notice()) (form(cx, &target)) (managers.settings(&settings)) (warning(cx)) },
+        body: html! { (managers.notice()) (form(cx, &target)) (managers.settings(&settings)) },
         ..Page::default()
     })
 }
@@ -152,7 +152,7 @@ async fn review(cx: &Context<'_>, target: &Target) -> Result<Response> {
     let body = match plan.changes.as_slice() {
         [] => html! { section.card { (ui::empty("Nothing would change", "Go back and edit a limit.")) } },
         changes => {
-            html! { (diff::cards(changes)) (warning(cx)) section.card { (ui::change_form(&step(cx, "/team/apply"), fields, html! { button.primary { "Apply" } })) } }
+            html! { (diff::cards(changes)) section.card { (ui::change_form(&step(cx, "/team/apply"), fields, html! { button.primary { "Apply" } })) } }
         }
     };
     Ok(cx.show(&Page { title: "Review the change".into(), body, ..Page::default() }))
@@ -182,10 +182,4 @@ pub(super) fn in_console_terms(mut error: AdminError) -> AdminError {
         }
         _ => error,
     }
-}
-
-/// Managers are stored from the same feature level on as people.
-pub(super) fn warning(cx: &Context<'_>) -> Markup {
-    let text = "Until the upgrade is finalized, the next `tidegate apply` overwrites this change if its file names the same resource.";
-    html! { @if !cx.data.stores_people() { p.notice.warn { (ui::message(text)) } } }
 }

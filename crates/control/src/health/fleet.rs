@@ -23,8 +23,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_proto::FeatureLevel;
-use tidegate_proto::v1::{CredentialOut, EdgeDoubts, FieldRejection, FleetExchange, HealthReport, HostCheck, UptimeCount};
+use tidegate_proto::v1::{CredentialOut, EdgeDoubts, FieldRejection, FleetExchange, HealthReport, HostCheck};
 use tidegate_routing::{
     Durations, EndpointId, EndpointIds, FailureRate, FailureRates, Paces, RegionBreakers, Settings, Tally, TimedOut, Timestamp,
 };
@@ -80,8 +79,6 @@ pub struct Fleet {
     doubts_of_peers: BTreeMap<u64, (Vec<EdgeDoubts>, Timestamp)>,
     /// The failure domain of every declared endpoint.
     domains: BTreeMap<EndpointId, u64>,
-    /// It decides what the log may carry.
-    level: FeatureLevel,
     /// First tick.
     began: Option<Timestamp>,
     /// Whether this node had run for long enough to judge at the last tick. The first edges that connect may be few of many, and no quorum.
@@ -183,7 +180,6 @@ impl Fleet {
             failure_rates: FailureRates::default(),
             failing: Default::default(),
             domains: BTreeMap::new(),
-            level: FeatureLevel::V1,
             durations: Durations::default(),
             paces: Default::default(),
             settings: Arc::default(),
@@ -218,9 +214,6 @@ impl Fleet {
         if taken == Taken::New {
             self.is_urgent |= !report.timed_out.is_empty() || report.evidence.iter().any(|evidence| !evidence.failures.is_empty());
             self.minutes.count(&report, unix_ms);
-            if self.level < FeatureLevel::V7 {
-                report.missed.iter_mut().for_each(|minute| minute.counts.retain(UptimeCount::is_of_level_6));
-            }
             self.minutes.fill_in(std::mem::take(&mut report.missed), unix_ms);
             if self.outbox.len() < MOST_OUTGOING {
                 report.edge = edge.to_owned();

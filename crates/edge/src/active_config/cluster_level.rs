@@ -12,12 +12,12 @@ use tidegate_proto::FeatureLevel;
 pub(crate) struct ClusterLevel(AtomicU32);
 
 impl ClusterLevel {
-    /// `None` until a control node of 0.2.0 or newer was heard.
+    /// `None` until a control node was heard.
     pub(crate) fn get(&self) -> Option<FeatureLevel> {
         FeatureLevel::new(self.0.load(Ordering::Relaxed))
     }
 
-    /// Takes the level from a protobuf field. A lower one is ignored: it comes from a control node that is older or behind.
+    /// Takes the level from a protobuf field. A lower one is ignored: it comes from a control node that is behind.
     pub(crate) fn raise(&self, reported: u32) {
         self.0.fetch_max(reported, Ordering::Relaxed);
     }

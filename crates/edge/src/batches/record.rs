@@ -23,7 +23,7 @@ pub(crate) struct Batch {
     pub(crate) key: String,
     pub(crate) key_name: String,
     pub(crate) workspace: Option<String>,
-    /// From where it was submitted. From feature level 7.
+    /// From where it was submitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) client_address: Option<IpAddr>,
     /// The headers of its creation that every line gets.

@@ -131,13 +131,9 @@ impl Quality {
         self.pending.lock().samples.push(sample);
     }
 
-    /// Changes the tally of an experiment. Below feature level 5, there is no slice.
-    pub(crate) fn tally(&self, experiment: u64, slice: Option<Slice>, change: impl FnOnce(&mut Tally)) {
-        let mut pending = self.pending.lock();
-        change(match slice {
-            Some(slice) => pending.tally(slice),
-            None => pending.tallies.entry(experiment).or_default(),
-        });
+    /// Changes the tally of a slice of an experiment.
+    pub(crate) fn tally(&self, slice: Slice, change: impl FnOnce(&mut Tally)) {
+        change(self.pending.lock().tally(slice));
     }
 
     /// False if too much is waiting already.

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tidegate_proto::FeatureLevel;
 use tidegate_quality::{Analysis, Directives};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::Shutdown;
@@ -101,9 +100,6 @@ async fn keep_directives(shared: &Shared, kept: &mut Option<Directives>) {
 }
 
 fn step(shared: &Shared) {
-    if shared.may_store(FeatureLevel::V5) {
-        shared.health.quality.own().finalize();
-    }
     shared.health.quality.step(
         &shared.state.load().config.policies.experiments,
         Timestamp(shared.clock.micros()),

@@ -10,7 +10,6 @@ mod unshared;
 
 use std::time::Duration;
 
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{HealthReport, HealthView, HostChecks};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::ops::Condition;
@@ -76,8 +75,7 @@ impl HealthLink {
             return None;
         }
         self.reports.rejections = shared.health.learned_quirks.rejections(&state, shared.clock.unix_seconds());
-        self.reports.sends_evidence = shared.may_store(FeatureLevel::V4);
-        if self.reports.quality.is_empty() && self.reports.sends_evidence {
+        if self.reports.quality.is_empty() {
             self.reports.quality = shared.health.quality.next_report();
         }
         if self.reports.missed.is_empty() {

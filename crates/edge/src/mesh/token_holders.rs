@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_proto::FeatureLevel;
-
 use crate::shared::Shared;
 
 /// Runs until it is dropped.
@@ -12,7 +10,7 @@ pub(crate) async fn report(shared: Arc<Shared>) {
     loop {
         shared.clock.tick(EVERY).await;
         let state = shared.state.load_full();
-        let Some(issuers) = state.issuers.as_ref().filter(|_| shared.may_store(FeatureLevel::V6)) else { continue };
+        let Some(issuers) = &state.issuers else { continue };
         let due: Vec<_> = issuers.unreported.lock().values().take(AT_ONCE).cloned().collect();
         for (principal, token) in due {
             // A workload without an address or a budget of its own needs no record.

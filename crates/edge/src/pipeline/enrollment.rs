@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use secrecy::ExposeSecret;
-use tidegate_proto::FeatureLevel;
 use tidegate_quality::{Assignment, Tally, Variant};
 use tidegate_routing::{EndpointIndex, ModelIndex};
 use ulid::Ulid;
@@ -52,8 +51,7 @@ impl Enrollment {
 
 /// Changes an experiment's tally of a workspace's requests.
 pub(crate) fn tally(shared: &Shared, experiment: &ActiveExperiment, workspace: Option<&str>, change: impl FnOnce(&mut Tally)) {
-    let slice = shared.may_store(FeatureLevel::V5).then(|| experiment.config.slice(workspace.unwrap_or_default()));
-    shared.health.quality.tally(experiment.id, slice, change);
+    shared.health.quality.tally(experiment.config.slice(workspace.unwrap_or_default()), change);
 }
 
 /// The split, variant and group of a generation, if its id was stamped for this owner.

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use tidegate_inspection::{Response, inspect, is_unanswered};
-use tidegate_proto::FeatureLevel;
 use tidegate_quality::{Check, Inspected, Sample, TurnKind};
 use tidegate_routing::{AttemptPlan, Timestamp};
 use tidegate_wire::{Facts, FinishReason, ToolVerdict};
@@ -90,8 +89,6 @@ impl Case {
         if let Some(defect) = defect {
             shared.records.notes.add(&context.arrived.id, format!("the response was inspected, and has the defect `{}`", defect.as_str()));
         }
-        // Findings keep kinds and examples.
-        let is_finalized = shared.may_store(FeatureLevel::V5);
         let workspace = context.principal.account().workspace.clone();
         shared.health.quality.add_sample(Sample {
             endpoint: target.id,
@@ -100,8 +97,8 @@ impl Case {
             tenant: workspace.as_ref().unwrap_or(context.principal.counted_as()).to_string(),
             is_pinned: sampled.is_pinned,
             conversation: context.conversation as u32,
-            kind: if is_finalized { TurnKind::of(call) } else { TurnKind::default() },
-            generation: (is_finalized && defect.is_some()).then(|| context.arrived.id.to_string()),
+            kind: TurnKind::of(call),
+            generation: defect.is_some().then(|| context.arrived.id.to_string()),
             response: inspection.map(|inspection| Inspected { check: Check::of(call), defect: inspection.defect, cost: sampled.cost }),
             cache_hit,
             input_ratio: inspection.and_then(|inspection| inspection.input_ratio),

@@ -5,7 +5,7 @@
 //!
 //! A record has only what its request added. When a response is continued, its input and output are stored once more as a *turn*, which later
 //! records refer to. A turn is deleted with the last response that needs it, and each continuation renews the turns before it, so no conversation
-//! loses its beginning. Below feature level 4, a record has the whole conversation.
+//! loses its beginning. A record that was stored before 0.3.0 has the whole conversation.
 
 pub(crate) mod background;
 mod items;
@@ -20,7 +20,6 @@ use futures_util::future::try_join_all;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
-use tidegate_proto::FeatureLevel;
 use tidegate_wire::{Api, Call, ClientApi, ErrorType, Framing, InPath, RequestError};
 
 use crate::active_config::auth::{Account, Principal};
@@ -45,7 +44,7 @@ pub(crate) struct Record {
     /// The IDs of the turns before `input`, oldest first; at most [`LISTED_TURNS`] of them.
     #[serde(default)]
     earlier: Vec<String>,
-    /// Written as `added` if there are earlier turns, so that an older release cannot take it for the whole conversation.
+    /// Written as `added` if there are earlier turns.
     #[serde(alias = "added")]
     input: Items,
     pub(crate) response: Raw,
@@ -150,10 +149,7 @@ impl<'a> Conversations<'a> {
         drop(others);
 
         let bytes = whole.as_str().len();
-        let input = (store != Some(false)).then(|| match self.shared.may_store(FeatureLevel::V4) {
-            true => Input { added, bytes, ..input },
-            false => Input { added: whole, bytes, ..Input::default() },
-        });
+        let input = (store != Some(false)).then_some(Input { added, bytes, ..input });
         let mut pending = Pending {
             tenant: self.tenant,
             owner: self.owner,
@@ -244,7 +240,7 @@ impl<'a> Conversations<'a> {
     async fn count_continuations(&self, id: &str, change: i64) -> Result<i64, String> {
         let shared = self.shared;
         let name = self.name("continuations", id);
-        shared.storage.add(&name, self.owner, change, shared.config.storage.responses_ttl, shared.evictions()).await
+        shared.storage.add(&name, self.owner, change, shared.config.storage.responses_ttl, shared.eviction_counter()).await
     }
 
     /// Replaces references by their items.

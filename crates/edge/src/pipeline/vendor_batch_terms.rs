@@ -19,7 +19,7 @@ pub(crate) struct Destination {
     pub(crate) credential: String,
     /// Below the provider's base URL.
     pub(crate) path: String,
-    /// `None` below feature level 5. The present configuration then holds.
+    /// `None` in a job that was stored before 0.4.0. The present configuration then holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) terms: Option<Terms>,
 }

@@ -57,10 +57,6 @@ pub(crate) struct Finished<'a> {
     pub(crate) end: End,
     pub(crate) facts: &'a Facts,
     pub(crate) bill: &'a Bill,
-    /// Whether the cluster's feature level allows line items in the record.
-    pub(crate) stores_line_items: bool,
-    /// The same for the client's address.
-    pub(crate) stores_address: bool,
     /// `None` if the request was not routed, because the response cache had its response.
     pub(crate) decision: Option<&'a Decision>,
 }
@@ -104,7 +100,7 @@ impl<'a> Finished<'a> {
                 is_rejected_by_provider: self.attempts.last().is_some_and(|last| Addend::is_providers_rejection(last.end.label())),
                 failed_over: Addend::has_failed_over(self.attempts.iter().map(|note| note.end.label())),
             },
-            itemization: self.stores_line_items.then_some(&bill.itemization),
+            itemization: Some(&bill.itemization),
             upstream_id: facts.upstream_id.as_deref(),
             session_id: context.session_id.as_deref(),
             api: context.arrived.api.as_str(),
@@ -120,7 +116,7 @@ impl<'a> Finished<'a> {
             http_referer: context.hints.referer.as_deref(),
             app_title: context.hints.title.as_deref(),
             user_agent: context.hints.user_agent.as_deref(),
-            client_address: context.arrived.client.recorded().filter(|_| self.stores_address),
+            client_address: context.arrived.client.recorded(),
             external_user: context.user.as_deref(),
             preset_id: context.preset.as_deref(),
             attempts: self.attempts.iter().map(|note| attempt(context, note)).collect(),

@@ -7,7 +7,6 @@ use tidegate_admin::read::{
     FailingRequests, FailureCause, FailureKind, FailureList, FailureQuery, ModelOutcomes, ProcessProblem, ProviderState, RedisUse, Unusable,
 };
 use tidegate_ledger::Facets;
-use tidegate_proto::FeatureLevel;
 use tidegate_routing::{BlockReason, EndpointIndex, ObservedState, StateReason, Timestamp};
 use tidegate_runtime::Shutdown;
 use tidegate_wire::ErrorType;
@@ -205,8 +204,7 @@ impl Shared {
         });
         let throttled = self.records.detours.throttled(self.clock.unix_millis());
         let targets = state.targets().iter().filter(|target| throttled.contains(&target.name));
-        // Older control nodes cannot read this state.
-        let fault = self.health.uptime.fault().filter(|_| self.may_store(FeatureLevel::V7));
+        let fault = self.health.uptime.fault();
         let unreachable =
             fault.iter().flat_map(|fault| &fault.providers).map(|slug| entry(slug, None, ProviderState::Unreachable, "no_connection"));
         let limited = BlockReason::RateLimited.as_str();

@@ -1,6 +1,6 @@
 //! The data of one experiment, by share and workspace, and its records.
 //!
-//! Below feature level 5 there is only one tally, in the record `progress`. An experiment that has begun so keeps it as its first period.
+//! An experiment that began before 0.4.0 has one tally without slices, in the record `progress`. That is its first period.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,7 +85,7 @@ impl Progress {
         }
     }
 
-    pub(crate) fn entries(&self, id: u64, is_finalized: bool, now_ms: u64) -> impl Iterator<Item = Entry<'_>> {
+    pub(crate) fn entries(&self, id: u64, now_ms: u64) -> impl Iterator<Item = Entry<'_>> {
         // Young data changes most, and somebody is probably watching it. Feedback cannot be measured again.
         let longest_ms = if now_ms.saturating_sub(self.feedback_ms) < 60_000 { 5_000 } else { 60_000 };
         let pause_ms = (now_ms.saturating_sub(self.head.first_ms) / 30).clamp(1_000, longest_ms);
@@ -95,7 +95,7 @@ impl Progress {
         let chunks =
             chunks.map(move |one| Entry::of("feedback", hash::of_numbers([id, one.number]), one.values.len() as u64, pause_ms, one));
         let head = Entry::of("experiment", id, self.head.version, pause_ms, &self.head);
-        unsliced.chain([head].into_iter().chain(slices).chain(chunks).filter(move |_| is_finalized))
+        unsliced.chain([head]).chain(slices).chain(chunks)
     }
 
     /// Notes how it is configured now.
@@ -113,32 +113,27 @@ impl Progress {
         &self.head.name
     }
 
-    /// Whether it has begun below feature level 5.
+    /// Whether it began before 0.4.0.
     pub(crate) fn is_earlier(&self) -> bool {
         self.unsliced.is_some()
     }
 
-    /// Without a slice, it goes into the one tally.
-    pub(crate) fn add(&mut self, slice: Option<&Slice>, tally: &Tally, now_ms: u64) {
+    pub(crate) fn add(&mut self, slice: &Slice, tally: &Tally, now_ms: u64) {
         if now_ms.saturating_sub(self.recent_ms) >= RECENT_MS {
             self.recent.clear();
             self.recent_ms = now_ms;
         }
-        self.recent.entry(slice.map_or(u32::MAX, |slice| slice.share)).or_default().merge(tally);
+        self.recent.entry(slice.share).or_default().merge(tally);
         if !tally.baseline.is_empty() || !tally.candidate.is_empty() || tally.eligible > 0 {
             self.head.first_ms = if self.head.first_ms == 0 { now_ms } else { self.head.first_ms };
             self.head.last_ms = now_ms;
         }
-        let own = self.change(slice);
-        own.merge(tally);
-        if slice.is_none() {
-            own.eligible_cost = 0.0;
-        }
+        self.change(Some(slice)).merge(tally);
     }
 
-    pub(crate) fn add_feedback(&mut self, feedback: &Feedback, is_finalized: bool, now_ms: u64) {
+    pub(crate) fn add_feedback(&mut self, feedback: &Feedback, now_ms: u64) {
         let (name, value) = feedback.score.as_ref().map_or(("", 1.0), |(name, value)| (name, *value));
-        let slice = self.slice_of(feedback).filter(|_| is_finalized);
+        let slice = self.slice_of(feedback);
         let is_new_name =
             !name.is_empty() && !self.tallies().any(|tally| tally.ranges.contains_key(name) || tally.score_names().contains(name));
         if is_new_name && self.tallies().flat_map(Tally::score_names).collect::<BTreeSet<_>>().len() >= MAX_SCORES {
@@ -179,13 +174,7 @@ impl Progress {
     fn change(&mut self, slice: Option<&Slice>) -> &mut Tally {
         self.head.version += 1;
         let Some(slice) = slice else {
-            let Head { first_ms, last_ms, ignored_scores, .. } = self.head;
             let unsliced = self.unsliced.get_or_insert_default();
-            if self.slices.is_empty() {
-                unsliced.first_ms = first_ms;
-                unsliced.last_ms = last_ms;
-            }
-            unsliced.ignored_scores = ignored_scores;
             unsliced.version += 1;
             return &mut unsliced.tally;
         };

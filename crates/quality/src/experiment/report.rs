@@ -32,11 +32,9 @@ pub struct ExperimentReport {
     pub candidate: VariantSize,
     /// One for each metric.
     pub comparisons: Vec<Comparison>,
-    /// What they add up to. A release before 0.4.0 has none.
-    #[serde(default)]
+    /// What they add up to.
     pub conclusion: Option<Conclusion>,
     /// The YAML that gives the candidate all of the traffic. Null unless it is good enough, and has less.
-    #[serde(default)]
     pub promotion: Option<String>,
     /// Null without enough data, or with less than a day of it.
     pub monthly_saving: Option<Saving>,

@@ -87,14 +87,8 @@ fn traffic_at(experiment: &Experiment, [baseline, candidate]: [Truth; 2], conver
     Report { feedback, ..report }
 }
 
-fn finalized() -> Analysis {
-    let mut analysis = Analysis::default();
-    analysis.finalize();
-    analysis
-}
-
 fn reported(experiment: &Experiment, report: &Report) -> ExperimentReport {
-    let mut analysis = finalized();
+    let mut analysis = Analysis::default();
     analysis.take(report, std::slice::from_ref(experiment), 1);
     restarted(&analysis).report(experiment, 1)
 }
@@ -145,7 +139,7 @@ fn intervals_cover_the_truth_at_every_size() {
 
 /// Three periods with a rising share, in which prompts grow, responses slow down and the work gets harder.
 fn drifting(candidate: Truth, baseline: Truth, conversations: usize, seed: u64) -> ExperimentReport {
-    let mut analysis = finalized();
+    let mut analysis = Analysis::default();
     let mut rng = Rng::with_seed(seed);
     for (share, drift, now_ms) in [(0.1, 1.0, 1), (0.3, 2.0, 100), (0.7, 4.0, 200)] {
         let drifted = |truth: Truth| Truth {
@@ -219,7 +213,7 @@ fn a_report_concludes_and_shows_the_promotion() {
 #[test]
 fn a_workspace_has_only_its_own_figures() {
     let experiments = [split(0.5)];
-    let mut analysis = finalized();
+    let mut analysis = Analysis::default();
     analysis.take(&traffic(&experiments[0], CHEAPER, 200, &mut Rng::with_seed(1)), &experiments, 1);
     let requests = |name: &str| analysis.reports(&experiments, Some(&BTreeSet::from([name.to_owned()])), 1)[0].baseline.requests;
     assert_eq!([requests("lab"), requests("other")], [analysis.report(&experiments[0], 1).baseline.requests, 0]);
@@ -229,11 +223,10 @@ fn a_workspace_has_only_its_own_figures() {
 fn a_split_from_before_the_upgrade_keeps_its_data_and_its_assignment() {
     let experiments = [split(0.5)];
     let more = |seed| traffic(&experiments[0], CHEAPER, 200, &mut Rng::with_seed(seed));
-    let mut earlier = Analysis::default();
-    earlier.take(&more(1), &experiments, 1);
-    assert!(earlier.records().iter().all(|record| record.key.starts_with("progress/")), "an older release reads no other");
-    let mut upgraded = restarted(&earlier);
-    upgraded.finalize();
+    let (_, (_, tally)) = more(1).slices.pop_first().unwrap();
+    let key = format!("progress/{:016x}", experiments[0].id());
+    let record = serde_json::json!({ "tally": tally, "first_ms": 1, "last_ms": 1, "ignored_scores": 0, "version": 1 }).to_string();
+    let mut upgraded = Analysis::restore([(&*key, record.as_bytes())], 1);
     upgraded.take(&more(2), &experiments, 2);
     let upgraded = restarted(&upgraded);
     let report = upgraded.report(&experiments[0], 2);
@@ -262,7 +255,7 @@ fn a_split_stops_only_beyond_its_limits() {
     let experiments = [split(0.3)];
     for (candidate, expected) in cases {
         for seed in 0..5 {
-            let mut analysis = finalized();
+            let mut analysis = Analysis::default();
             let mut rng = Rng::with_seed(seed);
             (1..60).for_each(|now_ms| analysis.take(&traffic(&experiments[0], candidate, 20, &mut rng), &experiments, now_ms));
             let reason = analysis.report(&experiments[0], 0).reason;
@@ -292,7 +285,7 @@ fn copies_that_fail_are_no_saving() {
 
 #[test]
 fn a_promoted_candidate_that_breaks_is_stopped() {
-    let mut analysis = finalized();
+    let mut analysis = Analysis::default();
     let mut rng = Rng::with_seed(1);
     for (share, candidate, status) in
         [(0.5, BASELINE, Status::Running), (1.0, BASELINE, Status::Running), (1.0, Truth { invalid: 1.0, ..BASELINE }, Status::Stopped)]
@@ -305,7 +298,7 @@ fn a_promoted_candidate_that_breaks_is_stopped() {
 #[test]
 fn a_late_fault_stops_a_split_with_much_good_data() {
     let experiments = [split(0.5)];
-    let mut analysis = finalized();
+    let mut analysis = Analysis::default();
     let mut rng = Rng::with_seed(1);
     analysis.take(&traffic(&experiments[0], BASELINE, 8_000, &mut rng), &experiments, 1);
     analysis.take(&traffic(&experiments[0], Truth { invalid: 0.9, ..BASELINE }, 100, &mut rng), &experiments, 7_200_000);
@@ -326,7 +319,7 @@ fn few_conversations_are_not_enough_data_however_many_requests_they_have() {
 fn the_saving_is_that_of_all_eligible_traffic_in_30_days() {
     for experiment in [split(0.3), shadow(u64::MAX)] {
         let experiments = [experiment];
-        let mut analysis = finalized();
+        let mut analysis = Analysis::default();
         let mut rng = Rng::with_seed(1);
         for now_ms in [1, 1 + 86_400_000] {
             let copied = if experiments[0].shadow.is_some() { 200 } else { 1_000 };
@@ -360,7 +353,7 @@ fn shadow_traffic_ends_with_its_budget_or_its_date() {
     let experiments = [shadow(1_000_000)];
     let mut analysis = Analysis::default();
     let mut report = Report::default();
-    report.tallies.entry(experiments[0].id()).or_default().spent = 0.6;
+    report.tally(experiments[0].slice("")).spent = 0.6;
     let statuses = [1, 2].map(|now_ms| (analysis.take(&report, &experiments, now_ms), analysis.report(&experiments[0], now_ms).status).1);
     assert_eq!(statuses, [Status::Running, Status::Ended]);
     assert_eq!([3, 1_000_000].map(|now_ms| analysis.report(&shadow(2_000_000), now_ms).status), [Status::Running, Status::Ended]);

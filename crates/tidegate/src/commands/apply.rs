@@ -3,7 +3,6 @@
 pub(super) mod ownership;
 pub(super) mod rejections;
 mod request;
-mod shipped;
 mod values;
 
 use std::io::{IsTerminal, Write};
@@ -177,7 +176,7 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
         reason: args.reason.or(format!("tidegate apply -f {}", args.file.display())),
         expected_revision: args.expect,
         force_conflicts: args.force_conflicts,
-        ..args.manager.add_to(ChangeRequest::of(&mut declared, &client, output)?, &args.file)
+        ..args.manager.add_to(ChangeRequest::of(&mut declared), &args.file)
     };
     let Some(plan) = plan(&declared, &client, &request, output)? else { return Ok(ExitCode::from(BAD_CONFIG)) };
     if !args.plane.json {
@@ -206,8 +205,7 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
 pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let Some(mut declared) = read(&args.file, output) else { return Ok(ExitCode::from(BAD_CONFIG)) };
     let client = AdminClient::new(&args.plane)?;
-    let request =
-        ChangeRequest { prune: args.prune, ..args.manager.add_to(ChangeRequest::of(&mut declared, &client, output)?, &args.file) };
+    let request = ChangeRequest { prune: args.prune, ..args.manager.add_to(ChangeRequest::of(&mut declared), &args.file) };
     let Some(plan) = plan(&declared, &client, &request, output)? else { return Ok(ExitCode::from(BAD_CONFIG)) };
     if args.plane.json {
         output.line(&plan);

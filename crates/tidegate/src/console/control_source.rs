@@ -24,8 +24,8 @@ use tidegate_edge::config::{IssuerConfig, KeyPolicy};
 use tidegate_edge::control_link::compile_resources;
 use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::{Filter, Row};
+use tidegate_proto::Kind;
 use tidegate_proto::v1::{Key, KeyRole, Person, RecordSignIn, Resource};
-use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_routing::EndpointId;
 use tidegate_runtime::BoxFuture;
 use tidegate_runtime::api_key::{self, Digester};
@@ -279,7 +279,7 @@ impl Source for ControlSource {
     }
 
     fn stores_people(&self) -> bool {
-        self.published.load().feature_level() >= FeatureLevel::V4
+        true
     }
 
     fn person(&self, id: &PersonId) -> Option<PersonInfo> {

@@ -171,7 +171,6 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeRespo
         @if changes.is_empty() && plan.secrets.is_empty() {
             section.card { (ui::empty("Nothing would change", "Go back and edit a setting.")) }
         } @else if lacking.is_empty() {
-            (teams::warning(cx))
             section.card { (ui::change_form(&section.link(cx, "/apply"), fields, html! { button.primary { "Apply" } })) }
         }
         @if let Some(spec) = &plan.spec { (section.yaml(&plan.name, spec)) }

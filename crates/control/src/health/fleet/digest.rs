@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tidegate_proto::v1::{HealthCell, RegionDigest};
-use tidegate_proto::{FeatureLevel, observed_state, state_reason};
+use tidegate_proto::{observed_state, state_reason};
 use tidegate_routing::{EndpointId, ObservedState, StateReason, Timestamp};
 
 use super::Fleet;
@@ -20,21 +20,16 @@ pub struct Digested {
 }
 
 impl Fleet {
-    /// Sets the cluster's feature level. A field that the log drops would always differ from it, and be sent again and again.
-    pub fn set_feature_level(&mut self, level: FeatureLevel) {
-        self.level = level;
-    }
-
     /// What differs materially from what the log says of this region; `None` when nothing does. A node that may not judge yet sends no cells.
     pub fn digest(&mut self, agreed: &Health, unix_ms: u64, now: Timestamp) -> Option<Digested> {
         let mut cells = Vec::new();
         let mut urgent = false;
         for (id, state) in self.endpoints.iter_mut().filter(|_| self.concludes) {
             let mut cell = state.digest(*id, now);
-            if self.level >= FeatureLevel::V4 && state.status.state == ObservedState::Down {
+            if state.status.state == ObservedState::Down {
                 cell.outage = self.domains.get(id).copied().filter(|domain| self.breakers.has_streak(*domain)).unwrap_or(id.0);
             }
-            if let Some(pace) = self.paces.0.get(&id.0).filter(|pace| self.level >= FeatureLevel::V7 && !pace.is_guess) {
+            if let Some(pace) = self.paces.0.get(&id.0).filter(|pace| !pace.is_guess) {
                 cell.halvings = pace.halvings.into();
             }
             let known = agreed.cell(*id, &self.region);

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{self, EdgeDoubts, HealthReport};
 use tidegate_routing::{EndpointId, Observation, Observations, ObservedState, Sign, Status, Timestamp};
 use tidegate_uptime::{Configured, Doubt, SETTLED_AFTER, StateTimes};
@@ -22,7 +21,7 @@ impl Fleet {
         self.domains.retain(|id, _| configured.get(*id).is_some());
         self.domains.extend(configured.iter().map(|(id, endpoint)| (id, endpoint.domain)));
         self.minutes.look(self.edges() != (0, 0), unix_ms);
-        self.uptime.set_watching(self.edges() != (0, 0) && self.level >= FeatureLevel::V7);
+        self.uptime.set_watching(self.edges() != (0, 0));
         let mut all = configured.iter().map(|(id, endpoint)| Configured {
             id,
             name: &endpoint.name,
@@ -33,8 +32,7 @@ impl Fleet {
                 || [id.0, endpoint.domain].into_iter().any(|scope| self.breakers.has_streak(scope)),
             is_down_elsewhere: self.outages.is_down_elsewhere(id, endpoint.domain),
         });
-        for (minute, mut counts) in self.uptime.update(&mut all, self.observed_at) {
-            counts.retain(|count| self.level >= FeatureLevel::V7 || count.is_of_level_6());
+        for (minute, counts) in self.uptime.update(&mut all, self.observed_at) {
             self.minutes.record(minute, counts);
         }
         self.take_states(now);

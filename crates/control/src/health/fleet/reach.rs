@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use tidegate_admin::read::{RegionFault, RegionRow, RegionState};
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{HostCheck, OutageCause, ReachView, RegionReach};
 use tidegate_routing::Timestamp;
 use tidegate_uptime::merge_checks;
@@ -82,7 +81,7 @@ impl Fleet {
             let age = Duration::from_millis(self.agreed.now_ms(now).saturating_sub(at_ms));
             timeless(known) != timeless(own) || (own.has_edges && age >= if self.reach.is_watched { RENEWED } else { RENEWED_AT_REST })
         });
-        (is_news && self.concludes && self.level >= FeatureLevel::V7).then(|| own.clone())
+        (is_news && self.concludes).then(|| own.clone())
     }
 
     /// What each region says, the own one first, and whether that is recent.

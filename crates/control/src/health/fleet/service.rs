@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use prometheus::Registry;
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{HealthReport, HealthView, fleet_server};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::{Clock, Shutdown, Tasks};
@@ -225,15 +224,6 @@ impl Inner {
         // A region that was removed is not silent.
         table.regions.retain(|row| row.region == self.region || !(self.peers.nodes_of)(&row.region).is_empty());
         table.quality = quality::table(agreed.health(), &configured);
-        // Level 1 stores no seconds of uptime. Its release reported the success ratio as uptime, and so does a cluster that stays at that level.
-        if agreed.feature_level() < FeatureLevel::V2 {
-            for row in &mut table.rows {
-                row.uptime_5m = row.success_5m;
-                row.uptime_30m = row.success_30m;
-                row.uptime_1d = row.success_1d;
-                row.uptime_30d = row.success_30d;
-            }
-        }
         table
     }
 

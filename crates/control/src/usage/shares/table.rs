@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use tidegate_proto::v1::{Assign, Grant, GrantBatch, ShareReport, ShareReports};
-use tidegate_proto::{FeatureLevel, Kind, limit_name, limit_ref};
+use tidegate_proto::{Kind, limit_name, limit_ref};
 use tidegate_quota::{
     Allocator, BudgetAllocator, BudgetTerms, CellSpend, Dimension, Division, GrantRow, Limit, LimitName, Member, Micros, Period, Quiet,
     Scope, Shared, TotalsLog,
@@ -104,7 +104,7 @@ impl ShareTable {
             name.scope == Scope::Organisation
                 && name.shared() == Shared::Budget
                 && !self.budgets.contains_key(&*name.to_string())
-                && self.limit(state, name).is_some_and(|limit| division(state, &limit) == Division::Standing)
+                && self.limit(state, name).is_some_and(|limit| division(&limit) == Division::Standing)
         };
         names.filter(is_new).map(|name| name.owner).collect()
     }
@@ -114,7 +114,8 @@ impl ShareTable {
         let Received { state, reports, now, unix_us, .. } = received;
         let who = Reporter::of(reports);
         self.sweep(now, unix_us);
-        if state.feature_level() >= FeatureLevel::V6 && !std::mem::replace(&mut self.has_earlier_totals, true) {
+        if !self.has_earlier_totals {
+            self.has_earlier_totals = true;
             for (name, period_end_ms) in state.grants().budgets() {
                 let cells = state.grants().of(name).map(|(cell, counted)| (cell.into(), CellSpend { counted, running: 0 }));
                 self.totals.set(name, period_end_ms, cells.collect());
@@ -142,8 +143,7 @@ impl ShareTable {
         }
         let requested = std::iter::from_fn(|| self.cells.next_request(&who.cell)).take(MOST_REPORTS);
         response.report_requests = requested.filter_map(|key| Some(limit_ref(&self.budgets.get(&key)?.name))).collect();
-        let after = reports.totals_after.filter(|_| self.has_earlier_totals);
-        response.totals = after.map(|after| self.totals.page(after, &who.cell, terms.parts).into());
+        response.totals = reports.totals_after.map(|after| self.totals.page(after, &who.cell, terms.parts).into());
         response
     }
 
@@ -178,7 +178,7 @@ impl ShareTable {
         let key: Arc<str> = name.to_string().into();
         // Edges know whom a person's grant is for, and when it ends.
         let most = limit.amount.saturating_add(limit.max_grant.unwrap_or(0));
-        let terms = BudgetTerms { amount: wire.whole.clamp(limit.amount, most), division: division(state, limit), ..terms.clone() };
+        let terms = BudgetTerms { amount: wire.whole.clamp(limit.amount, most), division: division(limit), ..terms.clone() };
         if self.budgets.get(&key).is_none_or(|budget| budget.allocator.terms().division != terms.division) {
             self.budgets.remove(&key);
             let spent = if terms.division == Division::Standing { ledger.get(&name.owner)?.clone() } else { Vec::new() };
@@ -189,10 +189,7 @@ impl ShareTable {
         let budget = self.budgets.get_mut(&key)?;
         budget.amount = most;
         budget.allocator.set_terms(terms);
-        let mut report = wire.report();
-        // Until then the cell may have edges that do not read their part from the store.
-        report.is_stored &= state.feature_level() >= FeatureLevel::V7;
-        let assign = budget.allocator.report(&Member { cell: &who.cell, edge: &who.edge }, &report, now);
+        let assign = budget.allocator.report(&Member { cell: &who.cell, edge: &who.edge }, &wire.report(), now);
         if budget.allocator.terms().division == Division::Optimistic {
             let spend = budget.allocator.spend().map(|(cell, spend)| (Arc::clone(cell), spend));
             self.totals.set(&key, budget.period_end_ms(), spend.collect());
@@ -318,12 +315,13 @@ impl Budget {
     }
 }
 
-/// Each way needs a feature level: an older leader would not hold back what edges may then spend.
-fn division(state: &State, limit: &Limit) -> Division {
-    match state.feature_level() {
-        level if level >= FeatureLevel::V7 && limit.is_prepaid() => Division::Standing,
-        level if level >= FeatureLevel::V6 && limit.is_postpaid_budget() => Division::Optimistic,
-        _ => Division::OnDemand,
+fn division(limit: &Limit) -> Division {
+    if limit.is_prepaid() {
+        Division::Standing
+    } else if limit.is_postpaid_budget() {
+        Division::Optimistic
+    } else {
+        Division::OnDemand
     }
 }
 

@@ -1,16 +1,11 @@
 //! `GET /quota/shares?key=NAME` of the operations port: the shares that a key counts against here, for `tidegate quota explain`.
 
-use std::collections::BTreeSet;
-
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tidegate_admin::api::{KeyShares, LimitShare};
 use tidegate_admin::operations::OpsResult;
-use tidegate_admin::read::UNNAMED_REGION;
-use tidegate_admin::words::list;
 use tidegate_admin::{AdminError, Json, Query, Result, State};
-use tidegate_proto::FeatureLevel;
-use tidegate_quota::{Bound, LimitName, ShareView, Topology};
+use tidegate_quota::{Bound, ShareView, Topology};
 
 use super::EdgeSource;
 use crate::shared::Shared;
@@ -56,22 +51,6 @@ fn shown(shared: &Shared, key: &str) -> Option<KeyShares> {
     })
 }
 
-/// Before the upgrade is finalized: the limits that each region has for itself, and that regions will share.
-pub(super) fn shrinking_limits(shared: &Shared) -> Option<String> {
-    let state = shared.state.load();
-    let is_due = shared.link.cluster_level.get().is_some_and(|level| level < FeatureLevel::V7);
-    let is_mesh = *shared.region != *UNNAMED_REGION;
-    let shares = (is_due && is_mesh && state.config.defaults.quota_regions.is_empty()).then(|| state.owners.shares().all())?;
-    let names: BTreeSet<String> = shares.iter().map(|share| LimitName { user: None, ..share.name().clone() }.to_string()).collect();
-    let names: Vec<String> = names.into_iter().collect();
-    (!names.is_empty()).then(|| {
-        format!(
-            "each region has these global limits and credits in full; once the upgrade is finalized, all regions share them: {} (docs/operate/upgrades.md)",
-            list(&names, MOST_NAMES)
-        )
-    })
-}
-
 fn limit_shown(bound: &Bound, view: &ShareView) -> LimitShare {
     let dimension = bound.bucket.limit.dimension;
     LimitShare {
@@ -97,5 +76,3 @@ fn seconds(micros: u64) -> f64 {
     // Milliseconds are enough for people.
     (micros / 1_000) as f64 / 1e3
 }
-
-const MOST_NAMES: usize = 20;

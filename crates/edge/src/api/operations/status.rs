@@ -41,7 +41,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     Json(EdgeStatus {
         failing: failing.collect(),
         problems: fault.into_iter().chain(problems.reported().into_values()).collect(),
-        notes: problems.new_models(&shared.state.load()).into_iter().chain(super::shares::shrinking_limits(&shared)).collect(),
+        notes: problems.new_models(&shared.state.load()),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         region: shared.region.to_string(),
         revision: state.snapshot.revision(),

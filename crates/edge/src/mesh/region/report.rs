@@ -25,8 +25,6 @@ pub(super) struct Reports {
     hurried: Option<Timestamp>,
     /// What this edge learnt of rejected fields, for the next reports.
     pub(super) rejections: Vec<FieldRejection>,
-    /// Whether every control node pools evidence. Otherwise the nodes of a region would disagree.
-    pub(super) sends_evidence: bool,
     /// The report of quality that the next report takes along.
     pub(super) quality: bytes::Bytes,
     /// Likewise the minutes that the region may have missed.
@@ -48,7 +46,6 @@ impl Reports {
             sent: None,
             hurried: None,
             rejections: Vec::new(),
-            sends_evidence: false,
             quality: bytes::Bytes::new(),
             missed: Vec::new(),
             observations: Vec::new(),
@@ -64,7 +61,7 @@ impl Reports {
         }
         let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
         let cells: Vec<ReportCell> = (0..count).map(EndpointIndex::new).filter_map(|index| cell_of(state, index)).collect();
-        let evidence = if self.sends_evidence { state.health.take_breaker_reports(&state.snapshot, now) } else { Vec::new() };
+        let evidence = state.health.take_breaker_reports(&state.snapshot, now);
         let timed_out: Vec<u64> = state.health.take_timed_out().iter().map(|request| request.0).collect();
         let is_empty =
             cells.is_empty() && evidence.is_empty() && timed_out.is_empty() && self.quality.is_empty() && self.observations.is_empty();

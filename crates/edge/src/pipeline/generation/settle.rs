@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tidegate_admin::read::FailureCause;
 use tidegate_ledger::{Ending, Usage};
-use tidegate_proto::FeatureLevel;
 use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, StateReason, Timestamp};
 use tidegate_wire::{Facts, FinishReason};
 
@@ -141,8 +140,6 @@ impl Generation {
             end,
             facts,
             bill,
-            stores_line_items: self.worker.shared.may_store(FeatureLevel::V3),
-            stores_address: self.worker.shared.may_store(FeatureLevel::V7),
             decision: plan.as_ref().map(|plan| plan.decision()),
         };
         if let Some(captured) = captured {

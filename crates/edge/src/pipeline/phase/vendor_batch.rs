@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use smallvec::smallvec;
-use tidegate_proto::FeatureLevel;
 use tidegate_routing::{AttemptPlan, DataCollection, EndpointIndex, Next, Plan, Timestamp};
 use tidegate_wire::Texts;
 
@@ -59,7 +58,7 @@ pub(crate) async fn encode(worker: &Arc<Worker>, line: &BatchLine, http: (Arrive
     let (path, body) = vendor_batch::encode(&worker.shared, &state, &ask, &attempt)?;
     let endpoint = state.target(attempt.endpoint).id;
     let credential = state.credential_name(attempt.credential).to_string();
-    let terms = worker.shared.may_store(FeatureLevel::V5).then(|| Terms::of(&state, attempt.endpoint, attempt.credential, defaults));
+    let terms = Some(Terms::of(&state, attempt.endpoint, attempt.credential, defaults));
     Ok(Some(Encoded { destination: Destination { endpoint, credential, path, terms }, body, highest_cost }))
 }
 

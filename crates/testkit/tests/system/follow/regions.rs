@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidegate_edge::simulation::Decision;
-use tidegate_proto::v1::{CreateKey, RevokeKeys, SetFeatureLevel, command};
+use tidegate_proto::v1::{CreateKey, RevokeKeys, command};
 use tidegate_testkit::KEY;
 use tidegate_testkit::control::key_of;
 
@@ -76,22 +76,16 @@ fn an_edge_whose_node_vanishes_reaches_the_one_region_that_is_left() {
 }
 
 #[test]
-fn an_edge_that_restarts_without_its_node_knows_the_others_from_level_7_on() {
-    for (level, expected) in [(6, vec![]), (7, vec![US])] {
-        seeds::once(0, |seed| {
-            let expected = expected.clone();
-            async move {
-                let mut world = mesh(seed).await;
-                world.agree(command::Body::SetFeatureLevel(SetFeatureLevel { level, cluster_uid: 7 }));
-                pass(&mut world, 5, &[AP, US, EU]).await;
-                world.end(EDGE, true).await;
-                world.nodes[AP].kill().await;
-                world.start(EDGE);
-                pass(&mut world, 15, &[US, EU]).await;
-                assert_eq!(followed(&world), expected, "level {level}");
-            }
-        });
-    }
+fn an_edge_that_restarts_without_its_node_knows_the_others() {
+    seeds::once(0, |seed| async move {
+        let mut world = mesh(seed).await;
+        pass(&mut world, 5, &[AP, US, EU]).await;
+        world.end(EDGE, true).await;
+        world.nodes[AP].kill().await;
+        world.start(EDGE);
+        pass(&mut world, 15, &[US, EU]).await;
+        assert_eq!(followed(&world), [US]);
+    });
 }
 
 #[test]

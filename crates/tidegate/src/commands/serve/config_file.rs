@@ -12,7 +12,7 @@ use tidegate_config::server::{self, Layers};
 use crate::admin_client::{AdminClient, ControlPlane};
 use crate::commands::apply::{self, ChangeRequest, ownership};
 use crate::commands::{edge, show_problems};
-use crate::output::{Colour, Output};
+use crate::output::Output;
 use crate::watch::Watch;
 
 pub(super) struct ConfigFile {
@@ -70,7 +70,7 @@ impl ConfigFile {
                 prune: true,
                 force_conflicts,
                 source: path.clone(),
-                ..ChangeRequest::of(&mut resources, &client, &mut Output::of_process(Colour::Never, true))?
+                ..ChangeRequest::of(&mut resources)
             };
             let plan = request.plan(&client)?;
             if !plan.conflicts.is_empty() && !force_conflicts {

@@ -22,7 +22,6 @@ impl Inner {
         let (changed, (active, suspects)) = {
             let mut fleet = self.fleet.lock();
             let now = self.now();
-            fleet.set_feature_level(agreed.feature_level());
             fleet.observe(&configured, self.clock.unix_millis(), now);
             fleet.judge_reach(agreed.health(), &configured, now);
             let changed = fleet.tick(agreed.health(), now);

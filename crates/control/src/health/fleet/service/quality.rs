@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidegate_admin::read::{ExperimentList, QualityTable};
+use tidegate_proto::Kind;
 use tidegate_proto::v1::QualityReport;
-use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_quality::{Analysis, Directives, Experiment, Record, Report};
 use tidegate_routing::EndpointId;
 
@@ -107,9 +107,6 @@ impl Inner {
     /// One step of this node: it analyzes what has come if it leads, and otherwise passes that on.
     pub(super) async fn share_quality(&self, clients: &mut Clients) {
         let state = self.peers.published.load();
-        if state.feature_level() < FeatureLevel::V4 {
-            return;
-        }
         let has_changed = self.quality.lock().read_directives(state.health());
         self.announce(has_changed);
         let address = match (self.peers.leader)() {
@@ -144,9 +141,6 @@ impl Inner {
         let experiments = quality.experiments(state);
         let report = std::mem::take(&mut quality.pending);
         let analysis = quality.analysis.get_or_insert_with(|| Analysis::restore(state.health().quality(), now_ms));
-        if state.feature_level() >= FeatureLevel::V5 {
-            analysis.finalize();
-        }
         let version = analysis.version();
         analysis.take(&report, &experiments, now_ms);
         if !analysis.tick(&experiments, now_ms) && analysis.version() == version {

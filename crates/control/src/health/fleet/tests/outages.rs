@@ -1,6 +1,5 @@
 //! Tests how a region's outages affect other regions and the history.
 
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{EndpointObservations, FailedAttempt, HealthBatch, RegionCells, ScopeEvidence, StateReason};
 
 use super::*;
@@ -41,15 +40,14 @@ fn seen(sign: Sign, count: u32, second: u64) -> HealthReport {
 }
 
 /// A region of 3 edges, at each of which `busy` fails 5 times, and so many models of its failure domain with it.
-fn failing(region: &str, level: FeatureLevel, models: u64, connect: bool) -> Fleet {
-    failing_with(region, level, models, FailedAttempt { connect, ..Default::default() }, None)
+fn failing(region: &str, models: u64, connect: bool) -> Fleet {
+    failing_with(region, models, FailedAttempt { connect, ..Default::default() }, None)
 }
 
 /// The attempts in the failure domain are all like `attempt`. The newest that was served there began `started_ms` ago.
-fn failing_with(region: &str, level: FeatureLevel, models: u64, attempt: FailedAttempt, started_ms: Option<u32>) -> Fleet {
+fn failing_with(region: &str, models: u64, attempt: FailedAttempt, started_ms: Option<u32>) -> Fleet {
     let mut fleet = Fleet::new(region, 2, 2);
     fleet.tick(&Health::default(), Timestamp(0));
-    fleet.set_feature_level(level);
     step(&mut fleet, &Health::default(), 0);
     for edge in 0..3 {
         let failures = (0..5).map(|n| FailedAttempt { attempt: edge * 5 + n, group: n % models, tenant: 1, ..attempt });
@@ -72,16 +70,15 @@ fn avoided(fleet: &mut Fleet, agreed: &Health, millis: u64) -> [bool; 3] {
 
 #[test]
 fn other_regions_avoid_a_vendors_outage_and_failed_connections_need_a_second_region() {
-    for (regions, level, models, connect, expected) in [
-        (&["us"][..], FeatureLevel::V4, 5, false, [true, true, false]),
-        (&["us"], FeatureLevel::V4, 1, false, [true, false, false]),
-        (&["us"], FeatureLevel::V4, 5, true, [false; 3]),
-        (&["us", "ap"], FeatureLevel::V4, 5, true, [true, true, false]),
-        (&["us"], FeatureLevel::V3, 5, false, [true, false, false]),
+    for (regions, models, connect, expected) in [
+        (&["us"][..], 5, false, [true, true, false]),
+        (&["us"], 1, false, [true, false, false]),
+        (&["us"], 5, true, [false; 3]),
+        (&["us", "ap"], 5, true, [true, true, false]),
     ] {
         let mut agreed = Health::default();
-        regions.iter().for_each(|region| publish(&mut failing(region, level, models, connect), region, &mut agreed, 250));
-        assert_eq!(avoided(&mut fleet(), &agreed, 0), expected, "{regions:?} {level:?} {models} {connect}");
+        regions.iter().for_each(|region| publish(&mut failing(region, models, connect), region, &mut agreed, 250));
+        assert_eq!(avoided(&mut fleet(), &agreed, 0), expected, "{regions:?} {models} {connect}");
     }
 }
 
@@ -91,7 +88,7 @@ fn overdue_attempts_extend_an_outage_to_the_provider_unless_a_later_one_was_serv
     for (served_ms_ago, expected) in [(None, [true, true, false]), (Some(4_000), [true, true, false]), (Some(2_000), [true, false, false])]
     {
         let mut agreed = Health::default();
-        publish(&mut failing_with("us", FeatureLevel::V4, 5, overdue, served_ms_ago), "us", &mut agreed, 250);
+        publish(&mut failing_with("us", 5, overdue, served_ms_ago), "us", &mut agreed, 250);
         assert_eq!(avoided(&mut fleet(), &agreed, 0), expected, "{served_ms_ago:?}");
     }
 }
@@ -99,7 +96,7 @@ fn overdue_attempts_extend_an_outage_to_the_provider_unless_a_later_one_was_serv
 #[test]
 fn a_regions_own_success_and_the_age_of_the_news_end_its_caution() {
     let mut agreed = Health::default();
-    publish(&mut failing("us", FeatureLevel::V4, 5, false), "us", &mut agreed, 250);
+    publish(&mut failing("us", 5, false), "us", &mut agreed, 250);
     let mut fleet = fleet();
     assert_eq!(avoided(&mut fleet, &agreed, 0), [true, true, false]);
     fleet.take_report("edge-0", seen(Sign::ProbeServed, 1, 2), UNIX_MS, at(2_000));
@@ -110,7 +107,7 @@ fn a_regions_own_success_and_the_age_of_the_news_end_its_caution() {
 
 #[test]
 fn an_outage_enters_the_log_once_and_its_end_does_not_wait() {
-    let mut us = failing("us", FeatureLevel::V4, 5, false);
+    let mut us = failing("us", 5, false);
     let mut agreed = Health::default();
     publish(&mut us, "us", &mut agreed, 250);
     assert!(us.digest(&agreed, UNIX_MS, at(500)).is_none());

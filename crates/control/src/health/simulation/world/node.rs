@@ -1,6 +1,5 @@
 //! A region's simulated control nodes. They decide states, send them to peers, edges and the leader, and can start and stop.
 
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{FleetExchange, HealthReport};
 use tidegate_routing::{ObservedState, domain_id};
 
@@ -111,7 +110,6 @@ impl World {
         }
         let is_turn = now_ms % 250 == node.phase_ms % 250;
         if is_turn {
-            node.fleet.set_feature_level(FeatureLevel::V7);
             node.fleet.observe(&node.configured, UNIX_MS + now_ms, at(now_ms));
             node.fleet.tick(&node.agreed, at(now_ms));
         }

@@ -96,7 +96,9 @@ fn a_rate_is_what_the_agreed_state_says_and_unknown_limits_are_named() {
 #[test]
 fn nobody_is_told_of_a_grant_before_it_is_agreed_on_and_a_new_leader_knows_it() {
     let mut world = World::new();
-    let budget = name("blue", Dimension::Spend(Window::Day));
+    // A budget that is divided on demand. One of money is spent without grants until it is near its end.
+    world.put(Kind::Organisation, "free", &format!("{}=100000000", Dimension::FreeRequestsPerDay.as_str()));
+    let budget = name("free", Dimension::FreeRequestsPerDay);
     let report = tidegate_quota::ShareReport { id: 7, demand: 1, wanted: 500_000, ..Default::default() };
     assert_eq!(world.report("eu", &budget, &report, SECOND).shares[0].amount, 0);
     assert_eq!(world.agree(SECOND), 1);

@@ -101,7 +101,7 @@ pub(super) fn usual(
         key: principal.public_id.to_string(),
         key_name: principal.name.to_string(),
         workspace: account.workspace.as_deref().map(str::to_owned),
-        client_address: connection.client.recorded().filter(|_| shared.may_store(tidegate_proto::FeatureLevel::V7)),
+        client_address: connection.client.recorded(),
         headers: headers.collect(),
         metadata: None,
         input_file: None,

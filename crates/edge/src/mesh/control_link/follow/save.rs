@@ -61,8 +61,8 @@ impl Link {
         let revoked = self.replica.newest_revocation();
         let good = self.routed.good.clone();
         let keys = self.replica.keys().clone();
-        let feature_level = self.keepable_level();
-        let control_nodes = if feature_level >= FeatureLevel::V7.get() { self.nodes.learned().to_vec() } else { Vec::new() };
+        let feature_level = self.shared().link.cluster_level.get().map_or(0, FeatureLevel::get);
+        let control_nodes = self.nodes.learned().to_vec();
         let cluster_uid = self.cluster_uid;
         let shares = Arc::clone(self.shared().state.load().owners.shares());
         move || LastGood {
@@ -71,7 +71,7 @@ impl Link {
             position,
             floor,
             confirmed_ms,
-            // People are where an older binary has them, which takes them for a part of the configuration.
+            // The stored format has people among the resources of the configuration.
             mesh: good.iter().cloned().chain(keys.people().iter().filter_map(|person| resource_of_person(person))).collect(),
             keys: keys.iter().map(|principal| resource_of(principal)).collect(),
             revoked,
@@ -81,11 +81,6 @@ impl Link {
             budget_totals: shares.leader().totals_to_save().map(Into::into),
             edge_regions: shares.known_regions().map(Into::into),
         }
-    }
-
-    /// The value of [`LastGood::feature_level`], a field of level 3.
-    fn keepable_level(&self) -> u32 {
-        self.shared().link.cluster_level.get().filter(|level| *level >= FeatureLevel::V3).map_or(0, FeatureLevel::get)
     }
 
     pub(super) fn finished_keeping(&mut self, kept: Result<Result<(), StoreError>, tokio::task::JoinError>) {

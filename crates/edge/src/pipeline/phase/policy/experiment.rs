@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use tidegate_proto::FeatureLevel;
 use tidegate_quality::Variant;
 use tidegate_routing::{ModelIndex, Preferences};
 use tidegate_wire::{Call, Task};
@@ -33,7 +32,7 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
     if !request.is_of_class {
         request.identify_conversation(None);
     }
-    let is_earlier = !worker.shared.may_store(FeatureLevel::V5) || quality.steering().directives.earlier.contains(&experiment.id);
+    let is_earlier = quality.steering().directives.earlier.contains(&experiment.id);
     let assignment = experiment.config.assign(if is_earlier { earlier_conversation(request) } else { request.conversation_id });
     let workspace = request.account.workspace.clone();
     let name = &experiment.config.name;
@@ -68,7 +67,7 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
     request.part = Some(Box::new(Part::Split(enrollment)));
 }
 
-/// The ID of the conversation as releases before 0.4.0 have it.
+/// The ID of the conversation in an experiment that began before 0.4.0, whose conversations keep their variant.
 fn earlier_conversation(ModelRequest { call, hints, principal, .. }: &ModelRequest<'_>) -> u64 {
     let session = call.session_id().or(hints.session.as_deref());
     session.map_or_else(|| Identity::Content(call.earlier_conversation_hash()), Identity::Session).id(principal.salt)

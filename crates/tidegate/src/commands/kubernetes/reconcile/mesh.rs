@@ -54,14 +54,13 @@ impl Source<'_> {
             force_conflicts: self.args.force_conflicts,
             manager: self.args.manager.clone(),
             source: format!("Helm values of {}", self.args.cluster.name),
-            ..ChangeRequest::of(&mut file, control, output)?
+            ..ChangeRequest::of(&mut file)
         };
         let plan = request.plan(control)?;
         show_problems(&report, output);
         let warning = if self.args.prune { None } else { leftovers(control, request.clone(), &plan) };
 
         let cluster = Lineage::of(control)?;
-        // Without what depends on the feature level, so that finalizing an upgrade does not undo a rollback.
         let upserts = request.content();
         let digest_for = |id: &str| blake3::hash(format!("{} {} {upserts}", Value::from(id), request.prune).as_bytes()).to_string();
         let known_revision = record.as_ref().and_then(|record| applied_at(&record.content, &digest_for, &cluster, plan.revision()));
@@ -74,7 +73,7 @@ impl Source<'_> {
             }
             anyhow::Ok(())
         };
-        // The same values take ownership of what they applied before the upgrade was finalized.
+        // Resources that were applied before 0.3.0 have no field manager. The same values take ownership of them.
         let only_takes_ownership = plan.keeps_content() && !plan.is_empty();
         if let Some(revision) = known_revision
             && !self.is_repeated
