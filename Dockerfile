@@ -8,7 +8,7 @@
 #
 # `bash .ci/image` makes the last stage from a binary that exists, and proves that it runs.
 
-FROM docker.io/library/rust:1.95-bookworm AS build
+FROM docker.io/library/rust:1.100-bookworm AS build
 ARG PROFILE=dist
 # llvm-profdata, which merges the profile, must match the compiler.
 RUN if [ "$PROFILE" = pgo ]; then rustup component add llvm-tools; fi

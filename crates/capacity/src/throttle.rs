@@ -73,7 +73,7 @@ impl Throttle {
             _ if !is_flooded || now < self.disproved_until => None,
             // Clients may have paused meanwhile.
             Some((rate, _)) => Some(measured.zip(rate * START, f64::max)),
-            None => Some(measured).filter(|_| 2.0 * self.rejections >= accepted && elapsed.is_some()),
+            None => (2.0 * self.rejections >= accepted && elapsed.is_some()).then_some(measured),
         };
         // A long block shows a fixed window, which must not be used up early.
         let ramp = (3.0 * block.as_secs_f64()).clamp(SHORTEST_RAMP, LONGEST_RAMP);

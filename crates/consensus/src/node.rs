@@ -384,7 +384,7 @@ pub(crate) fn log_file(directory: &Path) -> io::Result<impl StorageBackend + use
     let path = directory.join("log.redb");
     if !path.exists() {
         let replacement = Replacement::begin(&path, Readers::Everybody)?;
-        LogStore::<Tokio>::create(FileBackend::new(replacement.file().try_clone()?).map_err(io::Error::other)?)?;
+        LogStore::<Tokio>::create(FileBackend::new(replacement.file().try_clone()?))?;
         replacement.commit()?;
     }
     backend(&path)
@@ -392,7 +392,7 @@ pub(crate) fn log_file(directory: &Path) -> io::Result<impl StorageBackend + use
 
 fn backend(path: &Path) -> io::Result<FileBackend> {
     let file = std::fs::File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-    FileBackend::new(file).map_err(io::Error::other)
+    Ok(FileBackend::new(file))
 }
 
 /// The number of this instance, made at the first start. It stays with the volume.

@@ -47,7 +47,7 @@ impl ProgressCache {
     #[inline]
     fn is_idle(&mut self, dfa: &DFA, state: LazyStateID) -> bool {
         if self.clears != Some(self.cache.clear_count()) {
-            self.idle = [b' ', b'a', b'\n', b'\r'].map(|before| self.start(dfa, Some(before)));
+            self.idle = b" a\n\r".map(|before| self.start(dfa, Some(before)));
             self.clears = Some(self.cache.clear_count());
         }
         self.idle.contains(&Some(state))

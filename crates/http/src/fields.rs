@@ -15,7 +15,7 @@ pub struct Fields {
 }
 
 /// The spans of names and values.
-pub(crate) type Spans = SmallVec<[(Span, Span); USUAL]>;
+pub(crate) type Spans = SmallVec<(Span, Span), USUAL>;
 
 /// A part of the text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

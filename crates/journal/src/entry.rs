@@ -56,7 +56,7 @@ pub struct Record<'a> {
     pub client_address: Option<IpAddr>,
     pub external_user: Option<&'a str>,
     pub preset_id: Option<&'a str>,
-    pub attempts: SmallVec<[Attempt<'a>; 2]>,
+    pub attempts: SmallVec<Attempt<'a>, 2>,
 }
 
 /// One of its attempts.

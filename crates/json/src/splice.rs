@@ -18,7 +18,7 @@ const WORTH_A_SLICE: usize = 2048;
 /// A set of edits that do not overlap.
 #[derive(Debug, Default)]
 pub struct Edits {
-    list: SmallVec<[Edit; 12]>,
+    list: SmallVec<Edit, 12>,
 }
 
 #[derive(Debug)]
@@ -45,7 +45,7 @@ impl Edits {
     }
 
     /// The edited `body` in order. Edits that lie outside of it or overlap an earlier one are ignored.
-    pub fn apply(mut self, body: &Bytes) -> SmallVec<[Bytes; 4]> {
+    pub fn apply(mut self, body: &Bytes) -> SmallVec<Bytes, 4> {
         let mut segments = SmallVec::new();
         if self.list.is_empty() {
             segments.push(body.clone());
@@ -73,7 +73,7 @@ impl Edits {
     }
 }
 
-fn keep(body: &Bytes, start: usize, end: usize, slices: bool, buffer: &mut Vec<u8>, segments: &mut SmallVec<[Bytes; 4]>) {
+fn keep(body: &Bytes, start: usize, end: usize, slices: bool, buffer: &mut Vec<u8>, segments: &mut SmallVec<Bytes, 4>) {
     if !slices || end - start < WORTH_A_SLICE {
         buffer.extend_from_slice(&body[start..end]);
         return;
@@ -125,7 +125,7 @@ mod tests {
             at.dedup();
             let mut edits = Edits::default();
             let mut expected = body.clone();
-            for (number, pair) in at.chunks_exact(2).enumerate().rev() {
+            for (number, pair) in at.as_chunks::<2>().0.iter().enumerate().rev() {
                 let text = number.to_string().into_bytes();
                 edits.replace(Span { start: pair[0], end: pair[1] }, text.clone());
                 expected.splice(pair[0]..pair[1], text);

@@ -16,7 +16,7 @@ pub struct Settlement {
     /// What was held.
     pub reservation: Reservation,
     /// What was used, per entry of the reservation, in the store's unit.
-    pub(crate) used: SmallVec<[Cost; 4]>,
+    pub(crate) used: SmallVec<Cost, 4>,
 }
 
 impl Settlement {

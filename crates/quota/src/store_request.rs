@@ -50,7 +50,7 @@ pub(crate) struct Ask<'a> {
     pub(crate) id: Ulid,
     pub(crate) limits: &'a LimitSet,
     pub(crate) selection: Selection,
-    pub(crate) rows: SmallVec<[Row<'a>; 4]>,
+    pub(crate) rows: SmallVec<Row<'a>, 4>,
     pub(crate) divisor: u64,
     pub(crate) lifetime: Micros,
     pub(crate) parts: u32,
@@ -63,7 +63,7 @@ pub(crate) struct Ask<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum StoreDecision {
     /// Per row: what was granted, what is left after that, and the microseconds until the limit is whole again.
-    Granted(SmallVec<[Given; 4]>),
+    Granted(SmallVec<Given, 4>),
     /// The row whose limit rejects, how long it will reject, what is left of it, what running requests hold of a budget, and how much of a
     /// shared one is beyond this cell's part.
     Rejected { row: usize, wait: Micros, left: i64, running: Cost, outside: Cost },

@@ -16,8 +16,8 @@ impl Decision {
     /// Makes every choice again from what was recorded, and returns the endpoint of each choice, in order. They are the recorded ones unless the
     /// record, the settings or the code differ. The record also holds the state of health and the provider of each candidate, so that only the
     /// settings are taken from the snapshot.
-    pub fn replay(&self, settings: &Settings) -> SmallVec<[Option<EndpointIndex>; 4]> {
-        let mut used = SmallVec::<[ProviderIndex; 4]>::new();
+    pub fn replay(&self, settings: &Settings) -> SmallVec<Option<EndpointIndex>, 4> {
+        let mut used = SmallVec::<ProviderIndex, 4>::new();
         let mut choices = SmallVec::new();
         for choice in &self.attempts {
             let mut considered: Vec<Considered> = choice.considered(self).into();

@@ -188,8 +188,8 @@ pub struct Constraint {
 /// The endpoints of one model after filtering.
 #[derive(Debug, Default)]
 pub(crate) struct Filtered {
-    pub(crate) kept: SmallVec<[EndpointIndex; 8]>,
-    pub(crate) excluded: SmallVec<[Excluded; 4]>,
+    pub(crate) kept: SmallVec<EndpointIndex, 8>,
+    pub(crate) excluded: SmallVec<Excluded, 4>,
     /// The tier asked for exists, and only it may serve: `service_tier: flex`.
     pub(crate) tier_only: bool,
     /// Some of `kept` may have an output limit below the request's.
@@ -262,7 +262,7 @@ impl Filtered {
 }
 
 /// Says what kept a request from every endpoint.
-pub(crate) fn no_route(snapshot: &Snapshot, intent: &Intent, excluded: SmallVec<[Excluded; 4]>) -> NoRoute {
+pub(crate) fn no_route(snapshot: &Snapshot, intent: &Intent, excluded: SmallVec<Excluded, 4>) -> NoRoute {
     let furthest = excluded.iter().map(|one| one.reason).max();
     let mut excluded_by = Vec::new();
     for word in excluded.iter().filter_map(|one| one.reason.excluded_by()) {

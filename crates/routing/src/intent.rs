@@ -13,7 +13,7 @@ use crate::{CredentialIndex, EndpointIndex, ModalitySet, ModelIndex, ParameterSe
 #[derive(Clone, Debug)]
 pub struct Intent {
     /// Models in order of preference; the first is the one asked for.
-    pub models: SmallVec<[ModelIndex; 2]>,
+    pub models: SmallVec<ModelIndex, 2>,
     /// Sort asked for by a slug variant such as `:nitro`. An explicit `provider.sort` wins over it.
     pub variant_sort: Option<SortBy>,
     /// The merged `provider` object.
@@ -21,9 +21,9 @@ pub struct Intent {
     /// What the request needs of an endpoint.
     pub needs: Needs,
     /// Endpoints that can do only something close to what is asked; other endpoints go first.
-    pub only_nearly: SmallVec<[EndpointIndex; 4]>,
+    pub only_nearly: SmallVec<EndpointIndex, 4>,
     /// Endpoints that get no such request, each with the field that they reject.
-    pub rejecting: SmallVec<[(EndpointIndex, &'static str); 1]>,
+    pub rejecting: SmallVec<(EndpointIndex, &'static str), 1>,
     /// Endpoints whose responses to such requests are known to be poor.
     pub poor: Vec<PoorQuality>,
     /// Endpoints that come after all others.
@@ -65,7 +65,7 @@ impl Intent {
     /// An intent for one model with nothing special asked.
     pub fn new(model: ModelIndex, deadline: Timestamp, seed: u64) -> Intent {
         Intent {
-            models: smallvec::smallvec![model],
+            models: smallvec::SmallVec::from([model]),
             variant_sort: None,
             preferences: Arc::default(),
             needs: Needs::default(),

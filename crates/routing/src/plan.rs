@@ -58,17 +58,17 @@ pub struct Plan {
     is_comparable: bool,
     /// The key of the conversation, if its hash chooses the endpoint.
     hashed: Option<u64>,
-    candidates: SmallVec<[Candidate; 8]>,
+    candidates: SmallVec<Candidate, 8>,
     /// Prompt class of the request.
     class: usize,
     /// Attempts made.
     attempts: u8,
     max_attempts: u8,
-    tried_credentials: SmallVec<[(EndpointIndex, CredentialIndex); 4]>,
+    tried_credentials: SmallVec<(EndpointIndex, CredentialIndex), 4>,
     /// See [`Plan::hold_back`].
     held_back: Vec<(EndpointIndex, CredentialIndex)>,
     disputed: Vec<Disputed>,
-    used_providers: SmallVec<[ProviderIndex; 4]>,
+    used_providers: SmallVec<ProviderIndex, 4>,
     same_endpoint: Option<EndpointIndex>,
     fallbacks: Fallbacks,
     over: bool,
@@ -159,8 +159,8 @@ impl Plan {
         } else {
             Fallbacks::None
         };
-        let mut candidates: SmallVec<[Candidate; 8]> = SmallVec::new();
-        let mut excluded: SmallVec<[Excluded; 4]> = SmallVec::new();
+        let mut candidates: SmallVec<Candidate, 8> = SmallVec::new();
+        let mut excluded: SmallVec<Excluded, 4> = SmallVec::new();
         for (at, model) in intent.models.iter().enumerate() {
             let filtered = filter::filter(snapshot, *model, &intent);
             if filtered.tier_only {
@@ -173,7 +173,7 @@ impl Plan {
                 candidate.rank.nearly |= highest_output.is_some_and(|highest| output_at(&endpoint) < highest);
                 candidates.push(candidate);
             }
-            excluded.extend_from_slice(&filtered.excluded);
+            excluded.extend(&filtered.excluded);
         }
         if candidates.is_empty() {
             return Err(filter::no_route(snapshot, &intent, excluded));
@@ -185,7 +185,7 @@ impl Plan {
         let decision = Decision {
             revision: snapshot.revision(),
             seed: intent.seed,
-            models: SmallVec::from_slice(&intent.models),
+            models: SmallVec::from(&intent.models[..]),
             strategy,
             sticky,
             expected_output: intent.needs.expected_output,
@@ -402,7 +402,7 @@ impl Plan {
     }
 
     /// An endpoint is compared only with those that the same request could as well have gone to. So no client can make one look slower.
-    fn timings(&self, snapshot: &Snapshot, attempt: &AttemptPlan, outcome: &AttemptOutcome) -> SmallVec<[Timing; 2]> {
+    fn timings(&self, snapshot: &Snapshot, attempt: &AttemptPlan, outcome: &AttemptOutcome) -> SmallVec<Timing, 2> {
         let needs = &self.intent.needs;
         if snapshot.endpoints_of(attempt.model).len() < 2 || needs.has_server_tools || needs.scope.tier != 0 || self.intent.probe.is_some()
         {

@@ -17,7 +17,7 @@ pub struct Decision {
     /// Seed of the plan's random draws.
     pub seed: u64,
     /// Models in the order of the intent.
-    pub models: SmallVec<[ModelIndex; 2]>,
+    pub models: SmallVec<ModelIndex, 2>,
     /// How it chose.
     pub strategy: Strategy,
     /// Endpoint that served the conversation before, if the plan prefers to go back to it.
@@ -28,9 +28,9 @@ pub struct Decision {
     #[serde(default)]
     pub has_cache_to_lose: bool,
     /// Endpoints that could not serve the request at all.
-    pub excluded: SmallVec<[Excluded; 4]>,
+    pub excluded: SmallVec<Excluded, 4>,
     /// One entry per choice, the last of which may have found nothing.
-    pub attempts: SmallVec<[Choice; 2]>,
+    pub attempts: SmallVec<Choice, 2>,
     /// The candidates of all choices, one choice after the other; see [`Choice::considered`].
     pub considered: Vec<Considered>,
     /// Why there was no further attempt, if one was asked for.

@@ -113,7 +113,7 @@ impl HedgeBudget {
     /// Takes one hedge, if there is one.
     pub(crate) fn withdraw(&self) -> bool {
         let enough = |saved: i64| (saved >= HEDGE).then_some(saved - HEDGE);
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, enough).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, enough).is_ok()
     }
 }
 

@@ -105,7 +105,7 @@ pub(crate) struct Table<'a> {
 }
 
 /// Positions of the candidates that may be chosen.
-pub(crate) type Shortlist = SmallVec<[usize; 8]>;
+pub(crate) type Shortlist = SmallVec<usize, 8>;
 
 impl Table<'_> {
     /// Draws one candidate of the shortlist, each with a probability in proportion to its weight. A hashed conversation always draws the same.

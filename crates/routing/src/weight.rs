@@ -59,7 +59,7 @@ impl Speeds {
 
 /// Median of the known values.
 pub(crate) fn median_of(values: impl Iterator<Item = Option<f32>>) -> Option<f64> {
-    let mut known: SmallVec<[f64; 8]> = values.flatten().map(f64::from).collect();
+    let mut known: SmallVec<f64, 8> = values.flatten().map(f64::from).collect();
     median(&mut known)
 }
 

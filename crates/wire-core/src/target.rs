@@ -58,13 +58,13 @@ pub struct UpstreamRequest {
     /// Path and query below the provider's base URL, with a leading slash.
     pub path: String,
     /// The body in order. More than one segment when slices of the client's own bytes are reused.
-    pub body: SmallVec<[Bytes; 4]>,
+    pub body: SmallVec<Bytes, 4>,
     /// Headers that this request needs beyond the provider's fixed ones.
-    pub headers: SmallVec<[(HeaderName, HeaderValue); 4]>,
+    pub headers: SmallVec<(HeaderName, HeaderValue), 4>,
     /// Parameters that the client gave and that are not sent to this endpoint.
-    pub dropped: SmallVec<[&'static str; 4]>,
+    pub dropped: SmallVec<&'static str, 4>,
     /// Parameters that are sent in another way than the client gave them, because the endpoint rejects that way.
-    pub changed: SmallVec<[Change; 2]>,
+    pub changed: SmallVec<Change, 2>,
     /// Whether a response in the client's own API can be forwarded as it is, because the request used the same names as the client.
     pub response_fits: bool,
 }

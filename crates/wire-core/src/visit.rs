@@ -33,7 +33,7 @@ pub struct Texts {
     /// Empty for a stream.
     outline: Outline,
     /// Where each JSON value begins: one for a request or response, and one per event for a stream.
-    roots: SmallVec<[usize; 2]>,
+    roots: SmallVec<usize, 2>,
     entries: Vec<Entry>,
     /// The number of texts in all entries.
     count: usize,

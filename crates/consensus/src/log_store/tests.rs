@@ -4,7 +4,6 @@ pub(crate) mod disk;
 mod script;
 
 use openraft::EntryPayload;
-use openraft::storage::RaftLogStorage as _;
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::vote::RaftLeaderId as _;
@@ -61,7 +60,7 @@ where
 async fn the_suite_passes_on_a_file() {
     let builder = Builder(|directory: &std::path::Path| {
         let file = std::fs::File::options().read(true).write(true).create(true).truncate(false).open(directory.join("log")).unwrap();
-        (FileBackend::new(file).unwrap(), None)
+        (FileBackend::new(file), None)
     });
     Suite::test_all(builder).await.unwrap();
 }

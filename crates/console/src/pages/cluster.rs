@@ -182,7 +182,7 @@ fn edge_table(cx: &Context<'_>, edges: &[(&Edge, bool)], data: &Cluster) -> Mark
                     }
                     td.muted { (edge.address) }
                     td { (edge.build) }
-                    td.num { (format::or_dash(Some(edge.connected_since_ms).filter(|_| !is_lost), |since| format::duration(cx.now_ms.saturating_sub(since) / 1_000))) }
+                    td.num { (format::or_dash((!is_lost).then_some(edge.connected_since_ms), |since| format::duration(cx.now_ms.saturating_sub(since) / 1_000))) }
                 }
             }
         }

@@ -183,7 +183,7 @@ fn cell(cx: &Context<'_>, item: &Item, column: &str) -> Markup {
             "released" => td.muted.optional { (format::or_dash(item.released_at, |at| format::utc(at.saturating_mul(1_000), "%b %Y"))) },
             "context" => td.num.optional { (format::context(item.context_length)) },
             "input" => td.num { (format::rate(item.prompt)) },
-            "output" => td.num { (format::or_dash(Some(item.completion).filter(|_| item.market == Market::Chat), format::rate)) },
+            "output" => td.num { (format::or_dash((item.market == Market::Chat).then_some(item.completion), format::rate)) },
             "ttft" => td.num { (format::or_dash(item.first_token_p50_ms, format::latency)) },
             "speed" => td.num { (format::or_dash(item.tokens_per_second_p50, format::compact)) },
             "uptime" => td.small { (item.strip(cx.now_ms)) },

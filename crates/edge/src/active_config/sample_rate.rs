@@ -32,7 +32,7 @@ impl Sample {
 
     /// Takes a response into the sample, if there is room.
     pub(crate) fn takes(&self, rate: Rate, now: Timestamp) -> bool {
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |until| rate.next(until, now)).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |until| rate.next(until, now)).is_ok()
     }
 }
 

@@ -31,9 +31,8 @@ impl LineSizes {
     }
 
     pub(super) fn learn(&self, response_bytes: usize) {
-        let _ = self
-            .largest_response
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |known| Some((known - known / 64).max(response_bytes)));
+        let _ =
+            self.largest_response.try_update(Ordering::Relaxed, Ordering::Relaxed, |known| Some((known - known / 64).max(response_bytes)));
     }
 }
 

@@ -110,8 +110,9 @@ impl Quality {
     /// A stream that is kept takes twice the memory, so only a part of the `in_flight` requests may be.
     pub(crate) fn sample_stream(&self, in_flight: usize) -> Option<SampledStream> {
         let others = self.sampled_streams.fetch_add(1, Ordering::Relaxed);
-        Some(SampledStream(Arc::clone(&self.sampled_streams)))
-            .filter(|_| others < (in_flight / SAMPLED_STREAMS_ONE_IN).max(LEAST_SAMPLED_STREAMS))
+        // Dropping it takes it out of the count again.
+        let stream = SampledStream(Arc::clone(&self.sampled_streams));
+        (others < (in_flight / SAMPLED_STREAMS_ONE_IN).max(LEAST_SAMPLED_STREAMS)).then_some(stream)
     }
 
     pub(crate) fn running_shadows(&self) -> usize {

@@ -143,7 +143,7 @@ impl<'a> Fields<'a> {
         match address {
             // Without the formatting machinery, because nearly every line has one.
             IpAddr::V4(address) => {
-                for (before, part) in [b'"', b'.', b'.', b'.'].into_iter().zip(address.octets()) {
+                for (before, part) in b"\"...".iter().copied().zip(address.octets()) {
                     self.line.push(before);
                     self.line.extend_from_slice(itoa::Buffer::new().format(part).as_bytes());
                 }

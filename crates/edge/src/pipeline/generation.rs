@@ -50,7 +50,7 @@ pub(crate) struct Generation {
     current: Option<Current>,
     /// While the request is hedged or raced: of its two attempts, the one that is not `current`.
     other_attempt: Option<Box<Current>>,
-    attempts: SmallVec<[AttemptNote; 1]>,
+    attempts: SmallVec<AttemptNote, 1>,
     times: Times,
     /// When its reservations were made or renewed.
     renewed: Timestamp,

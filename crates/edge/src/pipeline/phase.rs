@@ -80,7 +80,7 @@ pub(crate) struct ModelRequest<'a> {
 
     // policy
     /// The models that may serve, in the client's order. `policy` finds at least one; a phase that would remove the last must reject instead.
-    pub(super) models: SmallVec<[ModelIndex; 2]>,
+    pub(super) models: SmallVec<ModelIndex, 2>,
     /// The sort order that a model variant such as `:nitro` selects.
     pub(super) variant_sort: Option<SortBy>,
     /// Value of the response header that lists unknown fields.

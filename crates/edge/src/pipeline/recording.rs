@@ -128,7 +128,7 @@ impl Share {
     fn grow_to(&mut self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);
         let add = |kept: usize| Some(kept + more).filter(|kept| *kept <= MAX_OF_EDGE);
-        let has_room = more == 0 || self.budget.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+        let has_room = more == 0 || self.budget.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
         self.bytes += if has_room { more } else { 0 };
         has_room && self.room.try_resize(self.bytes)
     }

@@ -193,7 +193,7 @@ fn apply(tables: &mut Tables<'_>, cipher: &Cipher, name: &Name, write: Write) ->
 
 fn open(path: &Path) -> Result<Database, redb::Error> {
     let file = File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(path)?;
-    let database = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(redb::backends::FileBackend::new(file)?)?;
+    let database = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(redb::backends::FileBackend::new(file))?;
     tables::initialize(&database)?;
     Ok(database)
 }

@@ -49,6 +49,7 @@ pub(super) enum Rejected {
     Recorded(Reply, EdgeError),
 }
 
+#[expect(clippy::result_large_err, reason = "it is returned once for each session")]
 pub(super) async fn connect(client: &Arc<Client>, arrived: Arrived, mut asked: Asked) -> Result<Opened, Rejected> {
     let state = &client.state;
     let shared = &client.worker.shared;

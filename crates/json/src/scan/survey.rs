@@ -370,7 +370,7 @@ mod tests {
         // The two bytes are in different blocks, and so in different vectors.
         for first in 0x80..=0xFF_u8 {
             for second in 0..=0xFF_u8 {
-                for rest in [[b'x', b'x'], [0x80, b'x'], [0x80, 0x80], [0xBF, 0xBF]] {
+                for rest in [*b"xx", [0x80, b'x'], [0x80, 0x80], [0xBF, 0xBF]] {
                     text[BLOCK - 2..BLOCK + 2].copy_from_slice(&[first, second, rest[0], rest[1]]);
                     let expected = std::str::from_utf8(&text).map_err(|error| error.valid_up_to()).map(drop);
                     // A backslash begins an escape sequence, which is checked elsewhere.

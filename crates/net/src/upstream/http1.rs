@@ -49,7 +49,7 @@ pub(super) struct Connection {
 #[derive(Debug)]
 pub(super) struct Message {
     pub(super) head: Vec<u8>,
-    pub(super) body: SmallVec<[Bytes; 4]>,
+    pub(super) body: SmallVec<Bytes, 4>,
     sent: usize,
 }
 
@@ -75,14 +75,14 @@ pub(super) struct Body {
 }
 
 impl Message {
-    pub(super) fn new(head: Vec<u8>, body: SmallVec<[Bytes; 4]>) -> Self {
+    pub(super) fn new(head: Vec<u8>, body: SmallVec<Bytes, 4>) -> Self {
         Self { head, body, sent: 0 }
     }
 
     /// Writes until nothing is left, in as few system calls as the socket takes.
     fn poll_send(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
-            let mut slices: SmallVec<[io::IoSlice<'_>; 6]> = SmallVec::new();
+            let mut slices: SmallVec<io::IoSlice<'_>, 6> = SmallVec::new();
             let mut skip = self.sent;
             for part in std::iter::once(self.head.as_slice()).chain(self.body.iter().map(Bytes::as_ref)) {
                 if skip < part.len() {

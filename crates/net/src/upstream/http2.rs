@@ -93,6 +93,7 @@ impl Connection {
 
 impl Stream {
     /// Sends a request and waits for the head of the response. The error has the request if nothing of it was sent.
+    #[expect(clippy::result_large_err, reason = "it is the result of hyper, passed on")]
     pub(super) async fn send(&mut self, request: Request<SegmentBody>) -> Result<Response<Incoming>, TrySendError<Request<SegmentBody>>> {
         self.sender.try_send_request(request).await
     }

@@ -143,7 +143,7 @@ impl Replicas {
             let load = |one: &&Arc<Replica>| Load { hash: one.hash, active: one.active.load(Relaxed), waiting: one.waiting.load(Relaxed) };
             let replica = candidates.swap_remove(choose(&candidates.iter().map(load).collect::<Vec<_>>(), conversation)?);
             // Another thread may have taken the last slot.
-            if replica.active.fetch_update(Relaxed, Relaxed, |active| (active < slots(replica)).then_some(active + 1)).is_ok() {
+            if replica.active.try_update(Relaxed, Relaxed, |active| (active < slots(replica)).then_some(active + 1)).is_ok() {
                 return Some(Lease { replica: Arc::clone(replica), of: Arc::clone(self) });
             }
         }

@@ -12,19 +12,19 @@ use smallvec::SmallVec;
 /// a failover sends the same bytes again.
 #[derive(Debug, Clone)]
 pub struct SegmentBody {
-    segments: SmallVec<[Bytes; 4]>,
+    segments: SmallVec<Bytes, 4>,
     next: usize,
     remaining: u64,
 }
 
 impl SegmentBody {
-    pub fn new(segments: SmallVec<[Bytes; 4]>) -> Self {
+    pub fn new(segments: SmallVec<Bytes, 4>) -> Self {
         let remaining = segments.iter().map(|segment| segment.len() as u64).sum();
         Self { segments, next: 0, remaining }
     }
 
     /// What is to be sent.
-    pub fn segments(&self) -> SmallVec<[Bytes; 4]> {
+    pub fn segments(&self) -> SmallVec<Bytes, 4> {
         self.segments.clone()
     }
 

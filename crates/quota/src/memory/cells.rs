@@ -45,7 +45,7 @@ struct Counters {
     /// An arrival time has changed since the last call of [`Cells::have_rates_moved`].
     moved: bool,
     /// Spent per period, keyed by the period's start.
-    spent: Table<SmallVec<[Spent; 1]>>,
+    spent: Table<SmallVec<Spent, 1>>,
     /// Slots: expiry per holder.
     slots: Map<Arc<str>, Vec<Slot>>,
     reservations: Map<Ulid, Held>,
@@ -77,7 +77,7 @@ struct Slot {
 #[derive(Debug)]
 struct Held {
     until: Micros,
-    costs: SmallVec<[Cost; 4]>,
+    costs: SmallVec<Cost, 4>,
 }
 
 /// A rate that is not whole: its organisation's key prefix, its name, and when it will be whole again.
@@ -198,7 +198,7 @@ impl Cells {
 
 impl Counters {
     fn reserve(&mut self, ask: &Ask<'_>, now: Micros) -> StoreDecision {
-        let looks: SmallVec<[(i64, Micros); 4]> = ask.rows.iter().map(|row| self.look(row.bucket, &row.rule, now)).collect();
+        let looks: SmallVec<(i64, Micros), 4> = ask.rows.iter().map(|row| self.look(row.bucket, &row.rule, now)).collect();
         ask.rows.iter().filter(|row| row.bucket.share.is_some()).for_each(|row| self.follow_share(row, now));
         let held = self.reservations.get(&ask.id).filter(|held| held.until > now);
         if held.is_some() || self.settled.has(ask.id, now) {

@@ -15,9 +15,9 @@ use crate::wallet::SPENDABLE;
 pub(super) struct Slice {
     reservation: Reservation,
     /// Not spent. Negative when requests used more than they had reserved.
-    free: SmallVec<[i64; 4]>,
+    free: SmallVec<i64, 4>,
     /// What ended requests used.
-    used: SmallVec<[Cost; 4]>,
+    used: SmallVec<Cost, 4>,
     running: u32,
     /// Nothing is taken from the slice any more, and what is free is given back.
     closed: bool,
@@ -163,7 +163,7 @@ impl Slice {
         if self.running == 0 || self.used.iter().all(|used| *used == 0) {
             return None;
         }
-        let used: SmallVec<[Cost; 4]> = self.used.iter_mut().map(std::mem::take).collect();
+        let used: SmallVec<Cost, 4> = self.used.iter_mut().map(std::mem::take).collect();
         for (free, used) in self.free.iter_mut().zip(&used) {
             *free = free.saturating_add(signed(*used));
         }

@@ -186,7 +186,7 @@ fn a_request_for_no_model_finds_no_model() {
 fn an_endpoint_that_rejects_a_field_gets_no_such_request() {
     let world = pair(|_| ());
     let mut one = intent(&world, "{}");
-    one.rejecting = smallvec::smallvec![(EndpointIndex::new(1), "tools")];
+    one.rejecting = smallvec::SmallVec::from([(EndpointIndex::new(1), "tools")]);
     assert_eq!(kept(&world, &one), "plain");
     one.rejecting.push((EndpointIndex::new(0), "tools"));
     let rejection = rejection(&world, one);

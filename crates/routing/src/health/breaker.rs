@@ -214,7 +214,7 @@ fn is_confirmed<'a>(entries: impl Iterator<Item = &'a Entry>) -> bool {
 
 /// Whether there are at least `wanted` different values.
 fn has_distinct(values: impl Iterator<Item = u64>, wanted: usize) -> bool {
-    let mut values: smallvec::SmallVec<[u64; 16]> = values.collect();
+    let mut values: smallvec::SmallVec<u64, 16> = values.collect();
     values.sort_unstable();
     values.dedup();
     values.len() >= wanted

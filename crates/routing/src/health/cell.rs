@@ -76,7 +76,7 @@ pub(crate) struct State {
 #[derive(Debug, Default)]
 pub(crate) struct Measured {
     first_token: [Ewma; CLASSES],
-    allowances: SmallVec<[Allowance; 2]>,
+    allowances: SmallVec<Allowance, 2>,
     pub(crate) history: History,
     /// Counts that were not reported yet.
     pub(crate) pending: Pending,
@@ -103,7 +103,7 @@ impl EndpointCell {
         }
         // Adding first and subtracting afterwards would wrongly reject other requests for a moment.
         let place = |taken: u32| (taken < most).then_some(taken + 1);
-        self.in_flight.fetch_update(Ordering::Relaxed, Ordering::Relaxed, place).is_ok()
+        self.in_flight.try_update(Ordering::Relaxed, Ordering::Relaxed, place).is_ok()
     }
 
     /// Counts one request in flight less.
@@ -140,7 +140,7 @@ pub(crate) struct Context {
     pub(crate) first_token_known: bool,
     /// What it adds to the baselines.
     pub(crate) wait: Option<Wait>,
-    pub(crate) timings: SmallVec<[Timing; 2]>,
+    pub(crate) timings: SmallVec<Timing, 2>,
     /// Draw from −1 to 1, for delays that must not be the same on all edges.
     pub(crate) jitter: f64,
 }

@@ -39,7 +39,7 @@ impl Latest {
     pub(super) fn percentiles(&self, now: Timestamp) -> Option<Percentiles> {
         let newest = second(self.newest().filter(|newest| now.since(*newest) < FORGOTTEN)?);
         let known = self.samples[..self.recorded.min(SAMPLES)].iter();
-        let mut values: SmallVec<[f32; SAMPLES]> =
+        let mut values: SmallVec<f32, SAMPLES> =
             known.filter(|(_, at)| newest.saturating_sub(*at) < WINDOW_SECONDS).map(|(value, _)| *value).collect();
         values.sort_unstable_by(f32::total_cmp);
         let at = |percent: usize| f64::from(values[(values.len() * percent).div_ceil(100) - 1]);

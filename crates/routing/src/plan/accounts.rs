@@ -84,7 +84,7 @@ impl Plan {
         now: Timestamp,
     ) -> Result<CredentialIndex, Gate> {
         loop {
-            let mut accounts = SmallVec::<[Usable; 4]>::new();
+            let mut accounts = SmallVec::<Usable, 4>::new();
             cell.with(|state| self.accounts(state, endpoint, snapshot, health, now, |one| accounts.push(one)))?;
             let credential = self.choose_account(&accounts, snapshot.settings());
             // If another request has just taken its trial, the account is blocked in the next turn.

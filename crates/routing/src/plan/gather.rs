@@ -19,7 +19,7 @@ impl Plan {
     /// Appends one entry per candidate to the record.
     pub(super) fn gather(&mut self, snapshot: &Snapshot, health: &Health, now: Timestamp) {
         // Read all counters before the first lock: no load can pass a lock, and with thousands of endpoints each load waits for memory.
-        let mut in_flight = SmallVec::<[u32; 8]>::new();
+        let mut in_flight = SmallVec::<u32, 8>::new();
         for candidate in &self.candidates {
             in_flight.push(health.cell(candidate.endpoint).map_or(0, |cell| cell.in_flight()));
         }

@@ -61,8 +61,8 @@ impl<'a> Reader<'a> {
         while let Some(next) = events.next() {
             let (event, span) = next.map_err(|error| self.not_yaml(&error))?;
             match event {
-                Event::StreamEnd => break,
-                Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd | Event::Comment(..) => {}
+                Event::StreamEnd { .. } => break,
+                Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } | Event::Comment { .. } => {}
                 _ if root.is_some() => {
                     return Err(Problem::error(self.span(&span), "a second YAML document")
                         .help("a configuration is one document: remove the `---` line or merge the documents"));
@@ -86,20 +86,20 @@ impl<'a> Reader<'a> {
     fn node(&mut self, event: Event<'a>, span: &granit_parser::Span, events: &mut Events<'a>) -> Result<Node, Problem> {
         self.count(1, span)?;
         match event {
-            Event::Scalar(text, style, anchor, _) => {
-                let plain = style == ScalarStyle::Plain;
+            Event::Scalar { value: text, style, anchor_id: anchor, .. } => {
+                let plain = matches!(style, ScalarStyle::Plain { .. });
                 let span = self.span(span);
                 self.problems.extend(plain.then(|| typing::look_alike(&text, &span)).flatten());
                 let node = Node::new(span, Value::Scalar { text: self.shared(&text), plain });
                 Ok(self.remember(anchor, node))
             }
-            Event::SequenceStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id: anchor, .. } => {
                 self.deepen(1, span)?;
                 self.depth += 1;
                 let mut items = Vec::new();
                 let end = loop {
                     match self.next(events)? {
-                        (Event::SequenceEnd, end) => break end,
+                        (Event::SequenceEnd { .. }, end) => break end,
                         (event, span) => items.push(self.node(event, &span, events)?),
                     }
                 };
@@ -108,7 +108,7 @@ impl<'a> Reader<'a> {
                 let node = Node::new(whole, Value::Sequence(items.into()));
                 Ok(self.remember(anchor, node))
             }
-            Event::MappingStart(_, anchor, _) => {
+            Event::MappingStart { anchor_id: anchor, .. } => {
                 self.deepen(1, span)?;
                 self.depth += 1;
                 let (entries, end) = self.mapping(events)?;
@@ -117,7 +117,7 @@ impl<'a> Reader<'a> {
                 let node = Node::new(whole, Value::Mapping(entries.into()));
                 Ok(self.remember(anchor, node))
             }
-            Event::Alias(id) => {
+            Event::Alias { anchor_id: id, .. } => {
                 let Some(node) = self.anchors.get(&id).cloned() else {
                     return Err(Problem::error(self.span(span), "an alias inside the value it names"));
                 };
@@ -135,7 +135,7 @@ impl<'a> Reader<'a> {
         let mut merged = Vec::new();
         let end = loop {
             let (event, span) = self.next(events)?;
-            if matches!(event, Event::MappingEnd) {
+            if matches!(event, Event::MappingEnd { .. }) {
                 break span;
             }
             let key_node = self.node(event, &span, events)?;
@@ -191,7 +191,7 @@ impl<'a> Reader<'a> {
     fn next(&self, events: &mut Events<'a>) -> Result<(Event<'a>, granit_parser::Span), Problem> {
         loop {
             match events.next() {
-                Some(Ok((Event::Comment(..), _))) => {}
+                Some(Ok((Event::Comment { .. }, _))) => {}
                 Some(Ok(next)) => return Ok(next),
                 Some(Err(error)) => return Err(self.not_yaml(&error)),
                 None => {

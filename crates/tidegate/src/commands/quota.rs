@@ -306,7 +306,7 @@ mod tests {
             url: Some(format!("http://{address}")),
             json: false,
         };
-        explain(&args, &mut Output::captured(page.clone())).unwrap();
+        assert_eq!(explain(&args, &mut Output::captured(page.clone())).unwrap(), ExitCode::SUCCESS);
         assert_eq!(asked.join().unwrap(), "GET /quota/shares?key=everything HTTP/1.1");
         let text = String::from_utf8(page.0.lock().clone()).unwrap();
         if std::env::var_os("TIDEGATE_UPDATE_GOLDEN").is_some() {

@@ -52,7 +52,7 @@ impl Body {
     }
 
     /// The fields of the object at `at`.
-    pub fn fields(&self, at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
+    pub fn fields(&self, at: usize) -> Result<SmallVec<JsonField, 8>, ScanError> {
         fields_at(&mut self.cursor(at))
     }
 
@@ -68,7 +68,7 @@ impl Body {
     }
 
     /// Where the objects in the array at `at` begin.
-    pub fn objects(&self, at: usize) -> Result<SmallVec<[usize; 8]>, ScanError> {
+    pub fn objects(&self, at: usize) -> Result<SmallVec<usize, 8>, ScanError> {
         let mut cursor = self.cursor(at);
         let mut objects = SmallVec::new();
         let mut array = cursor.enter_array()?;
@@ -102,11 +102,11 @@ impl Deref for Body {
 }
 
 /// The fields of the object at `at`, in a response that is known to be well-formed.
-pub fn fields(response: &[u8], at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
+pub fn fields(response: &[u8], at: usize) -> Result<SmallVec<JsonField, 8>, ScanError> {
     fields_at(&mut Cursor::resume(response, at))
 }
 
-fn fields_at(cursor: &mut Cursor<'_>) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
+fn fields_at(cursor: &mut Cursor<'_>) -> Result<SmallVec<JsonField, 8>, ScanError> {
     let mut fields = SmallVec::new();
     let mut object = cursor.enter_object()?;
     while let Some(key) = cursor.next_key(&mut object)? {

@@ -38,7 +38,7 @@ pub struct Messages {
     /// Whether a message has `reasoning`, `reasoning_content` or `reasoning_details`.
     pub has_reasoning: bool,
     /// The spans of all role values (with quotes) that are `developer`.
-    pub developer_roles: SmallVec<[Span; 2]>,
+    pub developer_roles: SmallVec<Span, 2>,
     /// Offsets of the messages that hold more than a role and content, or a cache mark within the content. Without `plain_results`.
     pub rich: Vec<usize>,
     /// Offsets of the tool results that have only a text and a short `tool_call_id`, which nearly every vendor accepts as they are.

@@ -18,9 +18,9 @@ use crate::{
 #[derive(Debug, Clone, Default)]
 pub struct Untranslatable {
     /// Fields that are left out for other upstreams. The response is still useful without them, and the client is told.
-    pub fields: SmallVec<[&'static str; 2]>,
+    pub fields: SmallVec<&'static str, 2>,
     /// What other upstreams are asked for in another way.
-    pub changed: SmallVec<[Change; 1]>,
+    pub changed: SmallVec<Change, 1>,
     /// Whether it has tools of kinds that only OpenAI's newer models know, and not every upstream of the same API.
     pub for_openai: bool,
     /// An error if the request needs something that no other upstream can do.

@@ -91,7 +91,7 @@ impl<'a> Message<'a> {
 
     /// The thinking blocks that Claude has signed. A client that streams may return a block in the deltas in which it came; deltas with
     /// the same index are joined, up to the signature that ends the block.
-    pub fn signed_reasoning(&self) -> SmallVec<[SignedReasoning<'a>; 1]> {
+    pub fn signed_reasoning(&self) -> SmallVec<SignedReasoning<'a>, 1> {
         let mut blocks = SmallVec::new();
         let mut chunks = SmallVec::new();
         let mut index = None;
@@ -119,7 +119,7 @@ pub const CLAUDE_FORMAT: &str = "anthropic-claude-v1";
 
 /// A thinking block that Claude takes back.
 pub enum SignedReasoning<'a> {
-    Text { chunks: SmallVec<[JsonStr<'a>; 1]>, signature: JsonStr<'a> },
+    Text { chunks: SmallVec<JsonStr<'a>, 1>, signature: JsonStr<'a> },
     Redacted(JsonStr<'a>),
 }
 

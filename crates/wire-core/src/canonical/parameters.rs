@@ -9,8 +9,8 @@ pub struct Parameters<'t> {
     supports: &'t dyn Fn(&str) -> bool,
     quirks: &'t Quirks,
     thinking: Thinking,
-    dropped: SmallVec<[&'static str; 4]>,
-    changed: SmallVec<[Change; 2]>,
+    dropped: SmallVec<&'static str, 4>,
+    changed: SmallVec<Change, 2>,
 }
 
 impl<'t> Parameters<'t> {
@@ -72,7 +72,7 @@ impl<'t> Parameters<'t> {
     }
 
     /// What [`UpstreamRequest`](crate::UpstreamRequest) says was dropped, and what was changed.
-    pub fn into_notes(self) -> (SmallVec<[&'static str; 4]>, SmallVec<[Change; 2]>) {
+    pub fn into_notes(self) -> (SmallVec<&'static str, 4>, SmallVec<Change, 2>) {
         (self.dropped, self.changed)
     }
 }

@@ -279,7 +279,7 @@ impl<'a> Node<'a> {
 /// The fields of an object.
 pub struct Object<'a> {
     body: &'a Body,
-    fields: SmallVec<[JsonField; 8]>,
+    fields: SmallVec<JsonField, 8>,
 }
 
 impl<'a> Object<'a> {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use memchr::memmem;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tidegate_json::scan::{self, Span, StringToken};
 
 use super::{TextInfo, Texts};
@@ -13,7 +13,7 @@ use super::{TextInfo, Texts};
 pub struct EventTemplate {
     event: Box<[u8]>,
     /// In the order of the event.
-    slots: SmallVec<[(Span, Slot); 3]>,
+    slots: SmallVec<(Span, Slot), 3>,
     /// What the delta is.
     pub info: TextInfo,
 }
@@ -46,7 +46,7 @@ impl Texts {
         if !is_alone || self.role_of_deltas().is_none() || event.len() > MAX_EVENT_BYTES {
             return None;
         }
-        let mut slots: SmallVec<[_; 3]> = smallvec![(delta.span.unquoted(), Slot::Delta)];
+        let mut slots: SmallVec<_, 3> = SmallVec::from([(delta.span.unquoted(), Slot::Delta)]);
         // These cannot be within a string, where quotes are escaped.
         let after = |name: &[u8]| memmem::find(event, name).map(|at| at + name.len());
         if let Some(start) = after(br#","obfuscation":""#) {

@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 #[derive(Debug)]
 pub(crate) struct KeyedQueue<K, V> {
     /// Every entry here is older than every entry in `indexed`.
-    searched: SmallVec<[(K, V); 4]>,
+    searched: SmallVec<(K, V), 4>,
     /// Holds no empty queues.
     indexed: HashMap<K, VecDeque<V>>,
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 /// A disk. Clones are the same one; [`Disk::pull_the_plug`] gives another with what has survived.
 #[derive(Debug, Clone, Default)]
@@ -138,22 +138,22 @@ impl Inner {
 }
 
 impl StorageBackend for Disk {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.inner.lock().seen.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let inner = self.inner.lock();
         let from = offset as usize;
-        let bytes = inner.seen.get(from..from + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let bytes = inner.seen.get(from..from + out.len()).ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
         out.copy_from_slice(bytes);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut inner = self.inner.lock();
         match inner.next()? {
-            Some(Fault::Full | Fault::ShortWrite) => Err(io::ErrorKind::StorageFull.into()),
+            Some(Fault::Full | Fault::ShortWrite) => Err(io::Error::from(io::ErrorKind::StorageFull).into()),
             _ => {
                 inner.write(Write::Length(len));
                 Ok(())
@@ -161,10 +161,10 @@ impl StorageBackend for Disk {
         }
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut inner = self.inner.lock();
         match inner.next()? {
-            Some(_) => Err(io::Error::other("the disk says that the sync has failed")),
+            Some(_) => Err(io::Error::other("the disk says that the sync has failed").into()),
             None => {
                 inner.durable = inner.seen.clone();
                 inner.unsynced.clear();
@@ -173,7 +173,7 @@ impl StorageBackend for Disk {
         }
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut inner = self.inner.lock();
         match inner.next()? {
             None => {
@@ -182,9 +182,9 @@ impl StorageBackend for Disk {
             }
             Some(Fault::ShortWrite) => {
                 inner.write(Write::Bytes(offset, data[..data.len() / 2].to_vec()));
-                Err(io::ErrorKind::WriteZero.into())
+                Err(io::Error::from(io::ErrorKind::WriteZero).into())
             }
-            Some(_) => Err(io::ErrorKind::StorageFull.into()),
+            Some(_) => Err(io::Error::from(io::ErrorKind::StorageFull).into()),
         }
     }
 }

@@ -39,7 +39,7 @@ impl Fleet {
         let summaries = self.summaries.page(&mut cursor.summaries, now);
         let open = self.breakers.open();
         // A node that has just started knows less than its edges.
-        let paces = Some(self.paces.1).filter(|_| self.concludes);
+        let paces = self.concludes.then_some(self.paces.1);
         let news = full
             || cursor.paces != paces
             || cursor.open != *open

@@ -194,7 +194,7 @@ fn headers_of(
     ask: &AttemptInput,
     target: &Target,
     dialect: Dialect,
-    encoded: SmallVec<[(HeaderName, HeaderValue); 4]>,
+    encoded: SmallVec<(HeaderName, HeaderValue), 4>,
     credential: Option<(HeaderName, HeaderValue)>,
 ) -> Vec<(HeaderName, HeaderValue)> {
     let cloud_api = target.quirks.cloud_api;

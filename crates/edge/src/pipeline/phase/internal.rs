@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use tidegate_http::Head;
 use tidegate_routing::{ModelIndex, Preferences, Timestamp};
 use tidegate_wire::{Call, Framing};
@@ -68,7 +68,7 @@ pub(crate) async fn run(worker: &Arc<Worker>, internal: Internal<'_>) -> Result<
         timeout: state.config.defaults.deadline().min(TIMEOUT),
         // Clients keep half of the places.
         place: InFlight::take(&shared.load.in_flight, shared.config.limits.requests_in_flight / 2, &shared.load.memory)?,
-        models: smallvec![model],
+        models: SmallVec::from([model]),
         variant_sort: None,
         unknown: None,
         part: Some(Box::new(part)),

@@ -99,7 +99,7 @@ fn add_fallbacks(models: &mut Models, policy: &EffectivePolicy, state: &RoutingS
     }
 }
 
-type Models = SmallVec<[ModelIndex; 2]>;
+type Models = SmallVec<ModelIndex, 2>;
 
 /// Looks up `main` and the call's `models`, and the sort order of the first name that has a routing variant.
 fn models_of(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tidegate_quality::{Action, Check, TurnKind};
 use tidegate_routing::{
     Affinity, EndpointIndex, Exclusion, Intent, LimitScope, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, PoorQuality,
@@ -44,7 +44,7 @@ fn with_lower_output(request: &ModelRequest<'_>, why: NoRoute) -> Result<Box<Pla
 
 /// Whether routing would find an endpoint of `model` for the request, under its preferences narrowed by `narrowed`, and outside `last_resort`.
 pub(super) fn can_serve(request: &mut ModelRequest<'_>, model: ModelIndex, narrowed: Preferences, last_resort: Vec<EndpointIndex>) -> bool {
-    let asked = std::mem::replace(&mut request.models, smallvec![model]);
+    let asked = std::mem::replace(&mut request.models, SmallVec::from([model]));
     let constraints = constraints(request);
     request.models = asked;
     constraints.is_ok_and(|constraints| {
@@ -86,7 +86,7 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
         leave_to_vendor(request, &mut needs);
     }
     if let Some(guardrail) = &request.policy.bedrock_guardrail {
-        rejecting.insert_many(0, without_guardrail(request, guardrail)?);
+        rejecting.splice(0..0, without_guardrail(request, guardrail)?);
     }
     let mut only_nearly = RequiredFeatures::of(call).map(|asked| only_nearly(state, models, asked)).unwrap_or_default();
     for field in SafetyField::of(call).filter(|_| call.api().task() == Task::Converse) {
@@ -185,8 +185,8 @@ fn unpriced(request: &ModelRequest<'_>) -> Result<Vec<(EndpointIndex, &'static s
 fn prefer_converse(
     request: &ModelRequest<'_>,
     converse: &ConverseRequest,
-    rejecting: &mut SmallVec<[(EndpointIndex, &'static str); 1]>,
-    only_nearly: &mut SmallVec<[EndpointIndex; 4]>,
+    rejecting: &mut SmallVec<(EndpointIndex, &'static str), 1>,
+    only_nearly: &mut SmallVec<EndpointIndex, 4>,
 ) -> Result<(), EdgeError> {
     let ModelRequest { state, call, models, .. } = request;
     let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
@@ -318,7 +318,7 @@ fn effort_of(call: &Call) -> ReasoningEffort {
 }
 
 /// The endpoints of `models` that can only approximate what was `asked`.
-fn only_nearly(state: &RoutingState, models: &[ModelIndex], asked: RequiredFeatures) -> SmallVec<[EndpointIndex; 4]> {
+fn only_nearly(state: &RoutingState, models: &[ModelIndex], asked: RequiredFeatures) -> SmallVec<EndpointIndex, 4> {
     let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
     let nearly = endpoints.filter(|endpoint| {
         let target = state.target(*endpoint);
@@ -328,7 +328,7 @@ fn only_nearly(state: &RoutingState, models: &[ModelIndex], asked: RequiredFeatu
 }
 
 /// The endpoints that are known to reject a field of the call which cannot be dropped.
-fn rejecting(request: &ModelRequest<'_>) -> SmallVec<[(EndpointIndex, &'static str); 1]> {
+fn rejecting(request: &ModelRequest<'_>) -> SmallVec<(EndpointIndex, &'static str), 1> {
     let ModelRequest { worker, state, call, models, .. } = request;
     let shared = &worker.shared;
     if shared.health.learned_quirks.is_empty() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use tidegate_routing::{AttemptPlan, DataCollection, EndpointIndex, Next, Plan, Timestamp};
 use tidegate_wire::Texts;
 
@@ -88,7 +88,7 @@ pub(crate) async fn collect(
     let (arrived, http) = http;
     let mut request = read::run(worker, Sender::Batch(line), arrived, http, Purpose::Generate).await?;
     let model = request.state.endpoint(endpoint).model();
-    request.models = smallvec![model];
+    request.models = SmallVec::from([model]);
     request.hints.is_native_batch = true;
     let mut served = Served { request, endpoint };
     let (held, rejection) = match admit(&mut served).await {

@@ -11,7 +11,7 @@ use tidegate_quota::{Dimension, Funding, Limit, LimitSet, Missing, Mode, Rejecti
 use crate::active_config::auth::Principal;
 
 /// Headers about limits.
-pub(crate) type LimitHeaders = SmallVec<[(HeaderName, HeaderValue); 9]>;
+pub(crate) type LimitHeaders = SmallVec<(HeaderName, HeaderValue), 9>;
 
 /// What a rejection says.
 #[derive(Debug, PartialEq, Eq)]

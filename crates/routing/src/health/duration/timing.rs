@@ -45,7 +45,7 @@ impl Timing {
     pub const MOST_AT_ONCE: usize = 8;
 
     /// `kind` tells apart the requests that are not to be compared, whatever their size.
-    pub(crate) fn all_of(outcome: &AttemptOutcome, kind: Option<u64>, conversation: u64) -> SmallVec<[Timing; 2]> {
+    pub(crate) fn all_of(outcome: &AttemptOutcome, kind: Option<u64>, conversation: u64) -> SmallVec<Timing, 2> {
         let elapsed = outcome.elapsed.as_secs_f32();
         let timing = |part, seconds, age, size: f32| {
             let class = kind.map_or(0, |kind| mix(kind ^ u64::from((size as u32).ilog2())) as u32 | 1);

@@ -33,8 +33,8 @@ async fn hour(seed: u64) {
     }
     // What is proven is kept within ten seconds of the last time something was.
     world.pass(Duration::from_secs(30)).await;
-    for node in 0..NODES {
-        world.nodes[node].kill().await;
+    for node in &mut world.nodes {
+        node.kill().await;
     }
     for minute in 0..MINUTES {
         for edge in 0..EDGES {
@@ -52,8 +52,8 @@ async fn hour(seed: u64) {
         }
         world.pass(Duration::from_secs(60)).await;
     }
-    for node in 0..NODES {
-        world.nodes[node].revive();
+    for node in &mut world.nodes {
+        node.revive();
     }
     world.agree(command::Body::RevokeKeys(RevokeKeys { public_ids: vec!["k1".to_owned()], kill_streams: false }));
     world.settle().await;

@@ -106,7 +106,7 @@ impl ConverseRequest {
         let Source { body, fields } = &self.source;
         let own_guardrail = BedrockGuardrail::config_of(target.provider);
         let mut edits = Edits::default();
-        let mut removed: SmallVec<[bool; 16]> = SmallVec::new();
+        let mut removed: SmallVec<bool, 16> = SmallVec::new();
         for field in fields {
             let name = field.key.decode(body);
             let value = body.checked().at(field.value);

@@ -2,7 +2,7 @@
 
 use http::{HeaderValue, header::ACCEPT};
 use serde_json::{Map, Value, json};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tidegate_json::Json;
 
 use super::{
@@ -35,7 +35,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
     }
     let path = bedrock_path(target.model, if streams { "converse-stream" } else { "converse" });
     let (dropped, changed) = encoder.parameters.into_notes();
-    Ok(UpstreamRequest { path, body: smallvec![body.freeze()], headers, dropped, changed, response_fits: false })
+    Ok(UpstreamRequest { path, body: SmallVec::from([body.freeze()]), headers, dropped, changed, response_fits: false })
 }
 
 /// One request that is being written.

@@ -44,10 +44,10 @@ pub(super) fn encode(call: &MediaCall, target: &Target<'_>) -> Result<UpstreamRe
     }
     let prompt = json!({ "text": call.text("prompt") });
     let mut text = format!(r#"{{"generationConfig":{config},"contents":[{{"role":"user","parts":[{prompt}"#);
-    let mut body: SmallVec<[Bytes; 4]> = SmallVec::new();
+    let mut body: SmallVec<Bytes, 4> = SmallVec::new();
     for file in &call.files {
         text.extend([r#",{"inlineData":{"mimeType":""#, image_type(file), r#"","data":""#]);
-        body.extend([std::mem::replace(&mut text, r#""}}"#.to_owned()).into(), STANDARD.encode(&file.data).into()]);
+        body.extend([Bytes::from(std::mem::replace(&mut text, r#""}}"#.to_owned())), STANDARD.encode(&file.data).into()]);
     }
     body.push((text + "]}]}").into());
     let is_served = |name: &str| {

@@ -122,7 +122,7 @@ pub(super) fn base_name(name: &str) -> &str {
 }
 
 /// A form as segments. The client must not be able to guess `boundary`, or a file could hold fields that nobody has checked.
-pub(super) fn write(fields: &Map<String, Value>, files: &[File], boundary: &str) -> SmallVec<[Bytes; 4]> {
+pub(super) fn write(fields: &Map<String, Value>, files: &[File], boundary: &str) -> SmallVec<Bytes, 4> {
     let mut segments = SmallVec::new();
     let mut text = String::new();
     let head = |name: &str| format!("--{boundary}\r\nContent-Disposition: form-data; name=\"{name}\"");

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use http::{HeaderValue, header::CONTENT_TYPE};
 use serde_json::{Map, Value};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tidegate_json::Json;
 
 use super::{
@@ -32,7 +32,7 @@ pub struct MediaOptions {
 }
 
 /// The names of fields that the provider does not get.
-type Dropped = SmallVec<[&'static str; 4]>;
+type Dropped = SmallVec<&'static str, 4>;
 
 impl MediaCall {
     /// Writes the request that `target` understands. A form comes with its own `content-type` header.
@@ -47,7 +47,7 @@ impl MediaCall {
         let (mut fields, dropped) = self.forwarded(target)?;
         self.ask_for_usage(target, options, &mut fields);
         let (body, headers) = if self.files.is_empty() {
-            (smallvec![self.to_json(&fields).into()], SmallVec::new())
+            (SmallVec::from([self.to_json(&fields).into()]), SmallVec::new())
         } else {
             let boundary = format!("{:032x}", options.nonce);
             let content_type = HeaderValue::try_from(format!("multipart/form-data; boundary={boundary}")).ok();

@@ -41,7 +41,7 @@ pub(crate) fn rewrite(
     let fields = call.json_fields();
     let mut edits = Edits::default();
     let mut dropped = SmallVec::new();
-    let mut removed: SmallVec<[bool; 16]> = SmallVec::with_capacity(fields.len());
+    let mut removed: SmallVec<bool, 16> = SmallVec::with_capacity(fields.len());
     for json_field in fields {
         let action = match json_field.field {
             _ if json_field.kind == Kind::Null => FieldAction::Remove,
@@ -86,7 +86,7 @@ fn common(field: Field, target: &Target<'_>) -> FieldAction {
 }
 
 /// The fields that chat completions have too, and that have no meaning here.
-pub(crate) fn meaningless(call: &RequestFacts, target: &Target<'_>) -> SmallVec<[&'static str; 4]> {
+pub(crate) fn meaningless(call: &RequestFacts, target: &Target<'_>) -> SmallVec<&'static str, 4> {
     let given = call.json_fields().iter().filter(|json_field| json_field.kind != Kind::Null).filter_map(|json_field| json_field.field);
     let dropped = given.filter_map(|field| match common(field, target) {
         FieldAction::Drop(name) => Some(name),

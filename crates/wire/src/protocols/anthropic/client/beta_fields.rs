@@ -106,7 +106,7 @@ fn without_thinking_edits(context: &str) -> Option<String> {
 /// Removes `name` from the objects at `path` below the object with these `fields`. Returns whether any had it.
 fn remove_below(body: &Body, fields: &[JsonField], path: &str, name: &str, edits: &mut Edits) -> Result<bool, ScanError> {
     if path.is_empty() {
-        let removed: SmallVec<[bool; 8]> = fields.iter().map(|field| field.key.is(body, name)).collect();
+        let removed: SmallVec<bool, 8> = fields.iter().map(|field| field.key.is(body, name)).collect();
         remove(fields, &removed, edits);
         return Ok(removed.contains(&true));
     }
@@ -115,7 +115,7 @@ fn remove_below(body: &Body, fields: &[JsonField], path: &str, name: &str, edits
     for field in fields.iter().filter(|field| field.key.is(body, first)) {
         let objects = match field.kind {
             Kind::Array => body.objects(field.value.start)?,
-            Kind::Object => SmallVec::from_slice(&[field.value.start]),
+            Kind::Object => SmallVec::from([field.value.start]),
             _ => continue,
         };
         for object in objects {

@@ -72,7 +72,7 @@ pub(crate) fn encode(
     let needs_repair = history.may_have_foreign_signature
         || (history.may_have_foreign_blocks && quirks.strict_history)
         || (history.may_have_system_message && !quirks.late_system);
-    let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.fields.len());
+    let mut removed: SmallVec<bool, 32> = SmallVec::with_capacity(source.fields.len());
     for json_field in &source.fields {
         let name = json_field.key.decode(body);
         let rejected = target.quirks.rejects(&name, || call.thinking());

@@ -1,7 +1,7 @@
 //! Writes the body of `POST /v1/messages`.
 
 use http::{HeaderName, HeaderValue};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tidegate_json::{Json, JsonStr};
 
 use super::{
@@ -44,7 +44,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
     let mut encoder = Encoder::new(&request, target, call)?;
     let uses_files = encoder.write(&mut Json::new(&mut body))?;
 
-    let mut headers: SmallVec<_> = version(target).into_iter().collect();
+    let mut headers: SmallVec<_, _> = version(target).into_iter().collect();
     if uses_files {
         headers.push((BETA_HEADER, FILES_BETA));
     }
@@ -52,7 +52,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
         headers.push((BETA_HEADER, THINKING_BINDING_BETA));
     }
     let (dropped, changed) = encoder.parameters.into_notes();
-    Ok(UpstreamRequest { path: path(target), body: smallvec![body.freeze()], headers, dropped, changed, response_fits: true })
+    Ok(UpstreamRequest { path: path(target), body: SmallVec::from([body.freeze()]), headers, dropped, changed, response_fits: true })
 }
 
 /// The path of the request.

@@ -129,7 +129,7 @@ struct Messages<'w, 'b, 'a> {
 impl<'a> Messages<'_, '_, 'a> {
     fn content(&mut self, raw: Checked<'a>, index: usize, at: &At<'_>) -> Result<(), RequestError> {
         let mut of_model = false;
-        let mut parts = SmallVec::<[Part<'a>; 2]>::new();
+        let mut parts = SmallVec::<Part<'a>, 2>::new();
         for (name, value) in fields(raw, at)? {
             let at = At::JsonField(at, &name);
             match &*name {

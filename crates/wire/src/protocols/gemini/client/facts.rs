@@ -143,7 +143,7 @@ impl<'a> Reader<'a> {
             _ => None,
         })?;
         require(self.parts.iter().all(|part| matches!(part.data, Data::Nothing)))?;
-        let texts: SmallVec<[&[u8]; 2]> = self.parts.iter().filter_map(|part| part.text.string()).collect();
+        let texts: SmallVec<&[u8], 2> = self.parts.iter().filter_map(|part| part.text.string()).collect();
         if !texts.is_empty() {
             self.prompt.begin(Author::Instructions);
         }
@@ -420,7 +420,7 @@ fn list<'a>(scanner: &mut Scanner<'a>, mut element: impl FnMut(&mut Scanner<'a>)
 
 /// Consumes the object that a function returned. `text` is set if its only field is the string `output`.
 fn read_output<'a>(scanner: &mut Scanner<'a>, text: &mut Option<&'a [u8]>) -> Option<()> {
-    let mut names = SmallVec::<[&[u8]; 4]>::new();
+    let mut names = SmallVec::<&[u8], 4>::new();
     let mut last = None;
     scanner.object(|scanner, name| {
         let mut value = Slot::default();
@@ -435,7 +435,7 @@ fn read_output<'a>(scanner: &mut Scanner<'a>, text: &mut Option<&'a [u8]>) -> Op
         *text = last;
         return Some(());
     }
-    let mut names = names.iter().map(|name| Some(camel(std::str::from_utf8(name).ok()?.into()))).collect::<Option<SmallVec<[_; 4]>>>()?;
+    let mut names = names.iter().map(|name| Some(camel(std::str::from_utf8(name).ok()?.into()))).collect::<Option<SmallVec<_, 4>>>()?;
     names.sort_unstable();
     require(*names != ["output"] && names.array_windows().all(|[one, next]| one != next))
 }

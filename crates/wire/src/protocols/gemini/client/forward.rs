@@ -42,7 +42,7 @@ use crate::{
 pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let mut writer =
         Writer { call, target, body: &source.body, edits: Edits::default(), dropped: SmallVec::new(), changed: SmallVec::new() };
-    let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.fields.len());
+    let mut removed: SmallVec<bool, 32> = SmallVec::with_capacity(source.fields.len());
     let mut headers = SmallVec::new();
     for field in &source.fields {
         let name = field.key.decode(&source.body);
@@ -79,8 +79,8 @@ struct Writer<'a> {
     target: &'a Target<'a>,
     body: &'a Body,
     edits: Edits,
-    dropped: SmallVec<[&'static str; 4]>,
-    changed: SmallVec<[Change; 2]>,
+    dropped: SmallVec<&'static str, 4>,
+    changed: SmallVec<Change, 2>,
 }
 
 impl Writer<'_> {
@@ -91,7 +91,7 @@ impl Writer<'_> {
     /// Removes the settings that the model does not accept.
     fn config(&mut self, config: Span) -> Result<Result<(), RequestError>, ScanError> {
         let fields = self.body.fields(config.start)?;
-        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(fields.len());
+        let mut removed: SmallVec<bool, 32> = SmallVec::with_capacity(fields.len());
         for field in &fields {
             let name = camel(field.key.decode(self.body));
             let is_kept = match &*name {

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tidegate_json::{
     Edits, Json,
     scan::{Kind, ScanError},
@@ -44,12 +44,12 @@ pub(super) fn fit(body: &Body, contents: &JsonField, quirks: &Quirks, edits: &mu
 }
 
 /// Where the objects of a list begin. A single object counts as a list, too.
-fn starts(body: &Body, list: &JsonField) -> Result<SmallVec<[usize; 8]>, ScanError> {
-    if list.kind == Kind::Object { Ok(smallvec![list.value.start]) } else { body.objects(list.value.start) }
+fn starts(body: &Body, list: &JsonField) -> Result<SmallVec<usize, 8>, ScanError> {
+    if list.kind == Kind::Object { Ok(SmallVec::from([list.value.start])) } else { body.objects(list.value.start) }
 }
 
 /// The fields of the object at `at` that are not null. To Google, a field that is null is one that is not there.
-fn given(body: &Body, at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
+fn given(body: &Body, at: usize) -> Result<SmallVec<JsonField, 8>, ScanError> {
     let mut fields = body.fields(at)?;
     fields.retain(|field| field.kind != Kind::Null);
     Ok(fields)
@@ -60,7 +60,7 @@ struct Content {
     at: usize,
     of_model: bool,
 
-    parts: SmallVec<[usize; 8]>,
+    parts: SmallVec<usize, 8>,
 }
 
 impl Content {
@@ -110,7 +110,7 @@ impl Content {
 
 /// `signs` says whether the next call needs a signature.
 fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
-    let mut kept = SmallVec::<[_; 4]>::new();
+    let mut kept = SmallVec::<_, 4>::new();
     let mut is_changed = false;
     let mut says = false;
     let mut is_call = false;

@@ -8,7 +8,7 @@ use tidegate_json::{JsonStr, scan::Checked};
 use crate::model::{at::At, error::RequestError};
 
 /// Fields with their names in `camelCase`, and their values as JSON.
-pub(super) type Fields<'a> = SmallVec<[(Cow<'a, str>, Checked<'a>); 4]>;
+pub(super) type Fields<'a> = SmallVec<(Cow<'a, str>, Checked<'a>), 4>;
 
 /// The fields of the object `raw` that are not null.
 pub(super) fn fields<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Fields<'a>, RequestError> {
@@ -20,7 +20,7 @@ pub(super) fn fields<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Fields<'a>, Re
     });
     given.map_err(|_| at.invalid("must be an object"))?;
     // Sorted, and not each compared with each: the result of a function may have any number of fields.
-    let mut names: SmallVec<[&str; 4]> = fields.iter().map(|(name, _)| &**name).collect();
+    let mut names: SmallVec<&str, 4> = fields.iter().map(|(name, _)| &**name).collect();
     names.sort_unstable();
     if let Some([name, _]) = names.array_windows().find(|[one, next]| one == next) {
         return Err(At::JsonField(at, name).invalid("is given twice"));

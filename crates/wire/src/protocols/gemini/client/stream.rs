@@ -27,7 +27,7 @@ pub(crate) struct StreamWriter {
     frames: Frames,
     /// The end of every chunk, as soon as it is known.
     identity: BytesMut,
-    candidates: SmallVec<[Candidate; 1]>,
+    candidates: SmallVec<Candidate, 1>,
 }
 
 /// What is held back until the end of a candidate.

@@ -36,7 +36,7 @@ pub(super) struct Conversation<'j, 'b, 'r, 'a> {
     /// The positions in `calls`, by id.
     places: KeyedQueue<&'r str, usize>,
     /// Results that wait until all have come: the index of their call, the index of their message, and the message.
-    results: SmallVec<[(usize, usize, &'r Message<'a>); 4]>,
+    results: SmallVec<(usize, usize, &'r Message<'a>), 4>,
     quirks: &'j Quirks,
     /// Images and files that the API does not accept inside a result and that follow it instead: the index of their message, and of the part in
     /// it.

@@ -1,7 +1,7 @@
 //! Writes the body of `generateContent`.
 
 use http::{HeaderName, HeaderValue};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tidegate_json::Json;
 
 use super::{
@@ -27,7 +27,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
     let (dropped, changed) = encoder.parameters.into_notes();
     Ok(UpstreamRequest {
         path: path(target),
-        body: smallvec![body.freeze()],
+        body: SmallVec::from([body.freeze()]),
         headers: encoder.headers,
         dropped,
         changed,
@@ -45,7 +45,7 @@ struct Encoder<'r, 'a> {
     target: &'r Target<'r>,
     parameters: Parameters<'r>,
     tools: &'r [Tool<'a>],
-    headers: SmallVec<[(HeaderName, HeaderValue); 4]>,
+    headers: SmallVec<(HeaderName, HeaderValue), 4>,
 }
 
 impl<'r, 'a> Encoder<'r, 'a> {

@@ -22,7 +22,7 @@ pub(crate) type StreamDecoder = SseDecoder<EventDecoder>;
 /// The state between two events. The API has no end marker; its streams end with the HTTP body.
 #[derive(Debug, Default)]
 pub(crate) struct EventDecoder {
-    choices: SmallVec<[ChoiceState; 1]>,
+    choices: SmallVec<ChoiceState, 1>,
     images: u64,
     ended: bool,
 }

@@ -25,8 +25,8 @@ pub(super) fn millis(file: &[u8]) -> Option<u64> {
         Some(all(fragment, b"trun").filter_map(|run| duration_of_run(run, own.or(usual))).fold(0, u64::saturating_add))
     });
     // The samples before the first fragment: runs of a count and a duration.
-    let runs = find(track, &[b"mdia", b"minf", b"stbl", b"stts"]).and_then(|table| table.get(8..)).unwrap_or_default().chunks_exact(8);
-    let unfragmented = runs.filter_map(|run| Some(big_endian(run, 0, 4)? * big_endian(run, 4, 4)?));
+    let runs = find(track, &[b"mdia", b"minf", b"stbl", b"stts"]).and_then(|table| table.get(8..)).unwrap_or_default().as_chunks::<8>().0;
+    let unfragmented = runs.iter().filter_map(|run| Some(big_endian(run, 0, 4)? * big_endian(run, 4, 4)?));
     to_millis(stated.max(unfragmented.chain(fragments).fold(0, u64::saturating_add)), scale)
 }
 

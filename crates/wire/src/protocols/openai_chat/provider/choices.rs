@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The edits. They are sorted into the order of the document before they are applied.
-pub(super) type Edits = SmallVec<[Edit; 2]>;
+pub(super) type Edits = SmallVec<Edit, 2>;
 
 /// What is needed to read a response.
 pub(super) struct Reading<'r> {
@@ -334,7 +334,7 @@ impl Choices {
         }
         let bytes = cursor.bytes();
         let start = cursor.position();
-        let mut readable = SmallVec::<[Span; 4]>::new();
+        let mut readable = SmallVec::<Span, 4>::new();
         let mut opaque = false;
         let mut array = cursor.enter_array()?;
         while cursor.next_element(&mut array)? {

@@ -14,7 +14,7 @@ use crate::model::usage::{self, VendorFields};
 pub(super) struct Envelope<'a> {
     bytes: &'a [u8],
     /// Fields that are copied as they came, `choices` among them.
-    kept: SmallVec<[Span; 8]>,
+    kept: SmallVec<Span, 8>,
     /// The upstream's `created`.
     pub(super) created: Option<u64>,
     pub(super) choices: Choices,
@@ -161,7 +161,7 @@ impl<'a> Envelope<'a> {
 pub(super) struct Template {
     pub(super) bytes: Vec<u8>,
     /// Offsets in `bytes` at which the text belongs; the text itself is not part of `bytes`.
-    pub(super) holes: SmallVec<[usize; 3]>,
+    pub(super) holes: SmallVec<usize, 3>,
 }
 
 impl Template {

@@ -249,7 +249,7 @@ fn parts(body: &Body, at: usize, quirks: &Quirks) -> Result<(Written, Written), 
 }
 
 /// Which fields of an object are removed.
-type Removed = SmallVec<[bool; 8]>;
+type Removed = SmallVec<bool, 8>;
 
 struct History<'a> {
     body: &'a Body,

@@ -47,7 +47,7 @@ pub(super) fn keep(call: &ChatCall, field: Field, quirks: &Quirks) -> Keep {
 #[derive(Default)]
 pub(super) struct Translated {
     /// Empty if the client asked for nothing that the vendor can be told.
-    pub(super) fields: SmallVec<[(&'static str, String); 2]>,
+    pub(super) fields: SmallVec<(&'static str, String), 2>,
     /// Whether this differs from what the client asked for.
     pub(super) changed: bool,
 }

@@ -93,8 +93,8 @@ struct Writer<'a> {
     instruction: Option<String>,
     /// New fields, each with a leading comma.
     appended: Vec<u8>,
-    dropped: SmallVec<[&'static str; 4]>,
-    changed: SmallVec<[Change; 2]>,
+    dropped: SmallVec<&'static str, 4>,
+    changed: SmallVec<Change, 2>,
 }
 
 /// What happens to one field.
@@ -110,7 +110,7 @@ enum FieldAction {
 impl Writer<'_> {
     fn write(&mut self) {
         let fields = self.call.json_fields();
-        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(fields.len());
+        let mut removed: SmallVec<bool, 32> = SmallVec::with_capacity(fields.len());
         for field in fields {
             let action = if field.kind == Kind::Null { FieldAction::Remove } else { self.action_for(field) };
             removed.push(matches!(action, FieldAction::Remove));

@@ -72,14 +72,14 @@ struct Writer<'a> {
     edits: Edits,
     /// New fields, each with a leading comma.
     appended: Vec<u8>,
-    dropped: SmallVec<[&'static str; 4]>,
-    changed: SmallVec<[Change; 2]>,
+    dropped: SmallVec<&'static str, 4>,
+    changed: SmallVec<Change, 2>,
 }
 
 impl Writer<'_> {
     fn write(&mut self) -> Result<(), RequestError> {
         let fields = &self.source.fields;
-        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(fields.len());
+        let mut removed: SmallVec<bool, 32> = SmallVec::with_capacity(fields.len());
         let mut names_model = false;
         let mut stores = false;
         let mut names_user = false;
@@ -293,7 +293,7 @@ fn copy_response(bytes: &[u8], at: usize, stamp: &Stamp, out: &mut Vec<u8>) -> R
     for field in fields(bytes, at)? {
         match field.key.inner.of(bytes) {
             b"id" | b"model" | b"provider" => {}
-            b"usage" => usage = Some(field.value).filter(|_| field.kind == Kind::Object),
+            b"usage" => usage = (field.kind == Kind::Object).then_some(field.value),
             _ => response.copy_raw(field.key.outer().of(bytes), field.value.of(bytes)),
         }
     }

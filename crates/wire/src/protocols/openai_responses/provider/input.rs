@@ -111,7 +111,7 @@ fn assistant<'m>(
 }
 
 /// Each ends with its seal, after its summary in as many deltas as it was streamed in. A summary without a seal is of no use to the model.
-fn sealed_blocks<'m, 'a>(details: &'m [ReasoningDetail<'a>]) -> SmallVec<[&'m [ReasoningDetail<'a>]; 2]> {
+fn sealed_blocks<'m, 'a>(details: &'m [ReasoningDetail<'a>]) -> SmallVec<&'m [ReasoningDetail<'a>], 2> {
     let is_seal = |detail: &ReasoningDetail<'_>| detail.is_of(REASONING_FORMAT) && detail.data.is_some_and(|data| !data.is_empty());
     details.split_inclusive(is_seal).filter(|block| block.last().is_some_and(is_seal)).collect()
 }

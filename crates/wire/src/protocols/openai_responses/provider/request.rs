@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tidegate_json::{Json, JsonStr};
 
 use super::input::{self, Sealed};
@@ -32,7 +32,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
     let (dropped, changed) = encoder.parameters.into_notes();
     Ok(UpstreamRequest {
         path: path(target).to_owned(),
-        body: smallvec![body.freeze()],
+        body: SmallVec::from([body.freeze()]),
         headers: SmallVec::new(),
         dropped,
         changed,

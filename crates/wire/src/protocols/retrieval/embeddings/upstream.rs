@@ -1,7 +1,7 @@
 //! Writes the request in the shape of the provider.
 
 use bytes::BytesMut;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tidegate_json::Json;
 
 use super::{
@@ -146,7 +146,7 @@ fn written(call: &EmbeddingsCall, target: &Target<'_>, path: String, body: Bytes
     }
     UpstreamRequest {
         path,
-        body: smallvec![body.freeze()],
+        body: SmallVec::from([body.freeze()]),
         headers: SmallVec::new(),
         dropped,
         changed: SmallVec::new(),

@@ -162,7 +162,7 @@ impl Responder for Generation {
     }
 
     fn event(&mut self, data: Option<Checked<'_>>, elapsed: Duration, out: &mut Vec<u8>) {
-        let mut line = |json: Vec<u8>| out.extend(json.into_iter().chain([b'\n']));
+        let mut line = |json: Vec<u8>| out.extend(json.into_iter().chain(*b"\n"));
         self.began.get_or_insert(elapsed);
         match data {
             _ if self.has_failed => {}
@@ -191,7 +191,7 @@ impl Responder for Generation {
     }
 
     fn keep_alive(&mut self, out: &mut Vec<u8>) {
-        out.extend(self.write(NOTHING(), None).into_iter().chain([b'\n']));
+        out.extend(self.write(NOTHING(), None).into_iter().chain(*b"\n"));
     }
 }
 
