@@ -98,11 +98,10 @@ pub fn read_file(path: &Path) -> Result<String, Box<Report>> {
         return Err(unreadable(format!("{name} has {length} bytes; at most {MAX_FILE_BYTES} are read")));
     }
     let bytes = std::fs::read(path).map_err(|error| unreadable(format!("cannot read {name}: {error}")))?;
-    text_file::decode(bytes).map_err(|error| {
+    text_file::decode(&bytes).map_err(|error| {
         let message = error.to_string();
-        let remedy = error.remedy();
         let end = error.text[error.at..].chars().next().map_or(error.at, |first| error.at + first.len_utf8());
-        report(error.text, error.at..end, message, remedy)
+        report(error.text, error.at..end, message, text_file::EncodingError::HELP)
     })
 }
 
