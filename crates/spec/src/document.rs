@@ -15,7 +15,6 @@ mod read;
 mod spelling;
 pub mod suggest;
 mod tree;
-pub(crate) mod typing;
 mod yaml;
 
 pub use de::ReadError;

@@ -452,3 +452,35 @@ fn kek_timeout_must_not_be_zero() {
     assert!(matches!(&with("0s")[..], [error] if error.contains("`kek_timeout` is zero")));
     assert!(with("5s").is_empty());
 }
+
+#[test]
+fn what_other_programs_put_into_a_file_is_an_error_with_its_cause() {
+    let endpoint = "endpoints:\n  - {provider: openai, model: a/b, context_length: 1000, prices: {prompt: PRICE, completion: 2}}\n";
+    for (text, expected) in [
+        (&*endpoint.replace("PRICE", "0,15"), "a comma ends a value"),
+        (&endpoint.replace("PRICE", "\"0,15\""), "`0,15` has a comma"),
+        ("presets: {cold: {temperature: 0,7}}\n", "a comma ends a value"),
+        ("telemetry:\n  sample_ratio: 0,5\n", "`0,5` has a comma"),
+        ("limits:\n  connections: 1,000\n", "`1,000` has a comma"),
+        ("region:eu\nlisteners: []\n", "check indentation, quotes and colons"),
+        ("operations:\n\u{A0}\u{A0}enabled: true\n", "unknown key `\\u{a0}\\u{a0}enabled`"),
+    ] {
+        let found = errors(text).join("\n");
+        assert!(found.contains(expected), "{text}\n{found}");
+    }
+}
+
+#[test]
+fn a_syntax_error_points_at_a_no_break_space_only_if_there_is_one() {
+    let rendered = |text: &str| checked(text, &Environment::default()).1.render(false);
+    assert!(rendered("region:\u{A0}eu\nlisteners: []\n").contains("a no-break space"));
+    assert!(!rendered("region:eu\nlisteners: []\n").contains("a no-break space"));
+}
+
+#[test]
+fn curved_quotes_get_a_warning_unless_they_are_quoted() {
+    let warns = |text: &str| checked(text, &Environment::default()).1.lines().any(|line| line.contains("a curved quote"));
+    assert!(warns("models: {a/b: {name: “One”}}"));
+    assert!(!warns("models: {a/b: {name: '“One”'}}"));
+    assert!(!warns("models: {a/b: {name: Ann’s}}"));
+}

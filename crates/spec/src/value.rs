@@ -17,7 +17,7 @@ use tidegate_runtime::api_key::{parse_digest, parse_imported_digest};
 
 pub(crate) use convert::{As, Convert, Each};
 
-use crate::document::typing;
+use crate::document::suggest;
 
 /// A size such as `64KiB`, `32MiB` or a number of bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,9 +112,8 @@ impl<'de> Deserialize<'de> for Size {
 
 impl<'de> Deserialize<'de> for Decimal {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Decimal, D::Error> {
-        text(deserializer, "a decimal number", |text| match typing::without_comma(text) {
-            Some(help) => Err(format!("`{text}` has a comma\n{help}")),
-            None => Ok(Decimal(text.to_owned())),
+        text(deserializer, "a decimal number", |text| {
+            if text.contains(',') { Err(suggest::number_with_comma(text)) } else { Ok(Decimal(text.to_owned())) }
         })
     }
 }

@@ -10,7 +10,6 @@ use serde::de::{self, DeserializeSeed, Expected, IntoDeserializer, Unexpected, V
 use tidegate_routing::Settings;
 
 use super::tree::{Entry, Node, Span, Value, is_null_text};
-use super::typing;
 use super::{duration, suggest};
 
 /// Why a value could not be read.
@@ -115,7 +114,8 @@ impl de::Error for ReadError {
     }
 
     fn unknown_field(field: &str, expected: &'static [&'static str]) -> Self {
-        let mut message = format!("unknown key `{field}`");
+        // Escaped, because a no-break space looks like indentation.
+        let mut message = format!("unknown key `{}`", field.escape_debug());
         if let Some(advice) = suggest::advice(field, expected) {
             message.push('\n');
             message.push_str(&advice);
@@ -224,10 +224,8 @@ impl<'de> Node {
                 Resolved::Unsigned(number) => visitor.visit_u64(number),
                 Resolved::Signed(number) => visitor.visit_i64(number),
                 Resolved::Float(number) => visitor.visit_f64(number),
-                _ => Err(match typing::without_comma(text) {
-                    Some(help) => ReadError::new(format_args!("`{text}` has a comma\n{help}")),
-                    None => ReadError::wrong_kind(&Wanted(&visitor), self),
-                }),
+                _ if text.contains(',') => Err(ReadError::new(suggest::number_with_comma(text))),
+                _ => Err(ReadError::wrong_kind(&Wanted(&visitor), self)),
             },
             _ => Err(ReadError::wrong_kind(&Wanted(&visitor), self)),
         };

@@ -24,6 +24,11 @@ pub fn advice(given: &str, known: &[&str]) -> Option<String> {
     }
 }
 
+/// The message and the help for a number such as `0,15` or `1,000`.
+pub(crate) fn number_with_comma(text: &str) -> String {
+    format!("`{text}` has a comma\nwrite numbers as `0.15` and `1000`")
+}
+
 /// `a`, `b`, `c`.
 pub fn quoted(names: &[&str]) -> String {
     names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")

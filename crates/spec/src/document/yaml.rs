@@ -8,7 +8,6 @@ use granit_parser::{Event, Parser, ScalarStyle};
 use super::mapping::Mapping;
 use super::problem::Problem;
 use super::tree::{Entry, Node, SourceId, Span, Value};
-use super::typing;
 
 impl Node {
     /// Reads `text`. Problems that do not spoil the rest (a key given twice) are added to `problems`; a text that is not YAML at all
@@ -36,6 +35,10 @@ const LONGEST_SHARED: usize = 64;
 
 /// Deepest nesting, aliases expanded: the code that reads a tree is recursive. A request's JSON Schema in a preset takes about 20.
 const MAX_DEPTH: usize = 64;
+
+/// Word processors type these, and YAML reads them as letters.
+const CURVED_QUOTES: [char; 5] = ['“', '”', '„', '‘', '’'];
+const NO_BREAK_SPACE: char = '\u{A0}';
 
 struct Reader<'a> {
     source: SourceId,
@@ -72,13 +75,6 @@ impl<'a> Reader<'a> {
         }
         let empty = || Node::new(Span::new(self.source, 0..0), Value::Mapping(Mapping::default()));
         let root = root.unwrap_or_else(empty);
-        if self.source == 0
-            && let Some(line) = root.text()
-            && typing::missing_colon(line).is_some()
-            && let Some(problem) = typing::cause(self.text, root.span.range().start, self.source)
-        {
-            return Err(problem);
-        }
         // A file that has only comments is an empty configuration.
         Ok(if root.is_null() && self.source == 0 { empty() } else { root })
     }
@@ -89,7 +85,10 @@ impl<'a> Reader<'a> {
             Event::Scalar { value: text, style, anchor_id: anchor, .. } => {
                 let plain = matches!(style, ScalarStyle::Plain { .. });
                 let span = self.span(span);
-                self.problems.extend(plain.then(|| typing::look_alike(&text, &span)).flatten());
+                if plain && (text.starts_with(CURVED_QUOTES) || text.contains(NO_BREAK_SPACE)) {
+                    let problem = Problem::error(span, "a curved quote or a no-break space is part of this text").warning();
+                    self.problems.push(problem.help("type a straight quote or a space. If it is meant, put the text into quotes"));
+                }
                 let node = Node::new(span, Value::Scalar { text: self.shared(&text), plain });
                 Ok(self.remember(anchor, node))
             }
@@ -141,16 +140,16 @@ impl<'a> Reader<'a> {
             let key_node = self.node(event, &span, events)?;
             let (event, span) = self.next(events)?;
             let node = self.node(event, &span, events)?;
-            if let Some(before) = entries.last_mut()
-                && let Some(problem) = typing::decimal_comma(&mut before.node, &key_node, &node, self.text)
-            {
-                self.problems.push(problem);
-                continue;
-            }
             let Value::Scalar { text: key, .. } = key_node.value else {
                 self.problems.push(Problem::error(key_node.span, "a key must be a text"));
                 continue;
             };
+            // `{temperature: 0,7}` is valid YAML for a temperature of 0 and a key `7`.
+            if node.span.range().is_empty() && node.is_null() && key.parse::<u64>().is_ok() {
+                let help = "inside `{…}`, a comma ends a value: write numbers as `0.15` and `1000`";
+                self.problems.push(Problem::error(key_node.span, format!("`{key}` is read as a key, and has no value")).help(help));
+                continue;
+            }
             if &*key == "<<" {
                 merged.push(node);
                 continue;
@@ -259,11 +258,14 @@ impl<'a> Reader<'a> {
 
     fn not_yaml(&self, error: &granit_parser::ScanError) -> Problem {
         let at = error.marker().byte_offset().unwrap_or(self.text.len()).min(self.text.len());
-        if let Some(problem) = typing::cause(self.text, at, self.source) {
-            return problem.help("nothing after it was read");
+        let mut problem = Problem::error(Span::new(self.source, at..at), format!("not valid YAML: {}", error.info()))
+            .help("check indentation, quotes and colons around this place; nothing after it was read");
+        // The excerpt of the file cannot show it.
+        if let Some(start) = self.text[..at].rfind(NO_BREAK_SPACE) {
+            let span = Span::new(self.source, start..start + NO_BREAK_SPACE.len_utf8());
+            problem.context = Some(Box::new((span, "a no-break space, which YAML reads as a letter".to_owned())));
         }
-        Problem::error(Span::new(self.source, at..at), format!("not valid YAML: {}", error.info()))
-            .help("check indentation, quotes and colons around this place; nothing after it was read")
+        problem
     }
 }
 
