@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use aws_lc_rs::{digest, hmac};
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, Method};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -66,7 +67,7 @@ pub(crate) fn sign(keys: &AwsKeys, request: &Unsigned<'_>, now: u64) -> Option<V
     let to_sign = format!("AWS4-HMAC-SHA256\n{time}\n{}\n{}", scope.join("/"), sha256(&[canonical]));
     let secret = format!("AWS4{}", keys.secret_access_key.expose_secret()).into_bytes();
     let step = |key: Vec<u8>, text: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), text.as_bytes()).as_ref().to_vec();
-    let signature = hex(&scope.into_iter().chain([&*to_sign]).fold(secret, step));
+    let signature = HEXLOWER.encode(&scope.into_iter().chain([&*to_sign]).fold(secret, step));
     let credential = format!("{}/{}", keys.access_key_id, scope.join("/"));
     added.push((
         AUTHORIZATION,
@@ -78,11 +79,7 @@ pub(crate) fn sign(keys: &AwsKeys, request: &Unsigned<'_>, now: u64) -> Option<V
 fn sha256(segments: &[impl AsRef<[u8]>]) -> String {
     let mut context = digest::Context::new(&digest::SHA256);
     segments.iter().for_each(|segment| context.update(segment.as_ref()));
-    hex(context.finish().as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+    HEXLOWER.encode(context.finish().as_ref())
 }
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use http::StatusCode;
 use prost::Message;
 use schemars::JsonSchema;
@@ -21,7 +22,7 @@ use tidegate_runtime::sealing::Binding;
 use super::privileges::{Review, Staging};
 use super::request::{Consistency, Write};
 use super::validation::{Changes, Secrets};
-use super::views::{hex, resource_view, unhex};
+use super::views::resource_view;
 use super::{Admin, AdminParts};
 use crate::log::proposer::SubmitError;
 use crate::log::proposer::UPGRADE_ACTOR;
@@ -86,7 +87,7 @@ pub(super) async fn sealed(admin: Admin, consistency: Consistency) -> Result<Jso
         let sealed = SealedCredential::decode(resource.body.clone()).ok()?;
         let cluster = if sealed.cluster.is_empty() { cluster.clone() } else { sealed.cluster };
         let SealedCredential { provider, credential, version, kek_id, wrapped_dek, .. } = sealed;
-        Some(SealedKey { provider, credential, version, cluster, kek: kek_id, wrapped_dek: hex(&wrapped_dek) })
+        Some(SealedKey { provider, credential, version, cluster, kek: kek_id, wrapped_dek: HEXLOWER.encode(&wrapped_dek) })
     };
     let credentials = state.newest().of_kind(Kind::Credential).filter_map(shown).collect();
     Ok(Json(SealedKeyList { revision: state.revision(), credentials }))
@@ -102,7 +103,8 @@ pub(super) async fn rewrap(admin: Admin, Write(context, body): Write<Rewrap>) ->
             let help = "give control nodes the new public keys first (`tidegate kek public`)";
             return Err(AdminError::bad_request(format!("this node does not know the key `{kek}`: {help}")));
         }
-        let wrapped_dek = unhex(&wrapped_dek).ok_or_else(|| AdminError::bad_request("`wrapped_dek` is not hex"))?;
+        let wrapped_dek =
+            HEXLOWER_PERMISSIVE.decode(wrapped_dek.as_bytes()).map_err(|_| AdminError::bad_request("`wrapped_dek` is not hex"))?.into();
         keys.push(RewrappedKey { provider, credential, version, from_kek: from, kek_id: kek, wrapped_dek });
     }
     let applied = admin.write(&context, command::Body::RewrapCredentials(RewrapCredentials { keys })).await?;

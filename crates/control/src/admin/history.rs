@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,7 +23,7 @@ use super::configuration::parse_kind;
 use super::privileges::{Review, Staging, authorize};
 use super::request::{Consistency, Write};
 use super::validation::Secrets;
-use super::views::{change_view, hex, spec_view, unhex};
+use super::views::{change_view, spec_view};
 use crate::log::state::{Id, State};
 
 /// Lines in one response: the default, and the maximum.
@@ -254,8 +255,8 @@ fn audit_line(entry: &AuditEntry) -> AuditLine {
     let AuditEntry { index, time_ms, actor, reason, action, request_id, changes, more, previous, hash } = entry.clone();
     let changes = changes.into_iter().map(|change| AuditLineChange {
         id: change.id.unwrap_or_default().into(),
-        before: hex(&change.before),
-        after: hex(&change.after),
+        before: HEXLOWER.encode(&change.before),
+        after: HEXLOWER.encode(&change.after),
     });
     AuditLine {
         index,
@@ -266,8 +267,8 @@ fn audit_line(entry: &AuditEntry) -> AuditLine {
         request_id,
         changes: changes.collect(),
         more,
-        previous: hex(&previous),
-        hash: hex(&hash),
+        previous: HEXLOWER.encode(&previous),
+        hash: HEXLOWER.encode(&hash),
     }
 }
 
@@ -275,6 +276,7 @@ fn audit_line(entry: &AuditEntry) -> AuditLine {
 #[must_use]
 pub fn audit_entry(line: &AuditLine) -> Option<AuditEntry> {
     let AuditLine { index, time_ms, actor, reason, action, request_id, changes, more, previous, hash } = line.clone();
+    let unhex = |text: &str| HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok().map(bytes::Bytes::from);
     let changes = changes.into_iter().map(|AuditLineChange { id: IdView { kind, name }, before, after }| {
         Some(AuditChange { id: Some(ResourceId { kind, name }), before: unhex(&before)?, after: unhex(&after)? })
     });

@@ -42,13 +42,3 @@ pub(super) fn change_view(id: &Id, before: Option<&Bytes>, after: Option<&Bytes>
     let spec = |body: Option<&Bytes>| body.map(|body| spec_view(id, body)).unwrap_or_default();
     ChangeView { action: ChangeAction::between(before, after), id: id.into(), before: spec(before), after: spec(after) }
 }
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-pub(super) fn unhex(text: &str) -> Option<Bytes> {
-    let digit = |byte: u8| char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-    let (pairs, []) = text.as_bytes().as_chunks::<2>() else { return None };
-    pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?)).collect()
-}

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use prost::Message;
 use serde_json::{Value, json};
 use tidegate_proto::v1::AuditEntry;
@@ -107,7 +108,7 @@ fn append(path: &Path, state: &State, last: &mut u64) -> io::Result<()> {
 }
 
 fn line(entry: &AuditEntry) -> Value {
-    let message: String = entry.encode_to_vec().iter().map(|byte| format!("{byte:02x}")).collect();
+    let message = HEXLOWER.encode(&entry.encode_to_vec());
     json!({
         "index": entry.index,
         "time_ms": entry.time_ms,
@@ -150,8 +151,7 @@ mod tests {
             .lines()
             .filter_map(|line| {
                 let message = serde_json::from_str::<Value>(line).ok()?["message"].as_str()?.to_owned();
-                let bytes: Vec<u8> =
-                    (0..message.len()).step_by(2).map(|at| u8::from_str_radix(&message[at..at + 2], 16).unwrap()).collect();
+                let bytes = HEXLOWER.decode(message.as_bytes()).unwrap();
                 AuditEntry::decode(bytes.as_slice()).ok()
             })
             .collect();

@@ -463,7 +463,7 @@ impl Principal {
         if self.public_id.is_empty() {
             return String::new();
         }
-        self.first.digest.iter().map(|byte| format!("{byte:02x}")).collect()
+        data_encoding::HEXLOWER.encode(&self.first.digest)
     }
 
     /// How long this key is served without contact to the control plane; `None` where the time that the mesh sets applies.

@@ -95,7 +95,7 @@ fn litellm(args: &LitellmArgs) -> Result<Imported, String> {
         keys: args.keys.as_deref().map(read).transpose()?.as_ref(),
         prices: args.prices.as_deref().map(read).transpose()?.as_ref(),
         environment: &Environment::of_process(),
-        sha256: |text| digest(&SHA256, text.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect(),
+        sha256: |text| data_encoding::HEXLOWER.encode(digest(&SHA256, text.as_bytes()).as_ref()),
     })
 }
 

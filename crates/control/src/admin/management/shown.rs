@@ -1,10 +1,10 @@
 //! An API key as `/keys` returns it.
 
+use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 use tidegate_proto::v1::Key;
 
 use super::limit::{RESETS, policy_of, spend};
-use crate::admin::views::hex;
 
 /// The fields of a key, in OpenRouter's words; times are Unix seconds. What the key has used is not among them: edges know it.
 pub(super) fn shown(key: &Key) -> Value {
@@ -15,7 +15,7 @@ pub(super) fn shown(key: &Key) -> Value {
     };
     let first = key.secrets.first();
     json!({
-        "hash": first.map(|secret| hex(&secret.digest)),
+        "hash": first.map(|secret| HEXLOWER.encode(&secret.digest)),
         "label": first.map(|secret| &secret.label),
         "name": key.name,
         "disabled": key.disabled,

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::{Args, ValueHint};
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use http::Method;
 use serde_json::json;
 use tidegate_admin::api::requests::{Rewrap, Rewrapped};
@@ -74,7 +75,7 @@ pub(super) fn run(args: &KekRewrapArgs, output: &mut Output) -> anyhow::Result<E
 
 fn rewrap(keyring: &Keyring, wrapped: &SealedKey) -> anyhow::Result<Rewrapped> {
     let name = format!("{}/{}", wrapped.provider, wrapped.credential);
-    let Some(wrapped_dek) = unhex(&wrapped.wrapped_dek) else { bail!("the data key of `{name}` is not hex") };
+    let Ok(wrapped_dek) = HEXLOWER_PERMISSIVE.decode(wrapped.wrapped_dek.as_bytes()) else { bail!("the data key of `{name}` is not hex") };
     let place = Binding { cluster: &wrapped.cluster, credential: &name, version: wrapped.version };
     // Wrapping anew needs only the data key, so the rest can be empty.
     let sealed = Sealed { kek_id: wrapped.kek.clone(), wrapped_dek, nonce: Vec::new(), ciphertext: Vec::new() };
@@ -85,19 +86,9 @@ fn rewrap(keyring: &Keyring, wrapped: &SealedKey) -> anyhow::Result<Rewrapped> {
         credential: wrapped.credential.clone(),
         version: wrapped.version,
         from: wrapped.kek.clone(),
-        wrapped_dek: hex(&anew.wrapped_dek),
+        wrapped_dek: HEXLOWER.encode(&anew.wrapped_dek),
         kek: anew.kek_id,
     })
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: u8| char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-    let (pairs, []) = text.as_bytes().as_chunks::<2>() else { return None };
-    pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?)).collect()
 }
 
 /// Most data keys that one command (`RewrapCredentials`) takes.
@@ -125,18 +116,12 @@ mod tests {
             version: 3,
             cluster: "mesh-1".to_owned(),
             kek: "old".to_owned(),
-            wrapped_dek: hex(&sealed.wrapped_dek),
+            wrapped_dek: HEXLOWER.encode(&sealed.wrapped_dek),
         };
         let anew = rewrap(&Keyring::read(&path).unwrap(), &wrapped).unwrap();
         assert_eq!((&*anew.from, &*anew.kek, anew.version), ("old", "new", 3));
-        let wrapped_dek = unhex(&anew.wrapped_dek).unwrap();
+        let wrapped_dek = HEXLOWER_PERMISSIVE.decode(anew.wrapped_dek.as_bytes()).unwrap();
         let moved = Sealed { kek_id: "new".to_owned(), wrapped_dek, ..sealed };
         assert_eq!(Keyring::of(new).open(place, &moved).unwrap().expose_secret(), "sk-secret");
-    }
-
-    #[test]
-    fn hex_is_read_as_it_is_written() {
-        assert_eq!(unhex(&hex(&[0, 15, 160, 255])), Some(vec![0, 15, 160, 255]));
-        assert_eq!((unhex("0"), unhex("zz")), (None, None));
     }
 }
