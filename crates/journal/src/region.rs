@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message;
 use redis::{FromRedisValue, Value, cmd};
 use tidegate_ledger::{Filter, Generation, Period, Row, UsageTotals};
@@ -218,8 +219,8 @@ fn bytes_of(value: &Value) -> Option<&[u8]> {
 
 /// Names inside of a key: what could end the slot tag or a part is written as `%XX`.
 fn escaped(name: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'/');
-    name.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'/');
+    utf8_percent_encode(name, ESCAPED).to_string()
 }
 
 /// The first hashes of `KEYS` that have no more than `ARGV[1]` fields together.
@@ -236,3 +237,11 @@ const FIELDS_AT_ONCE: usize = 500;
 const SCANNED_AT_ONCE: usize = 400;
 /// Days of one question.
 const MOST_DAYS: u32 = 62;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn names_are_escaped_as_in_stored_redis_keys() {
+        assert_eq!(super::escaped("aZ0-_./@+~{}:% ü"), "aZ0-_./%40%2B%7E%7B%7D%3A%25%20%C3%BC");
+    }
+}

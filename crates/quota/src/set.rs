@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::{Bucket, Meter};
@@ -413,12 +414,14 @@ fn out_of_range(limit: &Limit) -> Option<&'static str> {
 
 /// Ids inside of a storage key: what could end the slot tag or a field is written as `%XX`.
 pub(crate) fn escaped(id: &str) -> String {
-    let mut out = String::with_capacity(id.len());
-    for byte in id.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'/' | b'@' | b'+' => out.push(char::from(byte)),
-            _ => out.push_str(&format!("%{byte:02X}")),
-        }
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'/').remove(b'@').remove(b'+');
+    utf8_percent_encode(id, ESCAPED).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn names_are_escaped_as_in_stored_redis_keys() {
+        assert_eq!(super::escaped("aZ0-_./@+~{}:% ü"), "aZ0-_./@+%7E%7B%7D%3A%25%20%C3%BC");
     }
-    out
 }

@@ -9,6 +9,7 @@ use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::{Args, ValueHint};
 use http::{Method, Request, StatusCode, header};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use prometheus::Registry;
 use secrecy::{ExposeSecret, SecretString};
 use serde::Serialize;
@@ -332,14 +333,8 @@ pub(crate) fn warn_of_unreadable(count: usize, output: &mut Output) {
 
 /// Percent-encodes a value for a query or a path.
 pub(crate) fn encode(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => out.push(char::from(byte)),
-            other => out.push_str(&format!("%{other:02X}")),
-        }
-    }
-    out
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> anyhow::Result<Received<T>> {

@@ -1,5 +1,6 @@
 //! The clouds that host models, and which of a cloud's APIs serves a model.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
 use crate::{dialect::Dialect, quirks::ModelName};
@@ -82,21 +83,22 @@ impl CloudApi {
     }
 }
 
-/// Appends a model's name as one segment of a path. `kept` are the reserved characters that stay as they are.
-pub fn push_segment(path: &mut String, name: &str, kept: &[u8]) {
-    for byte in name.bytes() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') || kept.contains(&byte) {
-            path.push(char::from(byte));
-        } else {
-            path.push_str(&format!("%{byte:02X}"));
-        }
-    }
+/// Appends a model's name to a path, with the characters of `escaped` percent-encoded.
+pub fn push_segment(path: &mut String, name: &str, escaped: &'static AsciiSet) {
+    path.extend(utf8_percent_encode(name, escaped));
 }
+
+/// Every reserved character.
+pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+/// Vertex AI names a model's version after `@`.
+pub const RESERVED_BUT_AT: &AsciiSet = &RESERVED.remove(b'@');
+/// For a name that is a path itself.
+pub(crate) const RESERVED_BUT_AT_AND_SLASH: &AsciiSet = &RESERVED_BUT_AT.remove(b'/');
 
 /// `//model/ID/ACTION`, from the root of Bedrock's host.
 pub fn bedrock_path(model: &str, action: &str) -> String {
     let mut path = "//model/".to_owned();
-    push_segment(&mut path, model, b"");
+    push_segment(&mut path, model, RESERVED);
     format!("{path}/{action}")
 }
 

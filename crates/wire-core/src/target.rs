@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use crate::{
     change::Change,
-    cloud::{CloudApi, push_segment},
+    cloud::{CloudApi, RESERVED_BUT_AT, RESERVED_BUT_AT_AND_SLASH, push_segment},
     dialect::Dialect,
     provider::ProviderInfo,
     quirks::Quirks,
@@ -137,7 +137,7 @@ pub fn google_path(model: &str, method: &str) -> String {
     let mut path = String::with_capacity(model.len() + 48);
     path.push_str(if model.contains('/') { "/" } else { "/models/" });
     // `..` would take the credential to a path outside `base_url`.
-    push_segment(&mut path, model, if model.contains("..") { b"@" } else { b"/@" });
+    push_segment(&mut path, model, if model.contains("..") { RESERVED_BUT_AT } else { RESERVED_BUT_AT_AND_SLASH });
     path.push(':');
     path.push_str(method);
     path

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::model::{
     api::Task,
-    cloud::push_segment,
+    cloud::{RESERVED, push_segment},
     dialect::Dialect,
     error::RequestError,
     field::{Field, Treatment},
@@ -115,7 +115,7 @@ fn path(kind: Media, target: &Target<'_>) -> String {
         return kind.path().to_owned();
     };
     let mut path = format!("//{root}/deployments/");
-    push_segment(&mut path, target.model, b"");
+    push_segment(&mut path, target.model, RESERVED);
     format!("{path}{}?api-version={AZURE_VERSION}", kind.path())
 }
 

@@ -7,7 +7,7 @@ use tidegate_json::Json;
 use super::request::fixed_version;
 use crate::model::{
     change::Change,
-    cloud::{CloudApi, bedrock_path, push_segment, vertex_path},
+    cloud::{CloudApi, RESERVED_BUT_AT, bedrock_path, push_segment, vertex_path},
     target::{Target, UpstreamRequest},
 };
 
@@ -23,7 +23,7 @@ pub(crate) fn adapt(request: &mut UpstreamRequest, target: &Target<'_>, client_f
         }
         CloudApi::VertexClaude => {
             let mut below = "publishers/anthropic/models/".to_owned();
-            push_segment(&mut below, target.model, b"@");
+            push_segment(&mut below, target.model, RESERVED_BUT_AT);
             below.push_str(if target.stream { ":streamRawPredict" } else { ":rawPredict" });
             request.path = vertex_path(&target.provider.base_url, &below);
             Some("vertex-2023-10-16")
