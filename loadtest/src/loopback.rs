@@ -20,17 +20,15 @@ pub(crate) struct Target {
 impl Target {
     /// Reads `http://host:port/path` or `https://…`. Every address the host resolves to must be loopback.
     pub(crate) fn parse(url: &str) -> Result<Self> {
-        let (tls, rest) = match (url.strip_prefix("http://"), url.strip_prefix("https://")) {
-            (Some(rest), _) => (false, rest),
-            (_, Some(rest)) => (true, rest),
-            _ => bail!("`{url}` is not a URL: it must start with http:// or https://"),
+        let uri = url.parse::<http::Uri>().unwrap_or_default();
+        let (Some(scheme @ ("http" | "https")), Some(host)) = (uri.scheme_str(), uri.host()) else {
+            bail!("`{url}` is not a URL: it must start with http:// or https://");
         };
-        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        let with_port = if has_port(authority) { authority.to_owned() } else { format!("{authority}:{}", if tls { 443 } else { 80 }) };
-        let addresses: Vec<_> = with_port.to_socket_addrs().with_context(|| format!("resolve `{authority}` of target `{url}`"))?.collect();
+        let tls = scheme == "https";
+        let with_port = format!("{host}:{}", uri.port_u16().unwrap_or(if tls { 443 } else { 80 }));
+        let addresses: Vec<_> = with_port.to_socket_addrs().with_context(|| format!("resolve `{host}` of target `{url}`"))?.collect();
         let address = loopback_only(&addresses).with_context(|| format!("target `{url}` refused"))?;
-        let host = with_port.rsplit_once(':').map_or(authority, |(host, _)| host).to_owned();
-        Ok(Self { address, host, tls, path: path.trim_end_matches('/').to_owned() })
+        Ok(Self { address, host: host.to_owned(), tls, path: uri.path().trim_end_matches('/').to_owned() })
     }
 }
 
@@ -46,13 +44,6 @@ fn loopback_only(addresses: &[SocketAddr]) -> Result<SocketAddr> {
         bail!("{} is not a loopback address; this tool only loads processes on its own machine", foreign.ip());
     }
     addresses.first().copied().context("the host has no address")
-}
-
-fn has_port(authority: &str) -> bool {
-    match authority.rsplit_once(':') {
-        Some((_, port)) => !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit()),
-        None => false,
-    }
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::{Args, ValueHint};
-use http::{Method, Request, StatusCode, header};
+use http::{Method, Request, StatusCode, Uri, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use prometheus::Registry;
 use secrecy::{ExposeSecret, SecretString};
@@ -185,11 +185,10 @@ pub(crate) struct Rejected {
 impl AdminClient {
     pub(crate) fn new(plane: &ControlPlane) -> anyhow::Result<AdminClient> {
         let (url, plane) = plane.resolved()?;
-        let (scheme, rest) = url.split_once("://").with_context(|| format!("`{url}` is no address: write `http://HOST:PORT`"))?;
-        let address = rest.trim_end_matches('/').to_owned();
-        if address.is_empty() || address.contains('/') || address.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
+        let uri = url.parse::<Uri>().ok().filter(|uri| uri.path() == "/" && uri.port_u16().is_some());
+        let Some((scheme, address)) = uri.as_ref().and_then(|uri| uri.scheme_str().zip(uri.authority())) else {
             bail!("`{url}` is not the admin address of a control node: write `http://127.0.0.1:7203`");
-        }
+        };
         let dial: Arc<dyn Dial> = match (scheme, &plane.identity) {
             ("https", Some(folder)) => {
                 let identity = Identity::load(IdentityFiles::in_dir(folder), Identity::DEFAULT_OVERLAP, Clock::start().unix_seconds())

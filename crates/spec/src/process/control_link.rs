@@ -127,7 +127,7 @@ impl Validator<'_> {
             match split(address) {
                 Some((tls, address)) => {
                     secured.push(tls);
-                    endpoints.push(ControlEndpoint { address: address.to_owned(), region });
+                    endpoints.push(ControlEndpoint { address, region });
                 }
                 None => {
                     let help = "write `https://host:port`, or `http://host:port` on a network that encrypts by itself";
@@ -194,15 +194,16 @@ impl Validator<'_> {
 }
 
 /// Whether TLS is wanted, and `host:port`.
-fn split(address: &str) -> Option<(bool, &str)> {
-    let (tls, rest) = match address.strip_prefix("https://") {
-        Some(rest) => (true, rest),
-        None => (false, address.strip_prefix("http://")?),
+fn split(address: &str) -> Option<(bool, String)> {
+    let uri: http::Uri = address.parse().ok()?;
+    let tls = match uri.scheme_str()? {
+        "https" => true,
+        "http" => false,
+        _ => return None,
     };
-    let rest = rest.strip_suffix('/').unwrap_or(rest);
-    let (host, port) = rest.rsplit_once(':')?;
-    let plain = !host.is_empty() && !host.contains(['/', '@', '?', '#', ' ']);
-    (plain && port.parse::<u16>().is_ok_and(|port| port > 0)).then_some((tls, rest))
+    let authority =
+        uri.authority().filter(|authority| !authority.host().is_empty() && authority.port_u16().is_some_and(|port| port > 0))?;
+    (uri.path() == "/" && !address.contains(['@', '?', '#'])).then(|| (tls, authority.to_string()))
 }
 
 /// Sections that come from the control plane instead of the file.
@@ -230,9 +231,9 @@ mod tests {
 
     #[test]
     fn addresses_have_a_scheme_a_host_and_a_port() {
-        assert_eq!(split("https://control-1:7202"), Some((true, "control-1:7202")));
-        assert_eq!(split("http://127.0.0.1:7202/"), Some((false, "127.0.0.1:7202")));
-        assert_eq!(split("https://[::1]:7202"), Some((true, "[::1]:7202")));
+        assert_eq!(split("https://control-1:7202"), Some((true, "control-1:7202".to_owned())));
+        assert_eq!(split("http://127.0.0.1:7202/"), Some((false, "127.0.0.1:7202".to_owned())));
+        assert_eq!(split("https://[::1]:7202"), Some((true, "[::1]:7202".to_owned())));
         for wrong in
             ["control-1:7202", "https://control-1", "https://control-1:0", "https://a/b:1", "https://:1", "ftp://a:1", "https://u@a:1"]
         {

@@ -20,8 +20,7 @@ pub(super) fn local(gateway: &LocalGateway) -> anyhow::Result<String> {
 
 /// Returns the status and body of `GET path` at the operations port `url`. If that is the local `gateway`'s, it gets its admin token.
 pub(super) fn get(gateway: &LocalGateway, url: &str, path: &str) -> anyhow::Result<(StatusCode, String)> {
-    let authority = url.strip_prefix("http://").unwrap_or_default().trim_end_matches('/');
-    if authority.parse::<http::uri::Authority>().is_err() {
+    if !url.parse::<http::Uri>().is_ok_and(|uri| uri.scheme_str() == Some("http") && uri.path() == "/") {
         bail!("`{url}` is not the address of an operations port, such as http://127.0.0.1:9090");
     }
     let mut request = Request::builder();

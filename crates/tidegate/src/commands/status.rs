@@ -77,7 +77,8 @@ fn ask_all(local: &LocalGateway, urls: &[String], least: Option<usize>) -> Vec<(
 
 /// A URL for each address of the host in `url`.
 fn replicas(url: &str, least: usize) -> anyhow::Result<Vec<String>> {
-    let authority = url.strip_prefix("http://").unwrap_or(url).trim_end_matches('/');
+    let uri = url.parse::<http::Uri>().ok();
+    let authority = uri.as_ref().and_then(http::Uri::authority).with_context(|| format!("`{url}` is not a URL"))?.as_str();
     let mut addresses: BTreeSet<SocketAddr> = authority.to_socket_addrs().with_context(|| format!("resolve {authority}"))?.collect();
     // A dual-stack name has each replica twice.
     if addresses.iter().any(SocketAddr::is_ipv4) {

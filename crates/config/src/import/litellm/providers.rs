@@ -194,7 +194,8 @@ impl<'c, 'a> Params<'c, 'a> {
             let base = ["/chat/completions", "/v1/messages", "/api/chat"].iter().find_map(|path| base.strip_suffix(path)).unwrap_or(base);
             let host =
                 address(&if vendor == "ollama" && !base.ends_with("/v1") { format!("{base}/v1") } else { base.to_owned() }, settings)?;
-            let usual = ProviderCatalog::shipped().get(vendor).and_then(|info| info.base_url.split('/').nth(2)).unwrap_or_default();
+            let usual = ProviderCatalog::shipped().get(vendor).and_then(|info| info.base_url.parse::<http::Uri>().ok());
+            let usual = usual.as_ref().and_then(http::Uri::host).unwrap_or_default();
             account.is_foreign = host != usual && !host.ends_with(&format!(".{usual}"));
             // `openai/` with another address means the dialect, not OpenAI's quirks and APIs.
             if account.is_foreign && vendor == "openai" {

@@ -61,11 +61,11 @@ impl ModelFacts {
 /// The ceiling of each model that is served, over all its endpoints.
 fn ceilings(config: &MeshConfig) -> HashMap<&str, Ceiling> {
     let mut ceilings: HashMap<&str, Ceiling> = HashMap::new();
-    let regions: HashMap<&str, &str> =
+    let regions: HashMap<&str, Box<str>> =
         config.providers.iter().filter_map(|provider| Some((provider.info.slug.as_str(), price_region(&provider.info)?))).collect();
     for endpoint in &config.endpoints {
         let mut options = PriceOptions::default();
-        options.set(PriceOption::Region, regions.get(endpoint.provider.as_str()).copied());
+        options.set(PriceOption::Region, regions.get(endpoint.provider.as_str()).map(|region| &**region));
         let one = Ceiling::usual(&endpoint.prices, &options, endpoint.max_output, endpoint.context_length);
         ceilings.entry(&endpoint.model).and_modify(|most| *most = most.max(one)).or_insert(one);
     }

@@ -86,7 +86,7 @@ impl Provider {
             exchanger: config.token_exchange.as_ref().map(|exchange| Exchanger::of(config, exchange).map(Box::new)).transpose()?,
             propagate_trace: config.propagate_trace,
             batch_price: config.native_batches.map(|native| native.price_percent),
-            price_region: price_region(&config.info).map(Into::into),
+            price_region: price_region(&config.info),
             needs_version: AtomicBool::new(false),
             logged_connect_error: AtomicBool::new(false),
             unwanted_responses: Arc::new(Semaphore::new(MAX_UNWANTED_RESPONSES)),
@@ -98,8 +98,8 @@ impl Provider {
 }
 
 /// OpenAI's regional hosts, such as `eu.api.openai.com`, have a surcharge that responses do not report.
-pub(super) fn price_region(provider: &ProviderInfo) -> Option<&str> {
-    provider.base_url.strip_prefix("https://")?.split(['/', ':']).next()?.strip_suffix(".api.openai.com")
+pub(super) fn price_region(provider: &ProviderInfo) -> Option<Box<str>> {
+    provider.base_url.parse::<http::Uri>().ok()?.host()?.strip_suffix(".api.openai.com").map(Into::into)
 }
 
 /// A provider that hangs keeps a connection for each.

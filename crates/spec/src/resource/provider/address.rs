@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use http::Uri;
 use tidegate_runtime::proxy::Proxy;
 
 use super::settings::{ProviderConfig, ProxyChoice};
@@ -23,36 +24,31 @@ impl Validator<'_> {
             return None;
         }
         let example = "write `https://api.example.com/v1`";
-        let (scheme, rest) = match url.split_once("://") {
-            Some((scheme @ ("https" | "http"), rest)) => (scheme, rest),
-            _ => {
-                self.error(place, format!("`{url}` is not an http(s) address"), example);
-                return None;
-            }
+        let is_plain_http = url.starts_with("http://");
+        if !is_plain_http && !url.starts_with("https://") {
+            self.error(place, format!("`{url}` is not an http(s) address"), example);
+            return None;
+        }
+        let uri = url.parse::<Uri>().ok();
+        let Some(authority) = uri.as_ref().and_then(Uri::authority).filter(|authority| !authority.host().is_empty()) else {
+            self.error(place, "an address without a host, or with characters that a URL cannot have", example);
+            return None;
         };
-        let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-        if authority.contains('@') {
+        if authority.as_str().contains('@') {
             self.error(place, "an address with a user name", "put secrets under `credentials`");
             return None;
         }
-        let host = Host::of(authority);
-        if host != Host::Empty && (rest.contains(['?', '#', ' ', '\\']) || url.parse::<http::Uri>().is_err()) {
-            self.error(place, format!("`{url}` is not a plain address"), "leave out queries, fragments and spaces");
+        if url.contains(['?', '#', '\\']) {
+            self.error(place, format!("`{url}` is not a plain address"), "leave out queries, fragments and backslashes");
             return None;
         }
-        match host {
-            Host::Empty => {
-                self.error(place, "an address without a host", example);
-                return None;
-            }
-            Host::Internal if !raw.allow_private_addresses => {
-                let message = "an internal address, which is rejected to prevent SSRF";
-                self.error(place, message, "set `allow_private_addresses: true` if this provider is yours");
-                return None;
-            }
-            Host::Internal | Host::Loopback | Host::Other => {}
+        let host = Host::of(authority.host());
+        if host == Host::Internal && !raw.allow_private_addresses {
+            let message = "an internal address, which is rejected to prevent SSRF";
+            self.error(place, message, "set `allow_private_addresses: true` if this provider is yours");
+            return None;
         }
-        if scheme == "http" && host != Host::Loopback && !raw.allow_plain_http {
+        if is_plain_http && host != Host::Loopback && !raw.allow_plain_http {
             let message = "plain HTTP sends credentials and prompts in the clear";
             self.error(place, message, "use `https://`, or set `allow_plain_http: true` for a network you trust");
             return None;
@@ -80,7 +76,6 @@ impl Validator<'_> {
 /// Kind of host in an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Host {
-    Empty,
     Loopback,
     /// A literal private or link-local address; names are checked when they are resolved.
     Internal,
@@ -88,18 +83,11 @@ pub(super) enum Host {
 }
 
 impl Host {
-    fn of(authority: &str) -> Host {
-        let host = match authority.strip_prefix('[') {
-            Some(rest) => rest.split(']').next().unwrap_or_default(),
-            None => authority.split(':').next().unwrap_or_default(),
-        };
-        if host.is_empty() {
-            return Host::Empty;
-        }
+    fn of(host: &str) -> Host {
         if host.eq_ignore_ascii_case("localhost") {
             return Host::Loopback;
         }
-        match host.parse::<IpAddr>() {
+        match host.trim_matches(['[', ']']).parse::<IpAddr>() {
             Ok(address) if address.is_loopback() => Host::Loopback,
             Ok(IpAddr::V4(v4)) if v4.is_private() || v4.is_link_local() || v4.is_unspecified() => Host::Internal,
             Ok(IpAddr::V6(v6)) if v6.is_unique_local() || v6.is_unicast_link_local() || v6.is_unspecified() => Host::Internal,
