@@ -603,7 +603,7 @@ async fn what_regions_were_allocated_and_hold_outlives_the_leader_and_reports_co
     assert_eq!(kept.amount, held.amount);
     assert!(kept.sequence > held.sequence, "newer than what the leader before told");
     let other = share(&nodes, "us", &rate, ShareReport { id: 301, demand: 10_000, ..ShareReport::default() }).await;
-    assert_eq!((other.amount, other.floor, other.is_provisional), (0, 300, true));
+    assert_eq!((other.amount, other.is_provisional), (0, true));
     // Money that was allocated stays allocated.
     let greedy = ShareReport { id: 302, demand: 1, wanted: 100 * BUDGET, ..ShareReport::default() };
     for _ in 0..50 {

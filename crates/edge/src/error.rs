@@ -349,7 +349,7 @@ fn management(error: ManageError) -> Fault {
     let message = error.to_string();
     match error {
         // Not 501: these paths do not exist without a control plane, and clients retry after a 5xx.
-        ManageError::NoControlPlane | ManageError::TooOld => Fault { status: 404, ..Fault::of(ErrorType::NotFound, message) },
+        ManageError::NoControlPlane => Fault { status: 404, ..Fault::of(ErrorType::NotFound, message) },
         ManageError::Away => Fault { retry_after: Some(UNDECIDED_WAIT), ..Fault::of(ErrorType::ProviderOverloaded, message) },
         // Without `Retry-After`: the change may have been made already, so clients must not repeat it by themselves.
         ManageError::Unknown => Fault::of(ErrorType::ProviderOverloaded, message),

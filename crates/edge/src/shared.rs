@@ -179,11 +179,6 @@ impl Shared {
         self.spend.limits_changed.notify_one();
     }
 
-    /// Whether this edge may write the fields of `level` to its journal. A standalone edge has no cluster to wait for.
-    pub(crate) fn may_store(&self, level: tidegate_proto::FeatureLevel) -> bool {
-        self.config.control.is_none() || self.link.cluster_level.get() >= Some(level)
-    }
-
     /// An empty room in the memory budget.
     pub(crate) fn room(&self, workspace: Option<&str>, urgency: Urgency) -> Room {
         self.load.memory.budget(self.config.limits.upload_memory).room(workspace, urgency)

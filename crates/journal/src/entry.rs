@@ -35,7 +35,7 @@ pub struct Record<'a> {
     pub id: &'a str,
     /// Who served whom, and what it cost.
     pub addend: Addend<'a>,
-    /// `None` while the cluster's feature level does not allow line items.
+    /// `None` in a record without line items.
     pub itemization: Option<&'a Itemization>,
     pub upstream_id: Option<&'a str>,
     pub session_id: Option<&'a str>,

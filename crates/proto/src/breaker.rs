@@ -59,8 +59,6 @@ impl OutageCell {
             in_stream: opening.phase == Phase::Stream,
             age_ms: age(opening.since, now),
             tenant: opening.tenant,
-            // For 2 s of every 10, which at least one view meets.
-            may_probe: now.since(opening.since).as_secs() % 10 >= 8,
         }
     }
 

@@ -16,18 +16,6 @@ use crate::v1::command::Body;
 pub struct FeatureLevel(u32);
 
 impl FeatureLevel {
-    /// The level of the first 0.1.0.
-    pub const V1: Self = Self(1);
-    /// The level of the second 0.1.0.
-    pub const V2: Self = Self(2);
-    /// The level of 0.2.0.
-    pub const V3: Self = Self(3);
-    /// The level of 0.3.0.
-    pub const V4: Self = Self(4);
-    /// The level of 0.4.0.
-    pub const V5: Self = Self(5);
-    /// The level of 0.5.0.
-    pub const V6: Self = Self(6);
     /// The level of 0.6.0.
     pub const V7: Self = Self(7);
     /// The level of the previous release. Peers must support it, and a cluster serves only at this level or above.

@@ -13,7 +13,7 @@ const DRAIN: [&str; 2] = ["tidegate_drain_started_timestamp_seconds", "tidegate_
 const PIN: [&str; 2] = ["tidegate_pin_started_timestamp_seconds", "tidegate_pin_ends_timestamp_seconds"];
 
 impl Override {
-    /// The kind of a target that is a whole region. From feature level 7.
+    /// The kind of a target that is a whole region.
     pub const REGION: &str = "region";
 
     /// Its target, if that is a whole region.

@@ -97,16 +97,35 @@ impl v1::ShareReport {
 
 impl From<Assign> for v1::ShareAssign {
     fn from(assign: Assign) -> Self {
-        let Assign { report, sequence, amount, floor, lease, left, spent_elsewhere, unreachable, is_settled, is_provisional } = assign;
-        Self { report, sequence, amount, floor, lease_us: lease, left, spent_elsewhere, unreachable, is_settled, is_provisional }
+        let Assign { report, sequence, amount, lease, left, spent_elsewhere, unreachable, is_settled, is_provisional } = assign;
+        Self {
+            report,
+            sequence,
+            amount,
+            lease_us: lease,
+            left,
+            spent_elsewhere: Some(spent_elsewhere),
+            unreachable,
+            is_settled,
+            is_provisional,
+        }
     }
 }
 
 impl From<v1::ShareAssign> for Assign {
     fn from(wire: v1::ShareAssign) -> Self {
-        let v1::ShareAssign { report, sequence, amount, floor, lease_us, left, spent_elsewhere, unreachable, is_settled, is_provisional } =
-            wire;
-        Self { report, sequence, amount, floor, lease: lease_us, left, spent_elsewhere, unreachable, is_settled, is_provisional }
+        let v1::ShareAssign { report, sequence, amount, lease_us, left, spent_elsewhere, unreachable, is_settled, is_provisional } = wire;
+        Self {
+            report,
+            sequence,
+            amount,
+            lease: lease_us,
+            left,
+            spent_elsewhere: spent_elsewhere.unwrap_or(0),
+            unreachable,
+            is_settled,
+            is_provisional,
+        }
     }
 }
 

@@ -5,6 +5,14 @@ use tidegate_routing::{EndpointId, Note, NoteKind, Observation, Observations, Ou
 use crate::v1::{self, EndpointObservations, HostCheck, ObservedNote, ProviderDetails, UptimeCount};
 
 impl EndpointObservations {
+    /// For simulated edges, which only count: the attempts of `cell`, all in the first second of the report.
+    #[must_use]
+    pub fn of_counts(cell: &crate::v1::ReportCell) -> Self {
+        let counts = [(Sign::Served, cell.ok), (Sign::Finished, cell.ok), (Sign::Failed, cell.server_error + cell.connect)];
+        let all = counts.into_iter().filter(|(_, count)| *count > 0).map(|(sign, count)| Observation { second: 0, sign, count }).collect();
+        Self::of(EndpointId(cell.endpoint), &Observations { all, ..Observations::default() }, 0)
+    }
+
     /// Their seconds count from `start`.
     pub fn of(endpoint: EndpointId, Observations { all, route, notes }: &Observations, start: u64) -> Self {
         let note = |one: &Note| ObservedNote {

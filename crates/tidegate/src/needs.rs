@@ -80,7 +80,7 @@ impl Needs {
         if self.0.is_empty() {
             return;
         }
-        // Control nodes before 0.3.0 lack the route.
+        // The change is made already, so a failure here must not fail the command.
         let Ok(response) = client.get::<EdgeSettingsList>("/edges/settings") else { return };
         for warning in self.warnings(&response.edges) {
             output.note(format_args!("warning: {}", tidegate_config::visible(&warning)));

@@ -249,11 +249,6 @@ impl History {
         UptimeCounts { ok: decode(ok), failed: decode(failed), up: decode(up), down: decode(down), watched: 0 }
     }
 
-    /// Whether it has any uptime, and not only attempts.
-    pub fn has_seconds(&self) -> bool {
-        !self.hour_seconds.is_empty()
-    }
-
     /// For a snapshot.
     pub fn to_proto(&self, endpoint: u64, region: &str) -> UptimeHistory {
         fn chunk<const N: usize>((number, slots): (&u64, &Arc<[Slot; N]>)) -> UptimeChunk {

@@ -293,7 +293,7 @@ mod tests {
         assert!(!warns_of(&view(Verdict::Healthy), 77));
 
         let elsewhere = |down| {
-            let elsewhere = Some(Elsewhere { down, ..Elsewhere::default() });
+            let elsewhere = Some(Elsewhere { down });
             let view = HealthView { cells: vec![ViewCell { endpoint: 77, elsewhere, ..ViewCell::default() }], ..HealthView::default() };
             ControlMessage { body: Some(Body::HealthView(view)) }.encode_to_vec()
         };

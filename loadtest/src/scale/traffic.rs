@@ -155,7 +155,10 @@ fn cells(requests: &Requests) -> Vec<ReportCell> {
 }
 
 fn report(cells: Vec<ReportCell>) -> Bytes {
-    EdgeMessage { body: Some(edge_message::Body::HealthReport(HealthReport { cells, ..HealthReport::default() })) }.encode_to_vec().into()
+    let observations = cells.iter().map(tidegate_proto::v1::EndpointObservations::of_counts).collect();
+    EdgeMessage { body: Some(edge_message::Body::HealthReport(HealthReport { cells, observations, ..HealthReport::default() })) }
+        .encode_to_vec()
+        .into()
 }
 
 fn rows(requests: &Requests, region: u64, hour: u32) -> UsageRows {

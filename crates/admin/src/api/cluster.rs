@@ -91,7 +91,7 @@ pub struct ClusterStatus {
     pub predecessors: Vec<String>,
     /// The link between each two regions that have control nodes.
     pub links: Vec<RegionLink>,
-    /// The Raft timing profile that this node runs with. Null for one server, and before 0.6.0.
+    /// The Raft timing profile that this node runs with. Null for one server.
     pub timing: Option<String>,
     /// Null without `check`, and on a node that is no member.
     pub check: Option<ClusterCheck>,
@@ -255,7 +255,7 @@ pub struct Recovery {
     pub revision: u64,
     /// Later changes may be lost. Unix milliseconds.
     pub known_until_ms: u64,
-    /// False below feature level 6, where all nodes and edges need the new ID and a restart.
+    /// Always true: nodes and edges follow the new cluster by themselves.
     pub edges_follow: bool,
 }
 

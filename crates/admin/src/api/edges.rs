@@ -49,7 +49,7 @@ pub struct Edge {
     pub name: String,
     pub region: String,
     pub build: String,
-    /// The highest feature level that it supports. Null before version 0.2.0.
+    /// The highest feature level that it supports.
     pub max_feature_level: Option<u32>,
     /// The address that it connected from.
     pub address: String,
@@ -116,6 +116,6 @@ impl From<v1::EdgeStatus> for Edge {
 pub struct EdgeSettingsList {
     /// Sorted by name.
     pub edges: Vec<EdgeSettings>,
-    /// Who did not respond. Edges before 0.3.0 do not.
+    /// Who did not respond.
     pub missing: Vec<String>,
 }

@@ -88,7 +88,7 @@ pub struct PersonDisabled {
     pub keys: Vec<String>,
     /// Their names, in the same order.
     pub key_names: Vec<String>,
-    /// Names connected edges that are too old to reject their tokens. Those edges do reject their keys.
+    /// Always null: every edge rejects their tokens.
     pub outdated_edges: Option<String>,
 }
 

@@ -35,7 +35,7 @@ pub struct Offer {
 pub struct ConnectionTests {
     /// At least one edge of each region.
     pub edges: Vec<ConnectionTest>,
-    /// Who did not respond. Edges before 0.3.0 do not.
+    /// Who did not respond.
     pub missing: Vec<String>,
 }
 
@@ -62,7 +62,7 @@ pub struct CredentialSpec {
     pub version: u32,
     /// The id of the sealing key.
     pub kek: String,
-    /// The addresses that it is bound to. Absent below feature level 4.
+    /// The addresses that it is bound to. Absent if no provider has used it since it was migrated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub destinations: Vec<String>,
 }

@@ -38,7 +38,7 @@ pub struct Unusable {
     pub region: String,
     /// Null for all endpoints of the provider.
     pub endpoint: Option<String>,
-    /// `throttled`, `blocked` or `unreachable`. Edges up to 0.4.0 also say `degraded`.
+    /// `throttled`, `blocked` or `unreachable`.
     pub state: ProviderState,
     /// Such as `rate_limited` or `credit_exhausted`.
     pub reason: String,

@@ -105,7 +105,7 @@ pub struct FailureList {
     /// By region and the provider's slug, the attempts that have ended in the last 10 seconds. Empty if the query has a filter.
     #[serde(default)]
     pub attempts: BTreeMap<String, BTreeMap<String, u64>>,
-    /// The regions whose edges responded. Edges before 0.6.0 do not say.
+    /// The regions whose edges responded.
     #[serde(default)]
     pub redis_by_region: BTreeMap<String, RedisUse>,
     /// The number of edges that responded.

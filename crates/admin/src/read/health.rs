@@ -59,7 +59,7 @@ pub struct HealthTable {
     pub rows: Vec<HealthRow>,
     /// The uptime of each provider, in which unused models have no weight. By provider, then region.
     pub providers: Vec<ProviderHealth>,
-    /// Each region that has edges. Other regions than that of the process are known from feature level 7.
+    /// Each region that has edges.
     #[serde(deserialize_with = "readable_items")]
     pub regions: Vec<RegionRow>,
     /// Credentials that providers reject in this region.
@@ -118,7 +118,7 @@ pub struct HealthRow {
     #[schemars(with = "String")]
     #[serde(deserialize_with = "or_default")]
     pub state: ObservedState,
-    /// errors, not_responding or slow; null if nothing is wrong. Other regions give theirs from feature level 4.
+    /// errors, not_responding or slow; null if nothing is wrong.
     #[schemars(with = "Option<String>")]
     #[serde(deserialize_with = "or_default")]
     pub reason: Option<StateReason>,

@@ -247,7 +247,7 @@ pub struct RequestSummary {
     pub workspace: Option<String>,
     /// The application, as the client names it. At most 200 characters.
     pub app: String,
-    /// What it asks for. Null on edges before 0.3.0.
+    /// What it asks for.
     #[serde(default, deserialize_with = "or_default")]
     pub kind: Option<RequestKind>,
     /// The end user, as the client names them. At most 200 characters.

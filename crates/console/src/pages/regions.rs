@@ -32,10 +32,9 @@ pub(super) fn all(health: &Health, usage: &[RegionProgress], recent: &FailureLis
     judged.collect()
 }
 
-/// Those that have responded. Older edges do not name their region, so each may be this one's.
+/// Those that have responded.
 fn edges(recent: &FailureList, region: &str) -> u32 {
-    let unnamed = recent.edges.saturating_sub(recent.edges_by_region.values().sum());
-    recent.edges_by_region.get(region).copied().unwrap_or(unnamed)
+    recent.edges_by_region.get(region).copied().unwrap_or(0)
 }
 
 /// The class, the label and the meaning of a state.

@@ -14,7 +14,7 @@ use tidegate_proto::{FeatureLevel, Problem};
 use tidegate_runtime::Shutdown;
 use tidegate_runtime::backoff::{Backoff, BackoffBounds};
 
-pub use settings::{ResourceChange, required_level};
+pub use settings::ResourceChange;
 use support::{NodeSupport, Support};
 
 use crate::log::proposer::{Proposer, SubmitError, UPGRADE_ACTOR};

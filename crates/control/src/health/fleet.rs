@@ -124,8 +124,6 @@ struct Edge {
     /// 0 to 1.
     confidence: f64,
     suspect: bool,
-    /// It is new enough to probe what is in doubt.
-    probes: bool,
     /// Its last checks of the providers' hosts.
     checks: Vec<HostCheck>,
     /// Credentials that providers have rejected at this edge.
@@ -262,7 +260,6 @@ impl Fleet {
             seen: now,
             confidence: 0.0,
             suspect: false,
-            probes: false,
             checks: Vec::new(),
             credentials_out: Vec::new(),
             rejections: Vec::new(),
@@ -280,7 +277,6 @@ impl Fleet {
         }
         known.seq = report.seq;
         known.suspect = report.suspect;
-        known.probes = report.window_start != 0;
         report.hosts.iter().for_each(|hosts| known.checks = hosts.all.iter().take(MOST_CHECKS).cloned().collect());
         known.credentials_out.clone_from(&report.credentials_out);
         known.rejections.clone_from(&report.rejections);

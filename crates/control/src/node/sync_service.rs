@@ -273,7 +273,7 @@ fn introduced(hello: &Hello, peer: Option<&Peer>, presence: &Presence) -> Result
         return Err(Status::invalid_argument("an edge has a name, and name, region and build have at most 256 bytes"));
     }
     let address = peer.map(|peer| peer.address.to_string()).unwrap_or_default();
-    let max_feature_level = FeatureLevel::new(hello.max_feature_level);
+    let max_feature_level = hello.max_feature_level;
     Ok(Introduction { edge, region, build: hello.build.clone(), max_feature_level, address, instance: hello.instance })
 }
 
@@ -463,7 +463,7 @@ impl Conversation {
     }
 
     fn edge_regions(&self) -> Option<tidegate_proto::v1::EdgeRegions> {
-        self.parts.published.load().known_regions().filter(|_| self.parts.is_mesh).map(Into::into)
+        self.parts.is_mesh.then(|| self.parts.published.load().known_regions().into())
     }
 
     fn welcome(&self) -> Welcome {

@@ -49,7 +49,7 @@ pub struct Gathered {
     pub unreachable: Vec<String>,
     /// The other control nodes that responded, by node id, with the highest feature level that each reports.
     pub node_levels: BTreeMap<u64, Option<FeatureLevel>>,
-    /// Whether the disks of the other nodes were nearly full when they last responded, by node id. Nodes before 0.3.0 do not say.
+    /// Whether the disks of the other nodes were nearly full when they last responded, by node id.
     pub disks_full: BTreeMap<u64, bool>,
 }
 

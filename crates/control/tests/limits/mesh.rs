@@ -233,7 +233,7 @@ impl Mesh {
 
     fn follow(&self, edge: &Edge) {
         edge.shares.configure(edge.region.name, &[]);
-        edge.shares.learn(self.control.lock().state.known_regions().unwrap());
+        edge.shares.learn(self.control.lock().state.known_regions());
         let limit = self.limit.lock().clone();
         let mut all = edge.limits.lock();
         if all.values().next().is_some_and(|set| set.buckets(set.select_all()).all(|bucket| bucket.limit == limit)) {

@@ -27,9 +27,6 @@ pub(crate) enum ManageError {
     /// The edge is configured by a file.
     #[error("This gateway has no control plane: its keys are defined in its configuration file.")]
     NoControlPlane,
-    /// The control node is older than this edge.
-    #[error("The control node that this edge follows is too old to manage keys for clients. Upgrade it.")]
-    TooOld,
     /// Nothing was done.
     #[error("No control node can be reached at the moment, so keys cannot be managed. Try again shortly.")]
     Away,
@@ -96,7 +93,6 @@ impl Management {
             Ok(Err(status)) => {
                 tracing::warn!(code = ?status.code(), message = status.message(), "a call of a management key failed");
                 return Err(match status.code() {
-                    Code::Unimplemented => ManageError::TooOld,
                     Code::PermissionDenied | Code::ResourceExhausted => ManageError::Away,
                     _ => ManageError::Unknown,
                 });

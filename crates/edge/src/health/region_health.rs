@@ -32,8 +32,7 @@ struct Known {
     paces: Arc<Paces>,
     /// The present node sends them.
     has_paces: bool,
-    /// `None` from a node up to 0.4.0.
-    doubts: Option<Vec<Doubt>>,
+    doubts: Vec<Doubt>,
     /// The last that any node has sent, and when.
     reach: Option<(ReachView, Timestamp)>,
     /// The node's times as last heard, and their growth that is not counted yet.
@@ -78,7 +77,7 @@ impl Known {
     }
 
     fn take_uptime(&mut self, view: &HealthView, now: Timestamp) {
-        self.doubts = view.records_uptime.then(|| view.doubts.iter().map(|doubt| (*doubt).into()).collect());
+        self.doubts = view.doubts.iter().map(|doubt| (*doubt).into()).collect();
         if self.epoch != view.epoch || !self.is_heard(now) {
             self.state_times.clear();
             self.heard_since = now;
@@ -188,13 +187,13 @@ impl RegionHealth {
     /// What the region wants this edge to probe; `None` while no node is heard that decides it.
     pub(crate) fn doubts(&self, now: Timestamp) -> Option<Vec<Doubt>> {
         let known = self.known.lock();
-        known.doubts.clone().filter(|_| known.is_heard(now))
+        known.is_heard(now).then(|| known.doubts.clone())
     }
 
     /// By how much the region's times have grown since the last call; `None` while no node is heard that has them.
     pub(crate) fn take_state_times(&self, now: Timestamp) -> Option<HashMap<EndpointId, StateTimes>> {
         let mut known = self.known.lock();
-        (known.doubts.is_some() && known.is_heard(now)).then(|| std::mem::take(&mut known.growth))
+        known.is_heard(now).then(|| std::mem::take(&mut known.growth))
     }
 
     /// The region's notable failure rates; none while it is not heard.

@@ -33,7 +33,7 @@ pub struct Diagnosis {
     #[prost(bool, tag = "4")]
     pub regional: bool,
 }
-/// What the edges of a region reach. From feature level 7.
+/// What the edges of a region reach.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RegionReach {
     #[prost(string, tag = "1")]
@@ -99,16 +99,16 @@ pub struct HealthReport {
     /// Every field that an endpoint was learnt to reject, for as long as that holds.
     #[prost(message, repeated, tag = "9")]
     pub rejections: ::prost::alloc::vec::Vec<FieldRejection>,
-    /// From feature level 4. Only endpoints and failure domains with something to tell.
+    /// Only endpoints and failure domains with something to tell.
     #[prost(message, repeated, tag = "10")]
     pub evidence: ::prost::alloc::vec::Vec<ScopeEvidence>,
-    /// From feature level 4: `tidegate_quality::Report` as JSON, if there is one. It goes to the leader, and not to the region's other nodes.
+    /// `tidegate_quality::Report` as JSON, if there is one. It goes to the leader, and not to the region's other nodes.
     #[prost(bytes = "bytes", tag = "11")]
     pub quality: ::prost::bytes::Bytes,
-    /// What the edge saw itself in minutes in which it did not hear its region. Absent before 0.4.0.
+    /// What the edge saw itself in minutes in which it did not hear its region.
     #[prost(message, repeated, tag = "12")]
     pub missed: ::prost::alloc::vec::Vec<MissedMinute>,
-    /// The start of `window_ms` by the edge's clock, in Unix seconds. 0 from an edge that sends no observations.
+    /// The start of `window_ms` by the edge's clock, in Unix seconds.
     #[prost(uint64, tag = "13")]
     pub window_start: u64,
     #[prost(message, repeated, tag = "14")]
@@ -116,7 +116,7 @@ pub struct HealthReport {
     /// See `tidegate_routing::TimedOut`.
     #[prost(fixed64, repeated, tag = "15")]
     pub timed_out: ::prost::alloc::vec::Vec<u64>,
-    /// About once a second. Absent before 0.6.0.
+    /// About once a second.
     #[prost(message, optional, tag = "16")]
     pub hosts: ::core::option::Option<HostChecks>,
 }
@@ -241,9 +241,6 @@ pub struct OutageCell {
     /// Present if only this tenant's requests move.
     #[prost(fixed64, optional, tag = "6")]
     pub tenant: ::core::option::Option<u64>,
-    /// An edge before 0.6.0 sends a trial only while this is set.
-    #[prost(bool, tag = "7")]
-    pub may_probe: bool,
 }
 /// A field of requests that an endpoint rejects although it is said to take it. Each edge learns it by itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -307,10 +304,7 @@ pub struct ReportCell {
     pub host_ok: u32,
     #[prost(uint32, tag = "17")]
     pub host_failed: u32,
-    /// The edge shows the endpoint as slow; not an increment. Only nodes before 0.6.0 read it.
-    #[prost(bool, tag = "18")]
-    pub slow: bool,
-    /// `tidegate_routing::Tally::loss`. Absent before 0.4.0.
+    /// `tidegate_routing::Tally::loss`.
     #[prost(sint32, tag = "19")]
     pub loss: i32,
     #[prost(message, repeated, tag = "20")]
@@ -320,7 +314,7 @@ pub struct ReportCell {
     pub model: u64,
     #[prost(uint32, tag = "22")]
     pub round_trip_ms: u32,
-    /// `tidegate_routing::Tally::final_loss`. Absent before 0.6.0.
+    /// `tidegate_routing::Tally::final_loss`.
     #[prost(uint32, tag = "23")]
     pub final_loss: u32,
 }
@@ -398,10 +392,10 @@ pub struct HealthView {
     /// All open breakers, in every view.
     #[prost(message, repeated, tag = "11")]
     pub outages: ::prost::alloc::vec::Vec<OutageCell>,
-    /// All notable failure rates, in every view. Absent before 0.4.0.
+    /// All notable failure rates, in every view.
     #[prost(message, repeated, tag = "12")]
     pub failure_rates: ::prost::alloc::vec::Vec<FailureRateCell>,
-    /// The node keeps the record of uptime, and chooses the edges that probe.
+    /// Always set. Edges of 0.6.0 read `doubts` only with it.
     #[prost(bool, tag = "13")]
     pub records_uptime: bool,
     /// All that this edge is to probe, in every view.
@@ -410,10 +404,10 @@ pub struct HealthView {
     /// What the region's edges have reported since the last view: see `tidegate_routing::TimedOut`.
     #[prost(fixed64, repeated, tag = "15")]
     pub timed_out: ::prost::alloc::vec::Vec<u64>,
-    /// In the first view, and whenever they change. Never from a node before 0.6.0.
+    /// In the first view, and whenever they change.
     #[prost(message, optional, tag = "16")]
     pub paces: ::core::option::Option<Paces>,
-    /// In every view, except from a node that has just started or is older than 0.6.0.
+    /// In every view, except from a node that has just started.
     #[prost(message, optional, tag = "17")]
     pub reach: ::core::option::Option<ReachView>,
 }
@@ -437,9 +431,6 @@ pub struct ViewCell {
     pub confidence: u32,
     #[prost(uint32, tag = "8")]
     pub rate_limited_permille: u32,
-    /// Counts up at the end of each outage. An edge before 0.6.0 then closes its breaker.
-    #[prost(uint32, tag = "9")]
-    pub closings: u32,
     /// Present while it is down in another region, and has not served lately in this one.
     #[prost(message, optional, tag = "10")]
     pub elsewhere: ::core::option::Option<Elsewhere>,
@@ -456,14 +447,6 @@ pub struct ViewCell {
 /// What other regions say about an endpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Elsewhere {
-    /// An edge before 0.6.0 lowers the endpoint's weight by these three.
-    #[prost(enumeration = "Verdict", tag = "1")]
-    pub verdict: i32,
-    #[prost(uint32, tag = "2")]
-    pub success_permille: u32,
-    #[prost(uint32, tag = "3")]
-    pub confidence: u32,
-    /// Never set by a node before 0.6.0.
     #[prost(bool, tag = "6")]
     pub down: bool,
 }
@@ -565,7 +548,7 @@ pub struct HealthCell {
     /// While it is down: the id of its failure domain if the attempts of all that fail, or else its own. Otherwise 0.
     #[prost(fixed64, tag = "14")]
     pub outage: u64,
-    /// From feature level 7: see `tidegate_routing::Pace`. Never a guess.
+    /// See `tidegate_routing::Pace`. Never a guess.
     #[prost(uint32, tag = "15")]
     pub halvings: u32,
 }
@@ -645,10 +628,10 @@ pub struct UptimeCount {
     /// Why it was down, the last time that it was. Without downtime, whether it was slow.
     #[prost(enumeration = "StateReason", tag = "6")]
     pub down_reason: i32,
-    /// Of a provider, from feature level 6.
+    /// Of a provider.
     #[prost(message, optional, tag = "7")]
     pub provider: ::core::option::Option<ProviderDetails>,
-    /// Of a provider, from feature level 7: the seconds in which it was configured and watched, with or without requests.
+    /// Of a provider: the seconds in which it was configured and watched, with or without requests.
     #[prost(uint64, tag = "8")]
     pub watched_seconds: u64,
 }
@@ -673,12 +656,12 @@ pub struct ProviderDetails {
     /// Only in a minute.
     #[prost(message, optional, tag = "7")]
     pub incident: ::core::option::Option<Incident>,
-    /// Only in a day, from feature level 7: its watched intervals of 5 minutes, and the sum of their shares of failed attempts in millionths.
+    /// Only in a day: its watched intervals of 5 minutes, and the sum of their shares of failed attempts in millionths.
     #[prost(uint64, tag = "8")]
     pub intervals: u64,
     #[prost(uint64, tag = "9")]
     pub error_rates: u64,
-    /// From feature level 7: seconds in which it could not be reached for an unknown cause.
+    /// Seconds in which it could not be reached for an unknown cause.
     #[prost(uint64, tag = "10")]
     pub unexplained_seconds: u64,
 }
@@ -714,7 +697,7 @@ pub struct Incident {
     pub saved: u64,
     #[prost(uint64, tag = "7")]
     pub lost: u64,
-    /// From feature level 7: clients' attempts that failed; the first few of their statuses and of the vendor's request IDs; the teams that were hit.
+    /// Clients' attempts that failed; the first few of their statuses and of the vendor's request IDs; the teams that were hit.
     #[prost(uint64, tag = "8")]
     pub failed: u64,
     #[prost(string, repeated, tag = "9")]
@@ -746,7 +729,6 @@ pub struct ProviderArchive {
     pub days: ::prost::alloc::vec::Vec<ArchivedPeriod>,
     #[prost(message, repeated, tag = "5")]
     pub incidents: ::prost::alloc::vec::Vec<Incident>,
-    /// From feature level 7.
     #[prost(message, repeated, tag = "6")]
     pub error_intervals: ::prost::alloc::vec::Vec<ErrorInterval>,
 }
@@ -775,7 +757,6 @@ pub struct HealthSection {
     pub leader_time_ms: u64,
     #[prost(message, repeated, tag = "6")]
     pub quality: ::prost::alloc::vec::Vec<QualityRecord>,
-    /// From feature level 6.
     #[prost(message, repeated, tag = "7")]
     pub archives: ::prost::alloc::vec::Vec<ProviderArchive>,
     #[prost(message, repeated, tag = "8")]
@@ -894,7 +875,7 @@ pub struct RegionDigested {
     #[prost(bool, tag = "1")]
     pub accepted: bool,
 }
-/// The state of an endpoint, as edges before 0.6.0 act on it.
+/// The state of an endpoint in three steps. `State` refines it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Verdict {
@@ -902,7 +883,7 @@ pub enum Verdict {
     Degraded = 1,
     /// It is down.
     Ejected = 2,
-    /// The same, from a node before 0.6.0.
+    /// The same, in stored cells.
     Probing = 3,
 }
 impl Verdict {
@@ -933,7 +914,7 @@ impl Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum State {
-    /// As the verdict has it: out is down; healthy is up with samples, and unknown without. All that an older build says.
+    /// As the verdict has it: out is down; healthy is up with samples, and unknown without.
     Implied = 0,
     Up = 1,
     Degraded = 2,
@@ -973,7 +954,7 @@ impl State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum StateReason {
-    /// Nothing is wrong, or the cluster is below feature level 4.
+    /// Nothing is wrong.
     None = 0,
     Errors = 1,
     NotResponding = 2,
@@ -1627,7 +1608,7 @@ pub struct ShareReport {
     /// The whole limit as the edge knows it, with what a person has been granted on top.
     #[prost(uint64, tag = "10")]
     pub whole: u64,
-    /// Of a rate: how much of its burst is used, scaled so that the whole burst is the limit. Of a concurrency: the slots in use. Absent before 0.6.0.
+    /// Of a rate: how much of its burst is used, scaled so that the whole burst is the limit. Of a concurrency: the slots in use.
     #[prost(uint64, optional, tag = "11")]
     pub used: ::core::option::Option<u64>,
     /// Of a budget: `holding` is the sequence of the part in the cell's store, which binds all of its edges.
@@ -1652,7 +1633,6 @@ pub struct Assign {
     pub unknown: ::prost::alloc::vec::Vec<u64>,
     #[prost(message, repeated, tag = "4")]
     pub pools: ::prost::alloc::vec::Vec<PoolLease>,
-    /// From feature level 6.
     #[prost(message, optional, tag = "5")]
     pub totals: ::core::option::Option<TotalsPage>,
     /// Budgets that the edge is to report now, because the part of its cell changes.
@@ -1696,18 +1676,16 @@ pub struct ShareAssign {
     /// Larger is newer.
     #[prost(uint64, tag = "2")]
     pub sequence: u64,
-    /// What may be used while the lease lasts, and afterwards.
+    /// What may be used while the lease lasts.
     #[prost(uint64, tag = "3")]
     pub amount: u64,
-    #[prost(uint64, tag = "4")]
-    pub floor: u64,
     /// Microseconds.
     #[prost(uint64, tag = "5")]
     pub lease_us: u64,
     /// What the cell could still get beyond `amount`; 0 says that waiting is no use.
     #[prost(uint64, tag = "6")]
     pub left: u64,
-    /// Of a budget: what ended requests have cost in other cells. Absent before 0.6.0.
+    /// Of a budget: what ended requests have cost in other cells.
     #[prost(uint64, optional, tag = "7")]
     pub spent_elsewhere: ::core::option::Option<u64>,
     /// Of a budget: what cells that do not respond hold beyond that.
@@ -4028,7 +4006,7 @@ pub struct UsageAck {
 pub struct Welcome {
     #[prost(string, tag = "1")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// Tells this cluster from another one of the same name; 0 below feature level 3.
+    /// Tells this cluster from another one of the same name.
     #[prost(fixed64, tag = "15")]
     pub cluster_uid: u64,
     /// Name of the control node.
@@ -4047,7 +4025,7 @@ pub struct Welcome {
     /// How often a `Bookmark` comes at least.
     #[prost(uint32, tag = "7")]
     pub bookmark_every_ms: u32,
-    /// The node passes `ShareReports` on to home.
+    /// Always set. Edges of 0.6.0 send `ShareReports` only with it.
     #[prost(bool, tag = "8")]
     pub takes_shares: bool,
     /// As in `Bookmark`, so that an edge knows it before its first request.
@@ -4129,13 +4107,13 @@ pub struct Bookmark {
     /// Milliseconds since this node last heard that it is up to date; the age of what it serves.
     #[prost(uint64, tag = "3")]
     pub stale_ms: u64,
-    /// The cluster's feature level; 0 from nodes before 0.2.0.
+    /// The cluster's feature level.
     #[prost(uint32, tag = "4")]
     pub feature_level: u32,
-    /// All control nodes of the cluster: in the first bookmark of a stream, and after each change. Empty otherwise, and before 0.6.0.
+    /// All control nodes of the cluster: in the first bookmark of a stream, and after each change. Empty otherwise.
     #[prost(message, repeated, tag = "5")]
     pub control_nodes: ::prost::alloc::vec::Vec<SyncAddress>,
-    /// From feature level 7, and never from `tidegate serve`.
+    /// Never from `tidegate serve`.
     #[prost(message, optional, tag = "6")]
     pub edge_regions: ::core::option::Option<EdgeRegions>,
 }
@@ -4263,7 +4241,7 @@ pub struct EdgesReply {
     /// in the log.
     #[prost(uint32, tag = "3")]
     pub max_feature_level: u32,
-    /// This node's disk is nearly full. Absent before 0.3.0.
+    /// This node's disk is nearly full.
     #[prost(bool, optional, tag = "4")]
     pub disk_full: ::core::option::Option<bool>,
 }

@@ -103,7 +103,7 @@ impl Allocator {
     pub fn report(&mut self, member: &Member<'_>, report: &ShareReport, now: Micros) -> Assign {
         self.sequence = self.sequence.max(report.holding);
         // How often requests arrive says nothing about the slots that they take.
-        let demand = if self.is_concurrency && report.used.is_some() { 0 } else { report.demand };
+        let demand = if self.is_concurrency { 0 } else { report.demand };
         self.cells.entry(Arc::clone(member.cell)).or_default().hear(member.edge, report, demand, now);
         self.cells.retain(|_, cell| cell.forget_lost(now));
         let is_quiet = now < self.quiet.until;
@@ -129,7 +129,6 @@ impl Allocator {
             report: report.id,
             sequence: newest.sequence,
             amount,
-            floor: self.amount / self.parts,
             lease: SHARE_LEASE,
             left: if is_quiet { 0 } else { most.saturating_sub(amount) },
             is_provisional: is_quiet,

@@ -18,7 +18,7 @@ use crate::clock::Micros;
 use crate::share::message::{Assign, Member, ShareReport};
 use crate::share::totals::{CellSpend, total_for};
 
-/// How long an edge before 0.6.0 spends from a part without a newer report. The leader forgets a budget that is idle for as long.
+/// The lease of a part of a budget. The leader forgets a budget that is idle for as long.
 pub const GRANT_LEASE: Micros = 600_000_000;
 
 /// Who holds parts of a budget.
@@ -142,7 +142,7 @@ impl BudgetAllocator {
             amount: own.told,
             lease: GRANT_LEASE,
             left: self.terms.amount.saturating_sub(others().map(Cell::spent).sum()).saturating_sub(own.told.max(own.spent())),
-            spent_elsewhere: Some(others().map(Cell::settled).sum()),
+            spent_elsewhere: others().map(Cell::settled).sum(),
             unreachable: others().filter(|cell| !cell.responds(now)).map(|cell| cell.holds(now) - cell.settled()).sum(),
             is_settled: !self.cells.values().any(is_changing),
             ..Assign::default()

@@ -25,7 +25,7 @@ pub struct ShareReport {
     pub running: u64,
     /// The whole limit as the edge knows it, with what a person has been granted on top.
     pub whole: u64,
-    /// The slots in use, or what is used of a rate's burst, scaled so that the whole burst is the limit. Edges before 0.6.0 do not say.
+    /// The slots in use, or what is used of a rate's burst, scaled so that the whole burst is the limit.
     pub used: Option<u64>,
     /// `holding` is that of the cell's store, which binds all of its edges.
     pub is_stored: bool,
@@ -40,14 +40,12 @@ pub struct Assign {
     pub sequence: u64,
     /// What the cell may use: of a rate while the lease lasts, of a budget in all.
     pub amount: u64,
-    /// What an edge before 0.6.0 uses after the lease.
-    pub floor: u64,
     /// How long the lease lasts, counted from when the report was sent.
     pub lease: Micros,
     /// What the cell could still get beyond `amount`.
     pub left: u64,
-    /// What ended requests have cost of a budget in other cells. Leaders before 0.6.0 do not say.
-    pub spent_elsewhere: Option<u64>,
+    /// What ended requests have cost of a budget in other cells.
+    pub spent_elsewhere: u64,
     /// What cells that do not respond hold beyond that.
     pub unreachable: u64,
     /// No part of the budget is about to change.

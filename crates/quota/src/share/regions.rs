@@ -19,7 +19,7 @@ pub struct SharingRegions {
 }
 
 impl SharingRegions {
-    /// `configured` is `quota_regions`. `known` is `None` below feature level 7, and outside a mesh. `present` are regions that have edges now.
+    /// `configured` is `quota_regions`. `known` is `None` outside a mesh. `present` are regions that have edges now.
     pub fn of<'a>(configured: &[String], known: Option<&KnownRegions>, present: impl IntoIterator<Item = &'a str>) -> Self {
         let mut names = configured.to_vec();
         let mut is_joining = false;

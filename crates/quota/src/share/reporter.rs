@@ -183,7 +183,7 @@ impl ShareReporter {
 
     /// The leader does not know the limit of this report: not yet, or not any more.
     pub fn take_unknown(&mut self, report: u64, now: Micros) {
-        self.take(&Assign { report, spent_elsewhere: Some(0), is_settled: true, is_provisional: true, ..Assign::default() }, now);
+        self.take(&Assign { report, is_settled: true, is_provisional: true, ..Assign::default() }, now);
     }
 }
 

@@ -49,9 +49,9 @@ pub(crate) async fn reporter(address: String, number: usize, endpoints: u32) {
                     let (ok, server_error) = if fails { (2, 10) } else { (12, 0) };
                     ReportCell { endpoint, ok, server_error, ..ReportCell::default() }
                 };
-                let report = HealthReport {
-                    incarnation: 1, seq, window_ms: 250, confidence: 100, cells: (0..endpoints).map(cell).collect(), ..HealthReport::default()
-                };
+                let cells: Vec<_> = (0..endpoints).map(cell).collect();
+                let observations = cells.iter().map(tidegate_proto::v1::EndpointObservations::of_counts).collect();
+                let report = HealthReport { incarnation: 1, seq, window_ms: 250, confidence: 100, cells, observations, ..HealthReport::default() };
                 if say.send(EdgeMessage { body: Some(edge_message::Body::HealthReport(report)) }).await.is_err() {
                     return;
                 }

@@ -65,8 +65,17 @@ fn cost(edges: usize, flaps: bool) -> [f64; 4] {
                 ..ReportCell::default()
             };
             // Made outside of what is measured.
-            let cells = (0..USED).map(cell).collect();
-            let report = HealthReport { incarnation: 1, seq: tick + 1, window_ms: 250, confidence: 100, cells, ..HealthReport::default() };
+            let cells: Vec<_> = (0..USED).map(cell).collect();
+            let observations = cells.iter().map(tidegate_proto::v1::EndpointObservations::of_counts).collect();
+            let report = HealthReport {
+                incarnation: 1,
+                seq: tick + 1,
+                window_ms: 250,
+                confidence: 100,
+                cells,
+                observations,
+                ..HealthReport::default()
+            };
             let began = cpu();
             fleet.take_report(name, report, UNIX_MS + tick * 250, now);
             spent[0] += (cpu() - began).as_secs_f64();

@@ -39,11 +39,7 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
     let mut specs = Specs::new();
     for ResourceView { id: IdView { kind, name }, spec, .. } in resources {
         let kind = kind.parse::<Kind>().context("this version cannot export the configuration: upgrade it")?;
-
-        // A node before 0.3.0 lists all kinds.
-        if kind.is_configuration() {
-            specs.insert((kind, name), spec);
-        }
+        specs.insert((kind, name), spec);
     }
     let entries = if args.expand { CatalogEntries::Expanded } else { CatalogEntries::Compact };
     let document = export::document(&specs, entries);

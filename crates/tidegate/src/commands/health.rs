@@ -61,8 +61,7 @@ pub(super) fn run(args: &HealthArgs, output: &mut Output) -> anyhow::Result<Exit
         return args.report.as_ref().unwrap_or(&report::ReportArgs::default()).run(&client, &args.days, filters, args.plane.json, output);
     }
     let mut health = client.get::<Health>("/health")?;
-    // A node before 0.3.0 lacks the route.
-    let recent = client.get::<FailureList>("/failures").unwrap_or_default().body;
+    let recent = client.get::<FailureList>("/failures")?.body;
     check_names(&client, args, &health, &recent)?;
     let impact = Impact::read(&client, &recent, args);
     let unreadable = filter(&mut health, args, &|row| impact.affects(row) || row.unusable(&recent.unusable).is_some())?;
@@ -328,7 +327,7 @@ mod tests {
         let is_well = |row: &Value| HealthRow::deserialize(row).unwrap().is_well();
         let well = |state: &str| is_well(&json!({ "state": state, "verdict": "healthy" }));
         assert_eq!(["up", "unknown", "degraded", "down", "drained"].map(well), [true, true, false, false, false]);
-        assert!(is_well(&json!({ "verdict": "healthy" })) && !is_well(&json!({ "verdict": "ejected" })), "of an older node");
+        assert!(is_well(&json!({ "verdict": "healthy" })) && !is_well(&json!({ "verdict": "ejected" })));
     }
 
     #[test]

@@ -210,9 +210,7 @@ fn disabled(person: &Person, response: &Received<PersonDisabled>, output: &mut O
     if response.name.is_none() {
         output.note("no sign-in to the console is stored for this subject: compare it with `tidegate usage --by person`");
     }
-    let Some(edges) = &response.outdated_edges else { return code };
-    output.note(format_args!("their tokens still work at {edges}: upgrade, or change the mappings"));
-    ExitCode::FAILURE
+    code
 }
 
 fn joined(texts: &[String]) -> String {

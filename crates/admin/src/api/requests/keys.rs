@@ -57,7 +57,7 @@ pub struct Edit {
 #[serde(deny_unknown_fields)]
 pub struct Rotate {
     pub overlap_seconds: Option<u64>,
-    /// The new expiry of the key in Unix seconds; 0 is never. Default: the present one, within `defaults.max_key_lifetime`. Needs feature level 7.
+    /// The new expiry of the key in Unix seconds; 0 is never. Default: the present one, within `defaults.max_key_lifetime`.
     pub expires_at: Option<u64>,
     #[serde(default)]
     pub env: Env,

@@ -46,11 +46,6 @@ impl ResourceChange<'_> {
     }
 }
 
-/// The lowest level whose binaries know every gated setting in the JSON of a resource.
-pub fn required_level(kind: Kind, json: &[u8]) -> FeatureLevel {
-    used(&GATED, kind, json).iter().map(|setting| setting.level).max().unwrap_or_default()
-}
-
 /// A field, or one value of a field.
 #[derive(Debug, PartialEq, Eq)]
 struct Setting {

@@ -22,8 +22,6 @@ pub(super) struct EndpointState {
     /// Of the edges' last attempts in the last minute.
     witnesses: Witnesses,
     sketches: SketchRing,
-    /// How many of its outages have ended.
-    pub(super) closings: u32,
     pub(super) recent: Recent,
     /// Its last failures were failed connections.
     fails_to_connect: bool,
@@ -205,7 +203,6 @@ impl EndpointState {
     fn cell(&self, id: EndpointId) -> ViewCell {
         let verdict = Verdict::from(self.status.verdict()) as i32;
         let Recent { samples, reporters, successes, rate_limited, confidence } = self.recent;
-        let elsewhere = Elsewhere { verdict: Verdict::Degraded as i32, success_permille: 0, confidence: 100, down: true };
         ViewCell {
             endpoint: id.0,
             verdict,
@@ -214,11 +211,10 @@ impl EndpointState {
             reporters,
             confidence: (confidence * 100.0).round() as u32,
             rate_limited_permille: permille(rate_limited),
-            closings: self.closings,
             probed: self.status.is_probed,
             cause: tidegate_proto::v1::OutageCause::from(self.status.cause).into(),
             reason: tidegate_proto::v1::StateReason::from(self.status.reason) as i32,
-            elsewhere: self.status.is_down_elsewhere.then_some(elsewhere),
+            elsewhere: self.status.is_down_elsewhere.then_some(Elsewhere { down: true }),
             state: state_beside(self.status.state, verdict, samples as u32),
         }
     }
@@ -263,7 +259,6 @@ fn is_news(cell: &ViewCell, last_published: &ViewCell) -> bool {
         || cell.reason != last_published.reason
         || cell.cause != last_published.cause
         || cell.probed != last_published.probed
-        || cell.closings != last_published.closings
         || state(cell) != state(last_published)
         || moved(cell.success_permille, last_published.success_permille, 10)
         || moved(cell.confidence, last_published.confidence, 10)

@@ -44,7 +44,7 @@ impl Minutes {
 
     /// Takes an account of a minute's uptime, unless there is a more complete one.
     pub(super) fn record(&mut self, minute: u64, counts: Vec<UptimeCount>) {
-        // An edge up to 0.4.0 may round both numbers up.
+        // No minute has more seconds than this, even if both of its parts are rounded up.
         for count in counts.into_iter().filter(|count| count.completeness().0 <= 62) {
             let known = self.open.entry(minute).or_default().entry(count.endpoint).or_default();
             if count.completeness() >= known.completeness() {

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_proto::v1::{self, EdgeDoubts, HealthReport};
-use tidegate_routing::{EndpointId, Observation, Observations, ObservedState, Sign, Status, Timestamp};
+use tidegate_routing::{EndpointId, ObservedState, Status, Timestamp};
 use tidegate_uptime::{Configured, Doubt, SETTLED_AFTER, StateTimes};
 
 use super::configured::ConfiguredFleet;
 use super::endpoint::Age;
-use super::report::uptime_of;
 use super::{EDGE_SILENT, Edge, Fleet, MOST_ENDPOINTS};
 
 impl Fleet {
@@ -56,7 +55,6 @@ impl Fleet {
                 status = Status { state: ObservedState::Down, reason: *reason, ..status };
             }
             if std::mem::replace(&mut state.status, status).is_out() && !status.is_out() {
-                state.closings = state.closings.wrapping_add(1);
                 self.domains.get(id).into_iter().chain([&id.0]).for_each(|scope| self.breakers.close(*scope));
             }
         }
@@ -64,7 +62,7 @@ impl Fleet {
 
     /// Nodes that know the same choose the same edge for an endpoint. One that may be faulty is passed over.
     fn assign(&self, doubts: Vec<Doubt>, now: Timestamp) -> BTreeMap<Arc<str>, Vec<Doubt>> {
-        let is_able = |edge: &Edge| edge.probes && !edge.suspect && now.since(edge.seen) <= EDGE_SILENT;
+        let is_able = |edge: &Edge| !edge.suspect && now.since(edge.seen) <= EDGE_SILENT;
         let able: Vec<_> = self.edges.known.iter().filter(|(_, edge)| is_able(edge)).map(|(name, _)| name).collect();
         let mut assigned = BTreeMap::<_, Vec<Doubt>>::new();
         for doubt in doubts.into_iter().filter(|_| !able.is_empty()) {
@@ -94,9 +92,6 @@ impl Fleet {
 
     /// Takes in the report of an edge that trusts itself.
     pub(super) fn take_observations(&mut self, edge: &Arc<str>, report: &HealthReport, age: Age, now: Timestamp) {
-        if report.window_start == 0 && age != Age::Old {
-            return self.take_counts(report);
-        }
         let by_our_clock = self.observed_at.saturating_sub(u64::from(report.window_ms) / 1_000);
         let start = if by_our_clock.abs_diff(report.window_start) > CLOCK_TOLERANCE { by_our_clock } else { report.window_start };
         for one in report.observations.iter().take(MOST_ENDPOINTS).filter(|one| self.domains.contains_key(&EndpointId(one.endpoint))) {
@@ -105,17 +100,6 @@ impl Fleet {
             observations.all.retain(|one| age != Age::Old || one.second + SETTLED_AFTER >= self.observed_at);
             self.endpoints.entry(EndpointId(one.endpoint)).or_default().weigh(edge, &mut observations, self.edges.active as usize, now);
             self.uptime.add(EndpointId(one.endpoint), &observations);
-        }
-    }
-
-    /// An edge up to 0.4.0 says only how many attempts have just ended.
-    fn take_counts(&mut self, report: &HealthReport) {
-        for cell in &report.cells {
-            let failed = u32::try_from(uptime_of(cell).1).unwrap_or(u32::MAX);
-            let seen =
-                [(Sign::Served, cell.ok), (Sign::Finished, cell.ok), (Sign::Failed, failed)].into_iter().filter(|(_, count)| *count > 0);
-            let all = seen.map(|(sign, count)| Observation { second: self.observed_at, sign, count }).collect();
-            self.uptime.add(EndpointId(cell.endpoint), &Observations { all, ..Observations::default() });
         }
     }
 

@@ -24,7 +24,8 @@ fn cell(ok: u32, server_error: u32) -> ReportCell {
 }
 
 fn report(seq: u64, cells: Vec<ReportCell>) -> HealthReport {
-    HealthReport { incarnation: 1, seq, window_ms: 250, confidence: 100, cells, ..HealthReport::default() }
+    let observations = cells.iter().map(tidegate_proto::v1::EndpointObservations::of_counts).collect();
+    HealthReport { incarnation: 1, seq, window_ms: 250, confidence: 100, cells, observations, ..HealthReport::default() }
 }
 
 /// A node that has been up for a while.
@@ -267,7 +268,8 @@ fn every_declared_endpoint_has_a_state_and_time_in_it() {
     assert_eq!(seen(&mut fleet, false, 2_000), (ObservedState::Up, Some(ObservedState::Up)));
     assert_eq!(seen(&mut fleet, true, 5_000), (ObservedState::Drained, Some(ObservedState::Drained)));
     assert_eq!(seen(&mut fleet, false, 6_000).0, ObservedState::Up);
-    all(&mut fleet, 2, 3, &ReportCell { endpoint: acme.0, ..cell(0, 3) }, at(7_000));
+    // The first edge's errors are only suspicions, until the second confirms them.
+    all(&mut fleet, 2, 3, &ReportCell { endpoint: acme.0, ..cell(0, 6) }, at(7_000));
     assert_eq!(seen(&mut fleet, false, 7_000).0, ObservedState::Down);
     assert_eq!(seen(&mut fleet, false, 200_000).0, ObservedState::Unknown);
     assert_eq!(fleet.state_times(acme).known(), [3_000, 0, 60_000, 1_000], "of two drains within a minute, the last counts");

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{ClusterIdentity, ClusterRecord, EditCluster, FormerMember, MemberMeta, RemovedRegion};
 use tidegate_quota::KnownRegions;
 
@@ -15,10 +14,9 @@ impl State {
         &self.cluster
     }
 
-    /// The regions that have edges; `None` below the feature level at which they share limits without being listed.
-    pub fn known_regions(&self) -> Option<KnownRegions> {
-        let known = || KnownRegions { names: self.cluster.edge_regions.clone(), has_removed: !self.cluster.removed_regions.is_empty() };
-        (self.feature_level() >= FeatureLevel::V7).then(known)
+    /// The regions that have edges.
+    pub fn known_regions(&self) -> KnownRegions {
+        KnownRegions { names: self.cluster.edge_regions.clone(), has_removed: !self.cluster.removed_regions.is_empty() }
     }
 
     /// Makes the state of the cluster `old_id` that of its successor, which expects `members` to join it.

@@ -17,7 +17,7 @@ use super::managers::ManagerChanges;
 use super::resources::Reach;
 use super::{Id, State};
 
-/// Every change of what organizations have purchased, from feature level 7 on.
+/// Every change of what organizations have purchased.
 #[derive(Debug, Clone, Default)]
 pub struct CreditEntries {
     /// By organization and log index.

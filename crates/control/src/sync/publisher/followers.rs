@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{
     Ack, Assign, ControlMessage, EdgeStatus, GoAway, GoneEdge, HealthView, Nack, QualityView, RequestCounts, control_message,
 };
@@ -28,8 +27,8 @@ pub struct Introduction {
     pub region: String,
     /// Version of its build.
     pub build: String,
-    /// The highest feature level that it supports; `None` before 0.2.0.
-    pub max_feature_level: Option<FeatureLevel>,
+    /// The highest feature level that it supports.
+    pub max_feature_level: u32,
     /// Where it called from.
     pub address: String,
     /// Drawn anew by each process.
@@ -291,7 +290,7 @@ impl Follower {
             failures,
             requests,
             failed_requests,
-            max_feature_level: self.introduction.max_feature_level.map_or(0, FeatureLevel::get),
+            max_feature_level: self.introduction.max_feature_level,
         }
     }
 
@@ -397,7 +396,7 @@ mod tests {
         let followers = Followers::default();
         let twins = [1, 2].map(|instance| {
             let (region, build, address) = Default::default();
-            followers.join(Introduction { edge: "edge".into(), region, build, max_feature_level: None, address, instance }, 0)
+            followers.join(Introduction { edge: "edge".into(), region, build, max_feature_level: 7, address, instance }, 0)
         });
         followers.offer_shares("edge", 2, &Assign::default());
         assert_eq!(twins.map(|twin| twin.take_mail().is_some()), [false, true]);

@@ -215,7 +215,7 @@ async fn whoever_waits_for_a_revocation_is_told_who_has_not_confirmed() {
         edge: edge.to_owned(),
         region: String::new(),
         build: String::new(),
-        max_feature_level: None,
+        max_feature_level: 7,
         address: String::new(),
         instance: 1,
     };

@@ -46,24 +46,22 @@ impl Cells {
 
     /// A connected region that the state does not have yet.
     pub(super) fn new_region(&self, state: &State, now: Micros) -> Option<&str> {
-        let known = state.known_regions()?;
+        let known = state.known_regions();
         self.connected(now).find(|region| !known.names.iter().any(|name| name == region))
     }
 
     /// What all limits have in common. `configured` is `quota_regions`.
     pub(super) fn terms(&self, state: &State, configured: &[String], now: Micros) -> BudgetTerms {
         let known = state.known_regions();
-        let mut names = SharingRegions::of(configured, known.as_ref(), self.connected(now)).names;
+        let mut names = SharingRegions::of(configured, Some(&known), self.connected(now)).names;
         if names.is_empty() {
             // Some edge shares limits before it knows better.
             names = self.connected(now).collect::<BTreeSet<_>>().into_iter().map(str::to_owned).collect();
         }
         let has_redis = |name: &&String| self.0.contains_key(name.as_str()) || self.0.values().all(|cell| *cell.region != ***name);
-        let is_back = |region: &str| {
-            known.iter().flat_map(|known| &known.names).any(|name| name == region) || self.connected(now).any(|name| name == region)
-        };
+        let is_back = |region: &str| known.names.iter().any(|name| name == region) || self.connected(now).any(|name| name == region);
         let removed = state.cluster().removed_regions.iter().map(|removed| removed.region.as_str());
-        let removed: Arc<[Arc<str>]> = removed.filter(|region| known.is_some() && !is_back(region)).map(Into::into).collect();
+        let removed: Arc<[Arc<str>]> = removed.filter(|region| !is_back(region)).map(Into::into).collect();
         let is_kept = |name: &&String| removed.iter().all(|removed| **removed != ***name);
         let regions = names.iter().filter(has_redis).filter(is_kept).map(|name| name.as_str().into()).collect();
         BudgetTerms { parts: names.len().max(self.0.len()) as u64, regions, removed, ..BudgetTerms::default() }

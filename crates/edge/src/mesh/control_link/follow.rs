@@ -403,9 +403,9 @@ impl Link {
         }
     }
 
-    fn link_shares(&self, takes: bool) {
+    fn link_shares(&self, is_connected: bool) {
         let shares = Arc::clone(self.shared().state.load().owners.shares());
-        self.shared().link.shares.link(&shares, takes);
+        self.shared().link.shares.link(&shares, is_connected);
     }
 
     fn report_health(&mut self) {

@@ -137,7 +137,7 @@ impl Reports {
 fn cell_of(state: &RoutingState, index: EndpointIndex) -> Option<ReportCell> {
     let cell = ReportCell::of(state.endpoint(index).id(), &state.health.take_increment(index)?, state.health.in_flight(index));
     let model = if cell.timings.is_empty() { 0 } else { state.health.ids_of(&state.snapshot, index).model };
-    Some(ReportCell { slow: state.health.is_slow(index), model, round_trip_ms: state.health.round_trip(index).into(), ..cell })
+    Some(ReportCell { model, round_trip_ms: state.health.round_trip(index).into(), ..cell })
 }
 
 fn millis(span: Duration) -> u32 {

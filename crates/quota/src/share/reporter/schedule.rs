@@ -117,11 +117,7 @@ impl Schedule {
             return self.share.set_response(Response { amount, until, ..response });
         };
         let whole = self.share.whole();
-        let counted = self.stored.spend.counted;
-        let (spent_elsewhere, is_settled) = match assign.spent_elsewhere {
-            Some(spent) => (spent, assign.is_settled),
-            None => (whole.saturating_sub(assign.left).saturating_sub(assign.amount.max(counted)), assign.amount <= counted),
-        };
+        let Assign { spent_elsewhere, is_settled, .. } = *assign;
         let basis = if is_settled { self.share.leader().basis(whole) } else { 0 };
         let part = Part { sequence: assign.sequence, total: assign.amount, basis };
         self.offer = Some(part).filter(|part| part.sequence >= self.stored.part.sequence.max(1) && *part != self.stored.part);

@@ -15,7 +15,7 @@ use tidegate_admin::api::requests::OnlyReason;
 
 use self::bucket::Location;
 use super::cluster::done;
-use crate::admin_client::{AdminClient, ControlPlane, Reason, encode, if_found};
+use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
 use crate::output::Output;
 
 /// `tidegate control backup`.
@@ -50,13 +50,9 @@ pub(super) fn create(BackupArgs { output: path, keep, stale, plane }: &BackupArg
         Some(bucket) => (bucket.write(backup)?, keep.map(|(ending, most)| bucket.keep(ending, most))),
         None => (files::write(path, backup)?, keep.map(|(_, most)| files::keep(path, most))),
     };
-    // Nodes before 0.5.0 lack the route.
     if !stale
-        && let Err(error) = if_found(client.send_json::<Value>(
-            Method::POST,
-            "/cluster/backed-up",
-            &OnlyReason { reason: "tidegate control backup".to_owned() },
-        ))
+        && let Err(error) =
+            client.send_json::<Value>(Method::POST, "/cluster/backed-up", &OnlyReason { reason: "tidegate control backup".to_owned() })
     {
         output.note(format_args!("warning: the cluster has not recorded the time of this backup: {error:#}"));
     }

@@ -80,18 +80,13 @@ pub(super) fn recover(RecoverArgs { cluster_id, consent, reason, plane }: &Recov
         client.send_json::<Recovery>(Method::POST, "/cluster/recover", &body)
     };
     let plan = request(false)?;
-    let Recovery { predecessor, unreachable_nodes, revision, known_until_ms, edges_follow } = &plan.body;
+    let Recovery { predecessor, unreachable_nodes, revision, known_until_ms, .. } = &plan.body;
     output.note(format_args!("cluster {predecessor} has no quorum; no response from {}", unreachable_nodes.join(", ")));
     output.note(format_args!(
         "{cluster_id} will replace it, with all that this node knows: revision {revision}, as of {}.\nLater changes are lost: an API key \
          that was revoked since then is valid again. If the other nodes are only cut off, wait for them instead.",
         moment(known_until_ms / 1_000)
     ));
-    if !edges_follow {
-        output.note(
-            "The upgrade is not finalized. So afterwards, restart all control nodes with the new ID, and edges with an empty `state_dir`.",
-        );
-    }
     if !consent.is_given(output)? {
         done(output, plane, &plan, |_| "nothing was changed".to_owned());
         return Ok(());

@@ -5,7 +5,7 @@ use tidegate_admin::api::NodeStatus;
 
 use crate::admin_client::AdminClient;
 
-/// Nodes before 0.5.0 tell only the ID.
+/// A record that was stored before 0.5.0 has only the ID.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Lineage {
@@ -41,7 +41,7 @@ mod tests {
         let earlier = Lineage { cluster_id: "m".into(), cluster_uid: "1".into(), ..Lineage::default() };
         for (case, id, uid, from, inherited_revision, has_it) in [
             ("unchanged", "m", "1", None, 0, true),
-            ("a node of 0.4.0", "m", "", None, 0, true),
+            ("no UID", "m", "", None, 0, true),
             ("a recovery without loss", "n", "2", Some("1"), 7, true),
             ("an older backup", "n", "2", Some("1"), 6, false),
             ("an older backup under the same ID", "m", "2", Some("1"), 6, false),

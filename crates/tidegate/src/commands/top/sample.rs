@@ -12,7 +12,6 @@ use crate::admin_client::AdminClient;
 pub(super) struct Sample {
     pub(super) at_ms: u64,
     pub(super) health: Vec<HealthRow>,
-    /// Empty before 0.3.0.
     pub(super) unusable: Vec<Unusable>,
     /// The totals of today and yesterday by endpoint. Rates are the differences between samples.
     pub(super) usage: BTreeMap<String, Counts>,
@@ -27,7 +26,7 @@ impl Sample {
     pub(super) fn load(client: &AdminClient) -> anyhow::Result<Self> {
         let at_ms = Clock::start().unix_millis();
         let mut sample = Sample { at_ms, health: client.get::<Health>("/health")?.body.table.rows, ..Sample::default() };
-        sample.unusable = client.get::<FailureList>("/failures").unwrap_or_default().body.unusable;
+        sample.unusable = client.get::<FailureList>("/failures")?.body.unusable;
         sample.add_unusable_rows();
         match client.get::<UsageReport>(&format!("/usage?by=endpoint&period=all&from={}", Period::day_of(at_ms).number() - 1)) {
             Ok(report) => {

@@ -30,7 +30,7 @@ pub(super) struct Quality {
 }
 
 impl FleetService {
-    /// What edges are to act on, as JSON. `None` without a leader, and below the feature level: edges then judge by themselves.
+    /// What edges are to act on, as JSON. `None` without a leader: edges then judge by themselves.
     pub fn directives(&self) -> Option<Bytes> {
         Some(self.inner.quality.lock().directives.1.clone())
             .filter(|json| !json.is_empty() && (self.inner.peers.leader)() != Leader::Unknown)

@@ -134,7 +134,9 @@ impl Edge {
             Lie::Flapping => {
                 let is_broken = |number: u64| (now_ms / (1_000 + 137 * number)).is_multiple_of(2);
                 let cells = ids().zip(0..).map(|(id, number)| if is_broken(number) { claim(id, 0, 6) } else { claim(id, 6, 0) });
-                return HealthReport { cells: cells.collect(), ..HealthReport::default() };
+                let cells: Vec<_> = cells.collect();
+                let observations = cells.iter().map(EndpointObservations::of_counts).collect();
+                return HealthReport { cells, observations, ..HealthReport::default() };
             }
         };
         let observations = cells.iter().map(|cell| EndpointObservations {

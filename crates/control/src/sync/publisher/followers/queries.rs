@@ -23,7 +23,7 @@ impl Followers {
     pub(crate) async fn query(&self, request: &QueryEdgesRequest) -> Vec<EdgeQueryResult> {
         let mut edges = self.all();
         if request.one_per_region {
-            edges.sort_by_cached_key(|edge| (!edge.takes_queries(), std::cmp::Reverse(edge.progress.lock().heard_ms)));
+            edges.sort_by_cached_key(|edge| std::cmp::Reverse(edge.progress.lock().heard_ms));
             let mut regions = BTreeSet::new();
             edges.retain(|edge| regions.insert(edge.introduction.region.clone()));
         }
@@ -40,22 +40,15 @@ impl Followers {
 }
 
 impl Follower {
-    /// Edges before 0.2.0 ignore queries.
-    fn takes_queries(&self) -> bool {
-        self.introduction.max_feature_level.is_some()
-    }
-
     fn send_query(&self, json: &Bytes) -> oneshot::Receiver<Bytes> {
         let (sender, result) = oneshot::channel();
-        if self.takes_queries() {
-            let mut pending = self.queries.lock();
-            pending.waiting.retain(|_, sender| !sender.is_closed());
-            pending.last_id += 1;
-            let id = pending.last_id;
-            pending.waiting.insert(id, sender);
-            drop(pending);
-            self.respond(control_message::Body::Query(EdgeQuery { id, json: json.clone() }));
-        }
+        let mut pending = self.queries.lock();
+        pending.waiting.retain(|_, sender| !sender.is_closed());
+        pending.last_id += 1;
+        let id = pending.last_id;
+        pending.waiting.insert(id, sender);
+        drop(pending);
+        self.respond(control_message::Body::Query(EdgeQuery { id, json: json.clone() }));
         result
     }
 

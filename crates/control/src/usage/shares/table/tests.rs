@@ -78,13 +78,13 @@ fn a_rate_is_what_the_agreed_state_says_and_unknown_limits_are_named() {
     let report = tidegate_quota::ShareReport { id: 7, demand: 10, ..Default::default() };
     let rate = name("acme", Dimension::RequestsPerMinute);
     let response = world.report("eu", &rate, &report, SECOND);
-    assert_eq!((response.shares[0].amount, response.shares[0].floor), (305, 300), "its demand, and half of the spare");
+    assert_eq!(response.shares[0].amount, 305, "its demand, and half of the spare");
     for unknown in [name("nobody", Dimension::RequestsPerMinute), name("acme", Dimension::Concurrent)] {
         assert_eq!(world.report("eu", &unknown, &report, SECOND).unknown, [7]);
     }
     world.put(Kind::Organisation, "acme", "rpm=60");
     let response = world.report("eu", &rate, &report, 2 * SECOND);
-    assert_eq!((response.shares[0].amount, response.shares[0].floor), (35, 30));
+    assert_eq!(response.shares[0].amount, 35);
     // A message that names a limit in words of another version.
     let mut strange = ShareReport::of(&rate, &report);
     strange.limit = Some(tidegate_proto::v1::LimitRef { dimension: "rps".into(), ..limit_ref(&rate) });

@@ -30,7 +30,7 @@ impl Link {
                     totals.follow(&self.cluster_id);
                 }
                 self.learn_regions(welcome.edge_regions);
-                self.link_shares(welcome.takes_shares);
+                self.link_shares(true);
                 self.tell_rejected();
                 Taken::default()
             }
@@ -112,7 +112,7 @@ impl Link {
 
     fn may_follow(&self, welcome: &Welcome) -> bool {
         let answers_to = |id: &String| welcome.cluster_id == *id || welcome.predecessors.iter().any(|earlier| earlier.id == *id);
-        // Control nodes before 0.2.0 do not check the UID, and send none.
+        // The UID is 0 until the edge has followed a cluster.
         let is_same =
             (self.cluster_id.is_empty() || self.cluster_id == welcome.cluster_id) && [0, welcome.cluster_uid].contains(&self.cluster_uid);
         (is_same || self.is_replaced_by(welcome)) && self.config.cluster_id.as_ref().is_none_or(answers_to)

@@ -129,11 +129,7 @@ impl ManagedKey<'_> {
         let (organisation, workspace, policy) = declared.parts();
         let (key, name, reason) = (text.to_owned(), self.name.to_owned(), self.reason.to_owned());
         let body = Reinstate { key, issued_at, name, organisation, workspace, disabled, expires_at, policy, reason };
-        let Reinstated { state } = match self.send(Method::POST, "/reinstate", &body) {
-            // Nodes before 0.5.0.
-            Err(error) if error.to_string().contains("no route ") => return Ok(()),
-            response => response?.body,
-        };
+        let Reinstated { state } = self.send(Method::POST, "/reinstate", &body)?.body;
         self.record.replaced = digest.filter(|_| state == SecretState::Rotated);
         self.record.revoked = state == SecretState::Revoked;
         self.changes.extend((state == SecretState::Reinstated).then(|| "works again".to_owned()));
