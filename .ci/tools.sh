@@ -50,7 +50,16 @@ install_python() {
         >"$target/ci/install-python.log" 2>&1
 }
 
-# sdk_clients: the Python environment (which also brings Node) and the Node packages, from the lock files, once per lock.
+# node_tool: puts Node.js from conda-forge on the PATH, unless a release that is new enough is there. Returns 1 with the reason in `missing`.
+node_tool() {
+    local major=26
+    local root="$target/ci/nodejs-$major"
+    ! node -e "process.exit(parseInt(process.versions.node) >= $major ? 0 : 1)" 2>/dev/null || return 0
+    conda_packages "$root" "nodejs=$major" || { missing+=", or install Node.js $major yourself" && return 1; }
+    PATH="$root/bin:$PATH"
+}
+
+# sdk_clients: Node, the Python environment and the Node packages, from the lock files, once per lock.
 # Returns 1 with a sentence in `missing` when this machine cannot have them.
 sdk_clients() {
     local python lock stamp
@@ -58,6 +67,7 @@ sdk_clients() {
         missing='Python 3.11 or newer with the venv module is needed (Debian and Ubuntu: apt-get install python3-venv; Fedora: dnf install python3; macOS: brew install python)'
         return 1
     }
+    node_tool || return
     lock=$(cat "$conformance/python/requirements.txt" "$conformance/node/package-lock.json" | cksum)
     stamp="$venv/installed-from"
     if [ "$(cat "$stamp" 2>/dev/null)" != "$lock" ] || [ ! -d "$conformance/node/node_modules" ]; then
@@ -66,7 +76,7 @@ sdk_clients() {
         quietly python-venv "$python" -m venv "$venv"
         quietly pip-install "$venv/bin/python" -m pip install --disable-pip-version-check --no-deps --require-hashes \
             -r "$conformance/python/requirements.txt"
-        quietly npm-ci env PATH="$venv/bin:$PATH" "$venv/bin/npm" --prefix "$conformance/node" ci
+        quietly npm-ci npm --prefix "$conformance/node" ci
         echo "$lock" >"$stamp"
     fi
     PATH="$venv/bin:$PATH"

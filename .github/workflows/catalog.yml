@@ -15,6 +15,9 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       - name: Read the newest price list
         run: |
           bash .ci/catalog latest > "$RUNNER_TEMP/plan"

@@ -31,6 +31,9 @@ jobs:
           version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$version" --profile minimal
           rustup default "$version"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       - uses: actions/cache@v4
         with:
           path: |
@@ -68,6 +71,9 @@ jobs:
         with:
           name: tidegate
           path: binary
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       - uses: azure/setup-helm@v4
         with:
           version: ${{ matrix.helm }}

@@ -7,7 +7,7 @@ FOLDER is where the agents were installed, which this script leaves to you:
 
     npm install --prefix FOLDER --ignore-scripts @anthropic-ai/claude-code @openai/codex opencode-ai @google/gemini-cli @qwen-code/qwen-code
 
-Qwen Code speaks several APIs and needs Node 22. `bash .ci/test agents` installs it and Codex, and runs their cases without failures.
+Qwen Code speaks several APIs. `bash .ci/test agents` installs it and Codex, and runs their cases without failures.
 
 Everything runs in a network namespace that has loopback only, so nothing can leave the machine. The simulated providers answer with the
 tool calls that the prompt prescribes (`crates/provider-sim/src/conversation.rs`): write a file with a mistake, correct it, run it, finish.

@@ -1,4 +1,4 @@
-"""The official conformance suite, against a server directly and through `/mcp/NAME`. It needs `npm ci` in this folder, and Node 22."""
+"""The official conformance suite, against a server directly and through `/mcp/NAME`. It needs `npm ci` in this folder."""
 
 import json
 import re

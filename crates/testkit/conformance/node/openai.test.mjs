@@ -1,4 +1,4 @@
-// The official OpenAI SDK for Node, in its two current major versions: 7 for Node 22 and newer, 6 for older ones.
+// The official OpenAI SDK for Node, in its two current major versions.
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
