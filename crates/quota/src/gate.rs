@@ -56,6 +56,8 @@ pub struct Gate {
     outage: parking_lot::Mutex<Outage>,
     /// Whether there is an outage, for calls that succeed.
     down: AtomicBool,
+    /// When the present outage began.
+    down_since: parking_lot::Mutex<Option<Instant>>,
     /// When the store last began to respond again.
     back_since: parking_lot::Mutex<Option<Instant>>,
     /// A call of [`QuotaStore::tend`] is under way.
@@ -123,6 +125,7 @@ impl Gate {
             work,
             outage: parking_lot::Mutex::default(),
             down: AtomicBool::new(false),
+            down_since: parking_lot::Mutex::default(),
             back_since: parking_lot::Mutex::default(),
             tending: AtomicBool::new(false),
             tended: watch::Sender::new(0),
@@ -240,7 +243,7 @@ impl Gate {
         Some(decision)
     }
 
-    /// The decision, after one round trip to the store, or after a short wait for running requests or a larger share. Dropping the future before it is
+    /// The decision, after one round trip to the store, or after a short wait for running requests, a larger share or a restart of the store. Dropping the future before it is
     /// ready gives back what it may have taken.
     pub async fn reserve(&self, request: &ReserveRequest<'_>) -> Decision {
         let decision = match self.once(request).await {
@@ -542,6 +545,7 @@ impl Gate {
         let mut outage = self.outage.lock();
         if outage.succeeded(monotonic()) {
             self.down.store(false, Ordering::Relaxed);
+            *self.down_since.lock() = None;
             *self.back_since.lock() = Some(Instant::now());
             self.metrics.store_state(true, None);
             self.back.notify_waiters();
@@ -554,6 +558,7 @@ impl Gate {
         let mut outage = self.outage.lock();
         if outage.failed(error, monotonic()) {
             self.down.store(true, Ordering::Relaxed);
+            self.down_since.lock().get_or_insert_with(Instant::now);
             self.metrics.store_state(false, outage.refusal());
             let what = if outage.refusal().is_some() { "refuses writes" } else { "is not responding" };
             tracing::warn!(%error, "the quota store {what}: each edge enforces limits locally");

@@ -123,6 +123,8 @@ pub struct Terms {
     pub least_likely: u64,
     /// How long it waits if only running requests or other regions' parts are in its way.
     pub max_wait: Duration,
+    /// How long it waits for credits whose store restarts, and then learns again what was spent.
+    pub max_store_wait: Duration,
     /// The same for a request and its retries, which keep their place in the queue for credits.
     pub fingerprint: u64,
     /// How often its client says that it has tried before, perhaps at other edges.

@@ -19,7 +19,16 @@ const USAGE: Usage = Usage { requests: 1, input_tokens: 800, cached_tokens: 0, o
 const CALL: Call = Call {
     estimate: USAGE,
     used: USAGE,
-    terms: Terms { worst_cost: 0, least_cost: 0, least_likely: 0, max_wait: seconds(15), fingerprint: 0, retries: 0, is_standing: false },
+    terms: Terms {
+        worst_cost: 0,
+        least_cost: 0,
+        least_likely: 0,
+        max_wait: seconds(15),
+        max_store_wait: Duration::ZERO,
+        fingerprint: 0,
+        retries: 0,
+        is_standing: false,
+    },
     takes: seconds(2),
 };
 

@@ -144,8 +144,9 @@ impl Quotas {
         if selection.is_empty() {
             return Ok(ReservationGuard::nothing(self).with(by_attempt));
         }
-        let max_wait = if demand.is_unattended { Duration::ZERO } else { max_wait(demand.account, demand.retries).min(demand.timeout) };
-        let terms = Terms { max_wait, retries: demand.retries, ..estimate.terms };
+        let timeout = if demand.is_unattended { Duration::ZERO } else { demand.timeout };
+        let max_wait = max_wait(demand.account, demand.retries).min(timeout);
+        let terms = Terms { max_wait, max_store_wait: MAX_STORE_WAIT.min(timeout), retries: demand.retries, ..estimate.terms };
         let lifetime = demand.timeout + RESERVATION_GRACE;
         let request = ReserveRequest { id: demand.id, limits, selection, estimate: estimate.usage, lifetime, terms };
         let mut held = self.decide(&request, demand.principal).await?.with(by_attempt);
@@ -189,7 +190,7 @@ impl Quotas {
         };
         let estimate = Usage { input_tokens, output_tokens, micro_dollars: micro_dollars(account.fee.most(price)), ..ONE_REQUEST };
         let selection = if estimate == ONE_REQUEST && provider.is_some() { limits.without_postpaid(selection) } else { selection };
-        let terms = Terms { max_wait: max_wait(account, 0).min(timeout), ..Terms::default() };
+        let terms = Terms { max_wait: max_wait(account, 0).min(timeout), max_store_wait: MAX_STORE_WAIT.min(timeout), ..Terms::default() };
         self.decide(
             &ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE, terms },
             principal,
@@ -307,6 +308,9 @@ impl Quotas {
         self.remote && reservation.mode == Mode::Exact
     }
 }
+
+/// A restart of Redis may take 15 s. Then edges restore its counters, which takes 3 s, and up to 17 s if one of them has not reported.
+const MAX_STORE_WAIT: Duration = Duration::from_secs(35);
 
 /// How long a request waits for running ones that hold the rest of a budget. Those that reserve their worst case take turns more often.
 fn max_wait(account: &Account, retries: u8) -> Duration {

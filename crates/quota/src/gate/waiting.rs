@@ -1,10 +1,12 @@
-//! Rejections that need not be final: running requests or other regions hold what is left, or credits suffice for a shorter output.
+//! Rejections that need not be final: running requests or other regions hold what is left, credits suffice for a shorter output, or the
+//! store that has the credits is restarting.
 
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
+use ulid::Ulid;
 
 use super::Gate;
 use super::queue::Place;
@@ -20,6 +22,8 @@ enum Next {
     Reject,
     /// Ask again until the request has waited this long.
     Wait(Duration),
+    /// The same, outside the queue: this edge cannot reach the credits.
+    WaitForStore(Duration),
     /// Ask again for so many micro-dollars.
     Lower(u64),
     /// The same for postpaid budgets alone.
@@ -43,10 +47,15 @@ impl Gate {
     }
 
     fn next(&self, request: &ReserveRequest<'_>, rejection: &Rejection) -> Next {
-        // When this edge rejected alone, it told the store that the request holds nothing. Asked again under the same id, the store would let the
-        // request run without counting it.
-        let Some(bucket) = rejection.bucket.as_ref().filter(|_| rejection.mode != Mode::Local) else { return Next::Reject };
+        let Some(bucket) = &rejection.bucket else { return Next::Reject };
         let max_wait = request.terms.max_wait;
+        if rejection.mode == Mode::Local {
+            // Other limits have a local fallback. Credits have none, so they wait for a store that may only be restarting.
+            let may_be_restart = self.down_since.lock().is_none_or(|since| since.elapsed() < RESTART_WITHIN);
+            let longest = request.terms.max_store_wait;
+            let waits = bucket.limit.is_prepaid() && may_be_restart && !longest.is_zero();
+            return if waits { Next::WaitForStore(longest) } else { Next::Reject };
+        }
         if rejection.is_queued {
             return Next::Wait(max_wait);
         }
@@ -104,7 +113,14 @@ impl Gate {
                     pause = (2 * pause).min(first.map_or(LONGEST_PAUSE, |place| place.longest_pause(self.now(), LONGEST_PAUSE)));
                     self.pause(bucket.share(), rejection.is_queued, (began + longest).min(Instant::now() + pause)).await;
                 }
-                (Next::Wait(_) | Next::Reject, _) => break Decision::Rejected(rejection),
+                (Next::WaitForStore(longest), _) if began.elapsed() < longest => {
+                    // This edge has told the store that the request holds nothing. Under the same id, the store would not count it.
+                    request.id = Ulid::from_parts(request.id.timestamp_ms(), fastrand::u128(..));
+                    // Requests behind it would wait for running ones, and get 429 in an outage.
+                    place = None;
+                    sleep_until((began + longest).min(Instant::now() + LONGEST_PAUSE)).await;
+                }
+                (Next::Wait(_) | Next::WaitForStore(_) | Next::Reject, _) => break Decision::Rejected(rejection),
             }
             match self.once(&request).await {
                 Decision::Rejected(again) => rejection = again,
@@ -176,6 +192,8 @@ fn lacks_share(rejection: &mut Rejection) {
     rejection.retry_after = Some(LEADER_WAIT);
 }
 
+/// A store that has been down for longer is not restarting, so clients get their error at once.
+const RESTART_WITHIN: Duration = Duration::from_secs(15);
 /// How long a request waits for a larger share: long enough for another region to report and to confirm a smaller one.
 const SHARE_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a client is told to wait while the leader has not responded, and for each request that is to run before it.

@@ -1,6 +1,6 @@
 //! Tests that quota counters recover as `docs/internals/limit-accuracy.md` describes, after an edge is killed or its Redis is wiped.
 
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 
@@ -98,7 +98,7 @@ fn an_edge_without_redis_and_ledger_begins_anew() {
 }
 
 #[test]
-fn a_wiped_redis_learns_what_was_spent_and_shuts_credits_until_then() {
+fn a_wiped_redis_learns_what_was_spent_and_credits_wait_until_then() {
     let (_runtime, sim) = provider();
     let directory = tempfile::tempdir().unwrap();
     let server = Redis::start();
@@ -113,9 +113,16 @@ fn a_wiped_redis_learns_what_was_spent_and_shuts_credits_until_then() {
     while ask(one, "rate").0 == 200 {}
 
     // On a server that runs on, nothing tells that it is another one.
-    write!(TcpStream::connect(("127.0.0.1", port)).unwrap(), "FLUSHALL\r\n").unwrap();
-    found(|| (ask(two, "prepaid").0 == 503).then_some(()));
-    found(|| (ask(two, "prepaid").0 == 200).then_some(()));
+    let credits_spent = json(&get(one.listener, "/v1/credits", "prepaid"))["data"]["total_usage"].as_f64().unwrap();
+    assert!(credits_spent > 0.0);
+    let mut connection = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    write!(connection, "FLUSHALL\r\n").unwrap();
+    connection.read_exact(&mut [0; 3]).unwrap();
+    let (status, response) = ask(two, "prepaid");
+    assert_eq!(status, 200, "{response}");
+    let least = credits_spent + response["usage"]["cost"].as_f64().unwrap();
+    let counted = used(two, "prepaid", "spend_total")[0];
+    assert!(counted >= least - 1e-9, "the request was served before the spend was restored: ${counted} of ${least}");
     let anew = (0..10).filter(|_| ask(two, "rate").0 == 200).count();
     assert!(anew >= 8, "{anew}: a burst of ten can be had again");
     found(|| settled(two).then_some(()));

@@ -1,6 +1,7 @@
 //! Usage and spend on control nodes, after the loss of Redis, of all edges, of both, and of control nodes.
 
 use std::fs;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use serde_json::{Value, json};
 use tidegate_testkit::wait::blocking::until;
@@ -47,6 +48,49 @@ fn credits_stay_spent_after_the_loss_of_redis_of_all_edges_and_of_both() {
         assert_eq!(mesh.admin(1, "/usage?period=all")["total"]["charged_usd"], spent["total_usage"].to_string(), "{case}");
     }
     assert!(EDGES.iter().all(|edge| !mesh.log(edge).contains("this key is rejected")));
+}
+
+#[test]
+fn a_restart_of_redis_without_its_data_fails_no_request_of_a_prepaid_key() {
+    let mesh = Mesh::prepare(1);
+    mesh.write("mesh.yaml", &fs::read_to_string(mesh.path("mesh.yaml")).unwrap().replace("acme: {}", "acme: {credits: 50}"));
+    let key = mesh.install(current(), 1);
+    until("the credits to open", || mesh.chat("edge-1", &key) == 200);
+    let served = AtomicU64::new(1);
+    let is_back = AtomicBool::new(false);
+    let client = || {
+        until("requests after the restart", || {
+            let is_last = is_back.load(Ordering::Relaxed);
+            assert_eq!(mesh.chat("edge-1", &key), 200);
+            served.fetch_add(1, Ordering::Relaxed);
+            is_last
+        })
+    };
+
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(client);
+        }
+        until("some requests", || served.load(Ordering::Relaxed) > 20);
+        mesh.stop("redis-1", "KILL");
+        // A new key has no reserve on the edge, so its request needs Redis.
+        let idle = mesh.command(1, &["keys", "create", "--name", "idle", "--organization", "acme"]);
+        until("the outage", || mesh.get("edge-1", 1, "/status", "").1["counters"]["answers"] == false);
+        let mesh = &mesh;
+        let waiting = scope.spawn(move || mesh.chat("edge-1", idle.trim()));
+        mesh.start_redis();
+        assert_eq!(waiting.join().unwrap(), 200);
+        served.fetch_add(1, Ordering::Relaxed);
+        is_back.store(true, Ordering::Relaxed);
+    });
+
+    until("the usage on the control node", || requests(&mesh, 1, "") == served.load(Ordering::Relaxed));
+    let charged: f64 = mesh.admin(1, "/usage?period=all")["total"]["charged_usd"].as_str().unwrap().parse().unwrap();
+    until(format_args!("the credits in Redis to count ${charged}, each request once"), || {
+        let limits = mesh.get("edge-1", 0, "/v1/key", &key).1["data"]["tidegate"]["limits"].take();
+        let credits = limits.as_array().into_iter().flatten().find(|limit| limit["prepaid"] == true);
+        credits.and_then(|limit| limit["used"].as_f64()).is_some_and(|used| (used - charged).abs() < 1e-9)
+    });
 }
 
 #[test]
