@@ -74,7 +74,7 @@ def test_the_certificate_that_a_tls_route_shows_has_its_host() -> None:
 def test_keda_counts_only_its_region() -> None:
     query = one(example("five-regions"), "ScaledObject", "tidegate-edge")["spec"]["triggers"][0]["metadata"]["query"]
     series = 'tidegate_edge_requests_active{namespace="llm",pod=~"tidegate-edge-.*"'
-    assert query == f'sum({series},tidegate_region="us"}} or {series},tidegate_region="",region="us"}})'
+    assert query == f'sum({series},tidegate_region="us"}})'
 
 
 @pytest.mark.parametrize("names", [(layout, *cloud) for layout in LAYOUTS for cloud in [(), *zip(INTERNAL)]], ids="+".join)

@@ -54,8 +54,8 @@ spec:
       metadata:
         serverAddress: {{ $edge.autoscaling.prometheus }}
         {{- $series := printf "%s{namespace=%q,pod=~\"%s-.*\"" $edge.autoscaling.metric (include "tidegate.namespace" .) $name }}
-        # The Prometheus may have other regions too. Edges before 0.6.0 have only the label `region`.
-        query: sum({{ $series }},tidegate_region={{ quote .Values.region }}} or {{ $series }},tidegate_region="",region={{ quote .Values.region }}})
+        # The Prometheus may have other regions too.
+        query: sum({{ $series }},tidegate_region={{ quote .Values.region }}})
         threshold: {{ int $edge.autoscaling.streamsPerEdge | quote }}
 {{- end }}
 {{- end }}
