@@ -31,6 +31,7 @@ QUICK = {
     "monitoring",
     "one-region",
     "invited",
+    "migrate",
     "three-regions-eu",
 }
 

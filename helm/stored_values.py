@@ -68,7 +68,7 @@ EXEMPT = {
     "they say how state comes about": """
         control.cluster.founder control.cluster.fromBackup control.cluster.join declare.prune declare.forceConflicts declare.manager
     """,
-    "the feature level never falls": "control.finalizeFeatureLevel control.config.finalize_feature_level",
+    "the feature level never falls": "control.finalizeFeatureLevel control.migrate control.config.finalize_feature_level",
 }
 
 # They reach only objects of Kubernetes, or files that are read at each start. So do the values that `pods` has.

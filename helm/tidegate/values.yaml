@@ -297,6 +297,9 @@ control:
   # to the previous version no longer works. This version has level 7. `null`: the level stays. A new cluster starts at the newest level.
   # @type integer or null
   finalizeFeatureLevel: null
+  # -- Migrate a mesh that is below feature level 7. Set it in every region, after you have made a backup and stopped all edges and control nodes.
+  # Control nodes get `--migrate`, and edges run `tidegate import redis` before they start. There is no rollback. See docs/operate/upgrades.md.
+  migrate: false
 
   # The Raft cluster that spans all regions. A single region needs none of these values.
   cluster:
@@ -523,8 +526,8 @@ redis:
   trial: true
   # -- Image of the trial Redis.
   image: docker.io/valkey/valkey:8.1-alpine
-  # -- Apply changes to the pod of the trial Redis, which restarts it empty. Otherwise an upgrade keeps the running pod, and its notes name the
-  # changes that wait. Leave it off while `tidegate status` says to keep Redis.
+  # -- Let an upgrade restart or remove the trial Redis even if it may have the only copy of some usage. That is so with standalone edges, and in a
+  # mesh until the upgrade to this version has rolled out. It has no effect with `control.migrate`.
   allowRestart: false
   # -- The values of `pods`, for the trial Redis and that of `storage.bundled`.
   # @type pod

@@ -1,7 +1,7 @@
 """An upgrade never asks Kubernetes for what it refuses: a change of a field that is fixed once the object exists.
 
-    pytest helm/tests/chart --whole --before 42da86a             the chart of a revision
-    pytest helm/tests/chart --whole --before tidegate-0.1.0.tgz  a published one
+    pytest helm/tests/chart --whole --before 0e250f18            the chart of a revision
+    pytest helm/tests/chart --whole --before tidegate-0.6.0.tgz  a published one
 
 Both charts get the values of the older one. Without `--before` it is the chart of the last commit in `.ci/releases`.
 """
@@ -88,7 +88,10 @@ def test_the_chart_before_can_be_upgraded(request: pytest.FixtureRequest, tmp_pa
 
 
 def last_release() -> str:
-    commit = (ROOT / ".ci/releases").read_text().split()[-1]
+    return in_clone((ROOT / ".ci/releases").read_text().split()[-1])
+
+
+def in_clone(commit: str) -> str:
     if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", f"{commit}^{{commit}}"], capture_output=True, check=False).returncode != 0:
         pytest.skip(f"commit {commit} is not in this clone: run `git fetch --unshallow`")
     return commit
@@ -108,6 +111,5 @@ def chart_of(named: str, folder: Path) -> Path:
 
 
 def test_control_nodes_get_the_feature_level_only_when_it_is_set() -> None:
-    """The previous version does not know the key, so it must not be there by default."""
     assert "finalize_feature_level" not in str(rendered({}))
-    assert "finalize_feature_level: 4" in str(rendered({"control": {"finalizeFeatureLevel": 4}}))
+    assert "finalize_feature_level: 7" in str(rendered({"control": {"finalizeFeatureLevel": 7}}))

@@ -1,1 +1,2 @@
 {{- include "tidegate.checks" . -}}
+{{- include "tidegate.migration.checks" . -}}

@@ -26,7 +26,6 @@
   "log" (dict "format" "json")
 -}}
 {{- with $control.cluster.voters -}}{{- $_ := set $config.raft "voter" (hasKey . $.Values.region) -}}{{- end -}}
-{{- /* Only when it is set: the previous version does not know the key. */ -}}
 {{- with $control.finalizeFeatureLevel -}}{{- $_ := set $config "finalize_feature_level" (int .) -}}{{- end -}}
 {{- if include "tidegate.console.enabled" . -}}{{- $_ := set $config "console" (include "tidegate.console.config" . | fromYaml) -}}{{- end -}}
 {{- toYaml (mergeOverwrite $config (deepCopy $control.config)) -}}

@@ -36,7 +36,7 @@ topologySpreadConstraints:
         {{- include "tidegate.selector" (dict "root" $root "component" "control") | nindent 8 }}
 containers:
   - name: control
-    args: [control, --config, /etc/tidegate/config/control.yaml]
+    args: [control, --config, /etc/tidegate/config/control.yaml{{ if $control.migrate }}, --migrate{{ end }}]
     env:
       - name: POD_NAME
         valueFrom: { fieldRef: { fieldPath: metadata.name } }

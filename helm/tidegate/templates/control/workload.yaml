@@ -41,8 +41,9 @@ spec:
   {{- end }}
   template:
     {{- $spec := include "tidegate.control.pod" (dict "root" . "name" $name) }}
+    {{- $annotations := merge (include "tidegate.migration.annotations" . | fromYaml) $checksum }}
     {{- $demo := include "tidegate.demoResources" (dict "root" . "role" $control "defaultCpu" "200m") | fromYaml }}
-    {{- include "tidegate.pod" (dict "root" . "component" "control" "spec" $spec "own" (list $control $demo) "annotations" $checksum) | nindent 4 }}
+    {{- include "tidegate.pod" (dict "root" . "component" "control" "spec" $spec "own" (list $control $demo) "annotations" $annotations) | nindent 4 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

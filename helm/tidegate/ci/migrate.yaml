@@ -1,0 +1,3 @@
+# The upgrade that migrates an older mesh.
+control:
+  migrate: true
