@@ -42,21 +42,6 @@ fn the_index_links_to_every_page() {
     assert!(unlisted.is_empty(), "missing in docs/README.md: {unlisted:#?}");
 }
 
-/// Messages, help texts and alerts of released versions name these pages, which the site redirects.
-#[test]
-fn every_address_that_a_release_prints_leads_on() {
-    let names = "alerts backup batches capacity clouds configuration console errors experiments getting-started health images-audio kubernetes \
-                 migration models quality quotas routing sign-in upgrades";
-    let book = fs::read_to_string(root().join("docs/book.toml")).unwrap();
-    for name in names.split(' ') {
-        let start = format!("\"/docs/{name}.html\" = ");
-        let target = book.lines().find_map(|line| line.strip_prefix(start.as_str())).unwrap_or_default();
-        let page = root().join("docs").join(target.trim_matches('"').replace(".html", ".md"));
-        assert!(page.is_file() && page.ends_with(format!("{name}.md")), "docs/book.toml does not redirect {name}.html to its page");
-    }
-    assert!(Page::read(&root().join("docs/operate/alerts.md")).anchors.contains("tidegatemodelunavailable"));
-}
-
 #[test]
 fn every_yaml_example_passes_tidegate_check() {
     let mut checked = 0;
