@@ -264,7 +264,7 @@ async fn an_operator_cannot_let_anybody_call_models() {
 #[tokio::test]
 async fn an_operator_cannot_restore_and_the_rules_hold_for_an_old_backup() {
     let cluster = Cluster::empty();
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/integration/upgrade/fixtures/42da86a/data/backup");
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/integration/control/backup-of-0.2.0.zst");
     let backup = zstd::decode_all(&std::fs::read(fixture).unwrap()[..]).unwrap();
     for (token, status) in [(OPERATOR, 403), (SECRETS, 403), (KEYS, 403), (ALL, 200)] {
         assert_eq!(cluster.send(token, Method::POST, "/cluster/restore?cluster_id=new", backup.clone()).await.0, status, "{token}");

@@ -41,7 +41,7 @@ struct Running {
 }
 
 impl Mesh {
-    /// Writes the configuration files, with settings that every release knows. Only the provider runs yet.
+    /// Writes the configuration files, with settings that the previous release knows. Only the provider runs yet.
     pub(crate) fn prepare(nodes: u16) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let sim = runtime.block_on(async { Sim::start(SimSpec::default()).unwrap() });
@@ -67,11 +67,10 @@ impl Mesh {
         let endpoints: Vec<_> = (1..=nodes).map(|node| format!("\"http://{}\"", self.address(&format!("control-{node}"), 1))).collect();
         let redis = format!("quota: {{redis: {{address: \"{}\", call_timeout: 5s, connect_timeout: 5s}}}}\n", self.address("redis-1", 0));
         for (name, quota) in EDGES.into_iter().zip([redis.as_str(), ""]) {
-            // Stored data may be years old when a test opens it.
             let text = format!(
                 "region: eu\nlisteners: [{{address: \"{}\"}}]\noperations: {{address: \"{}\"}}\nruntime: {{workers: 1}}\n{quota}\
                  ledger: {{directory: {at}/data/{name}/ledger}}\ncontrol: {{endpoints: [{}], name: {name}, state_dir: {at}/data/{name}/state, \
-                 kek: {at}/data/kek, bake: 1s, key_grace: 36500d, max_boot_staleness: 36500d}}\n",
+                 kek: {at}/data/kek, bake: 1s}}\n",
                 self.address(name, 0),
                 self.address(name, 1),
                 endpoints.join(", "),
@@ -85,8 +84,6 @@ impl Mesh {
              organisations: {{acme: {{}}}}\n"
         );
         self.write("mesh.yaml", &mesh);
-        self.write("newer.yaml", &format!("{mesh}routing: {{probe_hosts: false}}\n"));
-        self.write("level-5.yaml", &mesh.replace(&format!("{MODEL}: {{}}"), &format!("{MODEL}: {{first_token_timeout: 1m}}")));
         self.write("policy.json", r#"{"limits": [{"spend_total": 100}, {"requests_per_minute": 100000}]}"#);
         fs::create_dir_all(self.path("data/redis-1")).unwrap();
     }

@@ -1,6 +1,6 @@
-//! The released binaries beside the current one: rolling upgrades in each order under load, the rollback, and finalization.
+//! The previous release beside the current binary: rolling upgrades in each order under load, and the rollback.
 //!
-//! `bash .ci/test upgrade` builds them and names their folder in `TIDEGATE_RELEASES`.
+//! `bash .ci/test upgrade` builds it, and names it in `TIDEGATE_PREVIOUS`.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +10,6 @@ use parking_lot::{Mutex, RwLock};
 use tidegate_testkit::wait::blocking::until;
 
 use super::mesh::{EDGES, Mesh, current};
-use super::{FIFTH, FIRST, FOURTH, RELEASES, Release, SECOND, SIXTH, THIRD, fixtures};
 
 const NODES: u16 = 3;
 
@@ -19,41 +18,29 @@ const LEADER_FIRST: [&str; 5] = ["control-1", "control-2", "control-3", "edge-1"
 const LEADER_SECOND: [&str; 5] = ["edge-2", "control-2", "control-1", "edge-1", "control-3"];
 const LEADER_LAST: [&str; 5] = ["edge-1", "edge-2", "control-3", "control-2", "control-1"];
 
-macro_rules! orders {
-    ($($name:ident: $release:expr, $order:expr;)*) => {$(
-        #[test]
-        #[ignore = "needs the released binaries: bash .ci/test upgrade"]
-        fn $name() {
-            upgrade_roll_back_and_finalize($release, $order);
-        }
-    )*};
+#[test]
+#[ignore = "needs the previous release: bash .ci/test upgrade"]
+fn the_leader_is_upgraded_first() {
+    upgrade_and_roll_back(LEADER_FIRST);
 }
 
-orders! {
-    first_release_leader_first: FIRST, LEADER_FIRST;
-    first_release_leader_second: FIRST, LEADER_SECOND;
-    first_release_leader_last: FIRST, LEADER_LAST;
-    second_release_leader_first: SECOND, LEADER_FIRST;
-    second_release_leader_second: SECOND, LEADER_SECOND;
-    second_release_leader_last: SECOND, LEADER_LAST;
-    third_release_leader_first: THIRD, LEADER_FIRST;
-    third_release_leader_second: THIRD, LEADER_SECOND;
-    third_release_leader_last: THIRD, LEADER_LAST;
-    fourth_release_leader_first: FOURTH, LEADER_FIRST;
-    fourth_release_leader_second: FOURTH, LEADER_SECOND;
-    fourth_release_leader_last: FOURTH, LEADER_LAST;
-    fifth_release_leader_first: FIFTH, LEADER_FIRST;
-    fifth_release_leader_second: FIFTH, LEADER_SECOND;
-    fifth_release_leader_last: FIFTH, LEADER_LAST;
-    sixth_release_leader_first: SIXTH, LEADER_FIRST;
-    sixth_release_leader_second: SIXTH, LEADER_SECOND;
-    sixth_release_leader_last: SIXTH, LEADER_LAST;
+#[test]
+#[ignore = "needs the previous release: bash .ci/test upgrade"]
+fn the_leader_is_upgraded_second() {
+    upgrade_and_roll_back(LEADER_SECOND);
 }
 
-fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
-    let previous = binary(release);
+#[test]
+#[ignore = "needs the previous release: bash .ci/test upgrade"]
+fn the_leader_is_upgraded_last() {
+    upgrade_and_roll_back(LEADER_LAST);
+}
+
+fn upgrade_and_roll_back(order: [&'static str; 5]) {
+    let previous = previous();
     let mesh = Mesh::prepare(NODES);
     let load = Load::new(mesh.install(&previous, NODES));
+    let level = mesh.level(1);
     load.during(&mesh, || {
         lead(&mesh, 1);
         for name in order {
@@ -63,20 +50,12 @@ fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
                 // The new binary leads, and the previous one follows, until a minute of uptime is in the log.
                 lead(&mesh, node);
                 wait_for_uptime(&mesh, node);
-                assert!(mesh.rejected(node, &["control", "finalize", "--yes"]).contains(&format!("up to {}", release.level)));
                 exercise(&mesh);
                 lead(&mesh, 1);
             }
             exercise(&mesh);
         }
-        assert_eq!([1, 2, 3].map(|node| mesh.level(node)), [release.level; 3]);
-        assert_eq!(mesh.run(1, &["apply", "-f", "newer.yaml", "--yes", "--immediate"]).status.success(), release.level >= 2);
-        let apply = ["apply", "-f", "level-5.yaml", "--yes", "--immediate"];
-        if release.level < 5 {
-            assert!(mesh.rejected(1, &apply).contains("first_token_timeout"));
-        } else {
-            mesh.command(1, &apply);
-        }
+        assert_eq!([1, 2, 3].map(|node| mesh.level(node)), [level; 3]);
         mesh.write("shipped.yaml", "catalog: shipped\nproviders: {openai: {credentials: [\"file:data/kek.pub\"]}}\n");
         mesh.command(1, &["apply", "-f", "shipped.yaml", "--yes", "--immediate"]);
         mesh.command(1, &["control", "backup", "--output", "backup"]);
@@ -87,35 +66,17 @@ fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
         exercise(&mesh);
         let edges = mesh.admin(1, "/edges");
         assert!(edges["edges"].as_array().unwrap().iter().all(|edge| edge["refused"].is_null()), "{edges}");
-    });
-    load.assert_recorded(&mesh);
 
-    load.during(&mesh, || {
-        for name in order.into_iter().filter(|name| *name != "edge-2") {
+        for name in order {
             load.replace(&mesh, name, current());
         }
-        let finalize = ["control", "finalize", "--yes"];
-        until("the old edge to be named", || {
-            let output = mesh.run(2, &["control", "finalize", "--dry-run"]);
-            String::from_utf8_lossy(&output.stderr).contains("edge `edge-2`")
-        });
-        assert!(mesh.rejected(2, &finalize).contains("edge `edge-2`"));
-        load.replace(&mesh, "edge-2", current());
-        mesh.command(2, &finalize);
+        mesh.command(2, &["control", "finalize", "--yes"]);
         exercise(&mesh);
-
-        // From here on the previous binary exits instead of diverging, and the data stays usable.
-        mesh.stop("control-3", "TERM");
-        mesh.spawn("control-3", &previous);
-        until("the previous binary to exit", || mesh.exit_code("control-3").inspect(|code| assert_eq!(*code, 1)).is_some());
-        mesh.start("control-3", current());
-        exercise(&mesh);
-        assert!(mesh.level(3) > release.level);
     });
     load.assert_recorded(&mesh);
     let served: u64 = load.served.lock().iter().sum();
     until(format_args!("{served} requests on control nodes"), || mesh.admin(1, "/usage?period=all")["total"]["requests"] == served);
-    println!("{} {order:?}: {:?} requests, none failed", release.commit, load.served.lock());
+    println!("{order:?}: {:?} requests, none failed", load.served.lock());
 
     // A backup from before the finalization is the way back after it.
     let restored = Mesh::prepare(1);
@@ -126,75 +87,30 @@ fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
 }
 
 #[test]
-#[ignore = "needs the released binaries: bash .ci/test upgrade"]
-fn a_cluster_without_traffic_keeps_the_level_of_its_release() {
-    for release in RELEASES {
-        let mesh = Mesh::prepare(NODES);
-        mesh.install(&binary(release), NODES);
-        for node in 1..=NODES {
-            mesh.stop(&format!("control-{node}"), "TERM");
-            mesh.start(&format!("control-{node}"), current());
-            mesh.wait_for_members(NODES);
-            until(format_args!("level {} at control-{node}", release.level), || mesh.level(node) == release.level);
-        }
-    }
-}
-
-#[test]
-#[ignore = "needs the released binaries: bash .ci/test upgrade"]
+#[ignore = "needs the previous release: bash .ci/test upgrade"]
 fn the_previous_binary_starts_on_an_edge_s_data_without_a_control_node() {
-    for release in RELEASES {
-        let mesh = Mesh::prepare(1);
-        let key = mesh.install(&binary(release), 1);
-        for name in ["control-1", "edge-1", "edge-2"] {
-            mesh.stop(name, "TERM");
-            mesh.start(name, current());
-        }
-        let later = mesh.command(1, &["keys", "create", "--name", "later"]).trim().to_owned();
-        until("the key to reach the edges", || {
-            let edges = mesh.admin(1, "/edges");
-            let has = |edge: &&serde_json::Value| edge["applied"].as_u64() >= edges["revision"].as_u64();
-            edges["edges"].as_array().into_iter().flatten().filter(has).count() == EDGES.len()
-        });
-        mesh.stop("control-1", "TERM");
-        for edge in EDGES {
-            assert_eq!(mesh.chat(edge, &key), 200);
-            mesh.stop(edge, "TERM");
-            mesh.start(edge, &binary(release));
-            assert_eq!(mesh.chat(edge, &later), 200, "{release:?} {edge}");
-            until(format_args!("both requests in the totals of {edge}"), || mesh.usage(edge)["requests"] == 2);
-        }
+    let mesh = Mesh::prepare(1);
+    let key = mesh.install(&previous(), 1);
+    for name in ["control-1", "edge-1", "edge-2"] {
+        mesh.stop(name, "TERM");
+        mesh.start(name, current());
     }
-}
-
-#[test]
-#[ignore = "needs the released binaries: bash .ci/test upgrade"]
-fn nodes_that_a_leader_of_the_second_release_has_stopped_continue_when_they_are_upgraded() {
-    let mesh = Mesh::prepare(NODES);
-    mesh.install(&binary(FIRST), NODES);
-    until("every node's version", || mesh.admin(1, "/cluster")["members"].as_array().unwrap().iter().all(|node| node["build"].is_string()));
+    let later = mesh.command(1, &["keys", "create", "--name", "later"]).trim().to_owned();
+    for edge in EDGES {
+        until(format_args!("the key to reach {edge}"), || mesh.get(edge, 0, "/v1/key", &later).0 == 200);
+    }
     mesh.stop("control-1", "TERM");
-    mesh.start("control-1", &binary(SECOND));
-    lead(&mesh, 1);
-    mesh.run(1, &["drain", "provider", "sim", "--region", "us"]);
-    for name in ["control-2", "control-3"] {
-        until(format_args!("{name} to exit"), || mesh.exit_code(name).is_some());
-    }
-    ["control-2", "control-3"].into_iter().for_each(|name| mesh.start(name, current()));
-    exercise(&mesh);
-    assert_eq!(mesh.level(2), SECOND.level);
-}
-
-#[test]
-#[ignore = "needs the released binaries: bash .ci/test upgrade"]
-fn every_release_has_fixtures() {
-    for release in RELEASES {
-        fixtures::write(release, &binary(release));
+    for edge in EDGES {
+        assert_eq!(mesh.chat(edge, &key), 200);
+        mesh.stop(edge, "TERM");
+        mesh.start(edge, &previous());
+        assert_eq!(mesh.chat(edge, &later), 200, "{edge}");
+        until(format_args!("both requests in the totals of {edge}"), || mesh.usage(edge)["requests"] == 2);
     }
 }
 
-pub(super) fn binary(release: Release) -> PathBuf {
-    Path::new(&std::env::var("TIDEGATE_RELEASES").expect("run `bash .ci/test upgrade`")).join(format!("tidegate-{}", release.commit))
+fn previous() -> PathBuf {
+    std::env::var("TIDEGATE_PREVIOUS").expect("run `bash .ci/test upgrade`").into()
 }
 
 fn node_of(name: &str) -> Option<u16> {

@@ -165,3 +165,16 @@ fn without_control_nodes_an_edge_reports_for_its_region_and_does_not_hide_unsave
 fn requests(mesh: &Mesh, node: u16, filter: &str) -> Value {
     mesh.admin(node, &format!("/usage?period=all{filter}"))["total"]["requests"].clone()
 }
+
+#[test]
+fn a_new_mesh_has_no_advice_about_an_import() {
+    let mesh = Mesh::prepare(1);
+    let key = mesh.install(current(), 1);
+    until("the edge to serve", || mesh.chat("edge-1", &key) == 200);
+    until("the usage on the control node", || requests(&mesh, 1, "") == 1);
+    until("a status without advice", || {
+        let output = mesh.run(1, &["status", "--url", &format!("http://{}", mesh.address("edge-1", 1))]);
+        let status = String::from_utf8(output.stdout).unwrap();
+        status.contains("limits counted in Redis") && !status.contains("import")
+    });
+}
