@@ -340,7 +340,7 @@ async fn every_request_leaves_one_line() {
         assert!(well[name].is_number(), "{name}: {well}");
     }
     assert_eq!(well["trace_id"].as_str().map(str::len), Some(32));
-    assert!(well["overhead_ms"].as_f64() <= well["duration_ms"].as_f64());
+    assert!(well["overhead_ms"].as_f64().unwrap() <= well["duration_ms"].as_f64().unwrap());
     let over = lines.iter().find(|line| line["attempts"] == 2).expect("the one that failed over");
     assert_eq!((over["status"].as_u64(), over["provider"].as_str()), (Some(200), Some("b")));
     let cancelled = lines.iter().find(|line| line["status"] == 499).expect("the one who left");

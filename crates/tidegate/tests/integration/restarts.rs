@@ -210,7 +210,7 @@ fn restart_control_nodes(mesh: &Mesh) -> (Duration, Duration) {
             assert_eq!(code, Some(0), "{name} stops in order");
             mesh.start(&name);
             let back = until(format_args!("{name} back"), || {
-                mesh.status(node).is_some_and(|now| now["node"]["applied"].as_u64() >= before["node"]["applied"].as_u64())
+                mesh.status(node).is_some_and(|now| now["node"]["applied"].as_u64() >= Some(before["node"]["applied"].as_u64().unwrap()))
             });
             println!("rolling restart: {name} (leader: {led}) stopped in {}, back after {}", seconds(took), seconds(back));
             if led {

@@ -133,7 +133,9 @@ impl ReferenceMesh {
         let votes = REGIONS.map(|region| members.iter().filter(|member| member["region"] == region && member["voter"] == true).count());
         let wanted = self.nodes().count().min(MOST_VOTERS);
         // A learner that has lost its disk stays a member for `cluster.leave_after`, beside its successor.
-        let has_successor = |old: &Value| members.iter().any(|new| new["name"] == old["name"] && new["id"].as_u64() > old["id"].as_u64());
+        let has_successor = |old: &Value| {
+            members.iter().any(|new| new["name"] == old["name"] && new["id"].as_u64() > Some(old["id"].as_u64().expect("an ID")))
+        };
         members.iter().filter(|member| member["voter"] == true || !has_successor(member)).count() == self.nodes().count()
             && votes.iter().sum::<usize>() == wanted
             && votes.iter().all(|votes| *votes >= wanted / REGIONS.len())

@@ -122,7 +122,8 @@ async fn one_conversation_is_no_evidence_however_long_it_is() {
     at_cheap(&world, &edge.key("ann"), 0..60, |number| with(calling(number), json!({ "session_id": "one" }))).await;
     let quality = until(async || Some(edge.admin("/health").await["quality"].take()).filter(|all| all["endpoints"][0].is_object())).await;
     // A request can be sampled before the one ahead of it has been inspected. At most 8 turns of a conversation count.
-    assert!(quality["findings"] == json!([]) && quality["endpoints"][0]["samples"].as_u64() <= Some(8), "{quality}");
+    assert_eq!(quality["findings"], json!([]));
+    assert!(quality["endpoints"][0]["samples"].as_u64().is_some_and(|samples| samples <= 8), "{quality}");
     edge.stop().await;
 }
 
