@@ -22,9 +22,12 @@ quick_tests() {
 
 $(awk '/^test result:/ { passed += $4 } END { print passed }' "$target/ci/quick.log") tests passed in $(spent "$began"). Left out:
 
-    bash .ci/test rust    the other Rust tests: the edge, the control plane, Redis, simulations, growth under valgrind
-    bash .ci/run          what a change must pass: also linters, official SDKs, the Helm chart, a browser and Kubernetes
-    bash .ci/run --all    also coding agents, MCP, clouds, batches, real models and the image
+    bash .ci/test --crate=edge --crate=control --crate=quota
+                            the unit tests of the edge, the control plane and quotas; any other crate in the same way
+    bash .ci/test rust      all other Rust tests: also Redis, simulations, growth under valgrind
+    bash .ci/run --changed  the tests and suites of what you have changed
+    bash .ci/run            what a change must pass: also linters, official SDKs, the Helm chart, a browser and Kubernetes
+    bash .ci/run --all      also coding agents, MCP, clouds, batches, real models and the image
 
 These install the programs that they need, and some of their tests need root. \`bash .ci/test --help\` lists every suite.
 TEXT
