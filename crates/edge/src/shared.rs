@@ -173,6 +173,11 @@ impl Shared {
         self.spend.mesh_totals.as_ref()
     }
 
+    /// Whether its quota counters are those of the whole region: they are in Redis, or there is no other edge.
+    pub(crate) fn counts_region(&self) -> bool {
+        self.config.quota.is_shared() || self.config.control.as_ref().is_some_and(|link| link.is_only_edge)
+    }
+
     /// New requests need one of these keys.
     pub(crate) fn accept_keys(&self, keys: Keys) {
         self.access.keys.store(Arc::new(keys));

@@ -150,7 +150,7 @@ impl Counters {
         if let Some(totals) = shared.stored_totals() {
             let shares_counters = shared.config.quota.is_shared();
             let waits_for_flux = shares_counters && self.in_flux_since.is_none_or(|since| since.elapsed() < FLUX_ENDS_WITHIN);
-            let mesh = MeshRegion { totals, region: &shared.region, shares_counters, waits_for_flux };
+            let mesh = MeshRegion { totals, region: &shared.region, counts_region: shared.counts_region(), waits_for_flux };
             // Counters in memory are this edge's alone, and its own usage totals open them without waiting for anybody.
             if !shares_counters && !lacked_mesh {
                 restore(gate.store().as_ref(), budgets(&keys, &spent, &self.restored, now).0, &spent, now).await;

@@ -60,6 +60,9 @@ pub struct ControlLinkConfig {
     /// `name`, or the host's name. The name in the certificate wins.
     #[serde(skip)]
     pub edge: String,
+    /// Whether the cluster can have no other edge, as in `tidegate serve`.
+    #[serde(skip)]
+    pub is_only_edge: bool,
 }
 
 impl ControlLinkConfig {

@@ -229,7 +229,7 @@ impl Budgets {
     pub(crate) async fn raise_to_mesh(&mut self, mesh: &MeshRegion<'_>, spent: &Spent<'_>, now_us: u64) -> Result<bool, Status> {
         // Without Redis, each edge has an allocation of its own of a global budget, and must count only what it has spent itself.
         let is_of_all_regions = |due: &Due| spent.bound == Bound::AllCounters && due.entry.bucket.is_shared();
-        let is_asked = |due: &&mut Due| mesh.shares_counters || !due.entry.bucket.is_shared() || is_of_all_regions(due);
+        let is_asked = |due: &&mut Due| mesh.counts_region || !due.entry.bucket.is_shared() || is_of_all_regions(due);
         let mut all: Vec<&mut Due> = self.0.values_mut().flatten().filter(is_asked).collect();
         let question = |due: &Due, filter: &Filter, (first, last): Span| {
             let region = (!is_of_all_regions(due)).then(|| mesh.region.to_owned());
@@ -270,8 +270,8 @@ impl Budgets {
 pub(crate) struct MeshRegion<'a> {
     pub(crate) totals: &'a MeshTotals,
     pub(crate) region: &'a str,
-    /// The counters are in the region's Redis, not in this edge's memory.
-    pub(crate) shares_counters: bool,
+    /// See [`Shared::counts_region`](crate::shared::Shared::counts_region).
+    pub(crate) counts_region: bool,
     /// Totals that are in flux are not used.
     pub(crate) waits_for_flux: bool,
 }

@@ -132,7 +132,7 @@ impl Server {
             Services { registry, telemetry, routes: options.routes, protects_reports: !options.is_dev, ..Services::default() };
         // No `state_dir`: the control node is always there, and the boot guard would take a `kill -9` for the fault of the last change.
         let endpoint = ControlEndpoint { address: EmbeddedNode::SYNC_ADDRESS.to_owned(), region: None };
-        config.edge.control = Some(ControlLinkConfig::new(SERVER_EDGE, vec![endpoint]));
+        config.edge.control = Some(ControlLinkConfig { is_only_edge: true, ..ControlLinkConfig::new(SERVER_EDGE, vec![endpoint]) });
         if !options.is_dev {
             config.edge.admin_tokens.clone_from(&tokens);
         }
