@@ -10,6 +10,7 @@ pub mod outbox;
 use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
@@ -43,6 +44,7 @@ pub struct Unsent {
     source: Bytes,
     is_unsettled: AtomicBool,
     import: Mutex<Import>,
+    was_imported: OnceLock<bool>,
     state: Mutex<State>,
     /// What the writer of an edge without a journal has left for the collector; `None` before [`Unsent::begin_in_memory`].
     inbox: Mutex<Option<Inbox>>,
@@ -93,6 +95,7 @@ impl Unsent {
             source: new_source(),
             is_unsettled: AtomicBool::new(false),
             import: Mutex::default(),
+            was_imported: OnceLock::new(),
             state: Mutex::new(State { open, ..State::default() }),
             inbox: Mutex::default(),
             changed: Notify::new(),
@@ -121,6 +124,16 @@ impl Unsent {
     /// A journal gets its outbox only from then on. So an edge that is started before its mesh is migrated leaves the journal as it was.
     pub fn is_accepted(&self) -> bool {
         self.is_accepted.load(Ordering::Relaxed)
+    }
+
+    /// Notes whether control nodes have ever imported a Redis of this region.
+    pub fn set_was_imported(&self, was_imported: bool) {
+        self.was_imported.get_or_init(|| was_imported);
+    }
+
+    /// `None` until they have said it.
+    pub(crate) fn was_imported(&self) -> Option<bool> {
+        self.was_imported.get().copied()
     }
 
     /// Whether records are turned into batches.

@@ -90,13 +90,15 @@ impl Export {
     /// Runs until a stop is requested and everything that is written was passed on, or the store is away.
     pub fn run(self, stop: Shutdown) -> BoxFuture<'static, ()> {
         Box::pin(async move {
+            let written_at_start = self.progress.written();
             if self.is_new {
-                self.progress.reached_region(self.progress.written());
+                self.progress.reached_region(written_at_start);
             }
             let has_outbox = outbox::exists(&self.directory);
             let series = if has_outbox || self.unsent.is_some() { Series::Copy } else { Series::Original };
             let mut needs_outbox = series == Series::Copy && !has_outbox;
-            while needs_outbox && self.unsent.as_ref().is_some_and(|unsent| !unsent.is_accepted()) {
+            let is_ready = |unsent: &Arc<Unsent>| unsent.is_accepted() && (self.is_new || unsent.was_imported().is_some());
+            while needs_outbox && !self.unsent.as_ref().is_none_or(is_ready) {
                 if stop.is_requested() {
                     return;
                 }
@@ -125,7 +127,7 @@ impl Export {
                     }
                 };
                 let result = match begun {
-                    Ok(next) if needs_outbox => self.hand_over(next).await.inspect(|_| needs_outbox = false),
+                    Ok(next) if needs_outbox => self.hand_over(next, written_at_start).await.inspect(|_| needs_outbox = false),
                     Ok(next) => self.step(next, series).await,
                     Err(error) => Err(error),
                 };
@@ -177,8 +179,11 @@ impl Export {
 
     /// Divides the journal at the place that the region's ledger has: control nodes import what is before it from Redis, and get the rest from this
     /// edge.
-    async fn hand_over(&self, next: Next) -> Result<Step, StoreError> {
+    async fn hand_over(&self, next: Next, written_at_start: Position) -> Result<Step, StoreError> {
+        let was_imported = self.unsent.as_ref().and_then(|unsent| unsent.was_imported()) == Some(true);
         let (from, rows) = match &next.from {
+            // Redis has lost the place after its import, which had all that the old edge had written.
+            _ if next.place.is_empty() && was_imported && !self.is_new => (written_at_start, Vec::new()),
             Source::Totals { until, rows, passed } => (*until, rows.get(*passed..).unwrap_or_default().to_vec()),
             Source::Journal { .. } => (summed_until(&next.place), Vec::new()),
         };

@@ -83,11 +83,26 @@ pub async fn import_from_redis(
 /// Keeps [`Import`] up to date, for `tidegate status` and usage reports. Never returns while the edge has a Redis.
 pub(crate) async fn watch_import(shared: Arc<Shared>) {
     let (Some(totals), Some(region)) = (&shared.spend.mesh_totals, shared.spend.totals.region()) else { return };
+    tokio::join!(ask_if_imported(totals, &shared.region), watch_originals(totals, region, &shared.region));
+}
+
+/// Needs no Redis, which may have been lost since.
+async fn ask_if_imported(totals: &MeshTotals, region: &str) {
+    loop {
+        if let Ok(sources) = stored(totals, vec![source_of(region)]).await {
+            let was_imported = sources.iter().filter_map(|source| source.stored.as_ref()).any(|sequences| sequences.count() > 0);
+            return totals.unsent().set_was_imported(was_imported);
+        }
+        sleep(RETRY_AFTER).await;
+    }
+}
+
+async fn watch_originals(totals: &MeshTotals, region: &RegionLedger, name: &str) {
     let unsent = totals.unsent();
     loop {
         let before = unsent.import();
         if let Ok(originals) = region.originals().await {
-            let last = last_batch(&shared.region, &originals);
+            let last = last_batch(name, &originals);
             let is_imported = if originals.requests == 0 { Ok(true) } else { is_stored(totals, &last).await };
             match is_imported {
                 Ok(true) => unsent.set_import(Import::Done),
@@ -148,8 +163,11 @@ impl Cluster<'_> {
 
 /// As the edges of 0.6.0 write it after their own import.
 fn last_batch(region: &str, originals: &Originals) -> UsageBatch {
-    let source = Bytes::copy_from_slice(&blake3::derive_key("tidegate usage import", region.as_bytes())[..16]);
-    UsageBatch { source, sequence: originals.requests * 2 + 2, ..UsageBatch::default() }
+    UsageBatch { source: source_of(region), sequence: originals.requests * 2 + 2, ..UsageBatch::default() }
+}
+
+fn source_of(region: &str) -> Bytes {
+    Bytes::copy_from_slice(&blake3::derive_key("tidegate usage import", region.as_bytes())[..16])
 }
 
 async fn is_stored(totals: &MeshTotals, batch: &UsageBatch) -> BackfillResult<bool> {
