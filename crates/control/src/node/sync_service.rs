@@ -140,11 +140,12 @@ impl Sync for SyncService {
             return Err(Status::unavailable("the data of this control node is not migrated yet"));
         }
         let followed = ClusterIdentity { id: hello.cluster_id.clone(), uid: hello.cluster_uid };
-        if self.parts.published.load().cluster().predecessors.contains(&followed) {
+        if self.parts.published.load().has_replaced(&followed) {
             // Its position is one in another log.
             hello = Hello { cluster_id: String::new(), cluster_uid: 0, resume: None, ..hello };
+        } else {
+            (self.parts.note_followed)(followed);
         }
-        (self.parts.note_followed)(followed);
         let introduction = introduced(&hello, peer.as_ref(), &presence)?;
         check_cluster_uid(&hello, self.parts.published.load().cluster_uid())?;
         let cursor = Cursor::resume(&introduction.edge, hello.resume.as_ref(), &self.parts.published.load());

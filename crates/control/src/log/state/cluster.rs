@@ -19,6 +19,13 @@ impl State {
         KnownRegions { names: self.cluster.edge_regions.clone(), has_removed: !self.cluster.removed_regions.is_empty() }
     }
 
+    /// Whether `cluster` is a predecessor. Backups and edges from before clusters had UIDs have 0, so their ID alone decides.
+    pub(crate) fn has_replaced(&self, cluster: &ClusterIdentity) -> bool {
+        let matches =
+            |earlier: &ClusterIdentity| earlier.id == cluster.id && (earlier.uid == cluster.uid || earlier.uid == 0 || cluster.uid == 0);
+        cluster.uid != self.cluster_uid && self.cluster.predecessors.iter().any(matches)
+    }
+
     /// Makes the state of the cluster `old_id` that of its successor, which expects `members` to join it.
     pub(crate) fn succeed(&mut self, old_id: String, members: Vec<FormerMember>, new_uid: u64) {
         let record = Arc::make_mut(&mut self.cluster);

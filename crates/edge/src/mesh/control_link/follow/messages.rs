@@ -118,8 +118,11 @@ impl Link {
         (is_same || self.is_replaced_by(welcome)) && self.config.cluster_id.as_ref().is_none_or(answers_to)
     }
 
+    /// A backup or a kept state from before clusters had UIDs has 0, so the ID alone decides.
     fn is_replaced_by(&self, welcome: &Welcome) -> bool {
-        welcome.predecessors.iter().any(|earlier| earlier.id == self.cluster_id && earlier.uid == self.cluster_uid)
+        let is_ours = |uid: u64| uid == self.cluster_uid || uid == 0 || self.cluster_uid == 0;
+        welcome.cluster_uid != self.cluster_uid
+            && welcome.predecessors.iter().any(|earlier| earlier.id == self.cluster_id && is_ours(earlier.uid))
     }
 
     /// The edge serves with what it has until the successor's snapshot is complete.
