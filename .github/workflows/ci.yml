@@ -27,7 +27,7 @@ jobs:
           - bash .ci/test && bash .ci/test rust
           - bash .ci/test lint builds
           - bash .ci/test sdk api agents mcp clouds clients models presidio
-          - bash .ci/test batches recordings histories twin operations
+          - bash .ci/test batches recordings fixtures histories twin operations
           - bash .ci/test console catalog manual
           - bash .ci/test chart image cluster
           - bash .ci/test regions
