@@ -492,3 +492,8 @@ fn curved_quotes_get_a_warning_unless_they_are_quoted() {
     assert!(!warns("models: {a/b: {name: '“One”'}}"));
     assert!(!warns("models: {a/b: {name: Ann’s}}"));
 }
+
+#[test]
+fn a_number_may_be_the_name_of_an_entry_without_settings() {
+    assert_eq!(errors("organisations:\n  acme:\n  4712:\n"), [""; 0]);
+}

@@ -145,7 +145,8 @@ impl<'a> Reader<'a> {
                 continue;
             };
             // `{temperature: 0,7}` is valid YAML for a temperature of 0 and a key `7`.
-            if node.span.range().is_empty() && node.is_null() && key.parse::<u64>().is_ok() {
+            let follows_comma = self.text[..key_node.span.range().start].ends_with(',');
+            if follows_comma && node.span.range().is_empty() && node.is_null() && key.parse::<u64>().is_ok() {
                 let help = "inside `{…}`, a comma ends a value: write numbers as `0.15` and `1000`";
                 self.problems.push(Problem::error(key_node.span, format!("`{key}` is read as a key, and has no value")).help(help));
                 continue;
