@@ -1,7 +1,7 @@
 //! What follows from the responses of other nodes. Pure.
 
 use tidegate_consensus::{MemberStatus, Tolerance};
-use tidegate_proto::v1::{ClusterRecord, FormerMember, NodeDescription};
+use tidegate_proto::v1::{ClusterIdentity, ClusterRecord, FormerMember, NodeDescription};
 
 pub(crate) struct Survey {
     pub(crate) own: NodeDescription,
@@ -21,11 +21,17 @@ pub(crate) enum Kinship {
     Unrelated,
 }
 
+/// A backup from before clusters had UIDs has 0, and its cluster has got one in the migration. Then the ID alone decides.
+fn has_predecessor(node: &NodeDescription, cluster: &ClusterIdentity) -> bool {
+    let is_renamed = node.cluster.as_ref().is_some_and(|own| own.id != cluster.id);
+    node.predecessors.iter().any(|earlier| earlier == cluster || (is_renamed && earlier.uid == 0 && earlier.id == cluster.id))
+}
+
 pub(crate) fn kinship(own: &NodeDescription, other: &NodeDescription) -> Kinship {
     let ours = own.cluster.clone().unwrap_or_default();
     let theirs = other.cluster.clone().unwrap_or_default();
-    let has_replaced = own.predecessors.contains(&theirs);
-    let is_replaced = other.predecessors.contains(&ours);
+    let has_replaced = has_predecessor(own, &theirs);
+    let is_replaced = has_predecessor(other, &ours);
     match () {
         () if own.node_id == 0 || other.node_id == 0 => Kinship::Unrelated,
         // A new member has no UID until it has the state.
@@ -87,8 +93,6 @@ impl Survey {
 
 #[cfg(test)]
 mod tests {
-    use tidegate_proto::v1::ClusterIdentity;
-
     use super::*;
 
     /// Clusters as a letter and a UID, the newest last.
@@ -112,6 +116,9 @@ mod tests {
             ("a1", "a2", "a", Kinship::Unrelated),
             ("a1 b2 c3", "a1", "a", Kinship::Predecessor),
             ("a1 b2", "a9", "a", Kinship::Rival),
+            ("a0 b2", "a9", "a", Kinship::Predecessor),
+            ("a9", "a0 b2", "a", Kinship::Successor),
+            ("a0 a2", "a9", "a", Kinship::Rival),
             ("a1 b2", "c9", "c", Kinship::Unrelated),
             ("a1", "a1 b2", "a", Kinship::Successor),
             ("a1 b2", "a1 b3", "b", Kinship::Rival),
