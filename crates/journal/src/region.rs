@@ -173,6 +173,11 @@ impl RegionLedger {
         format!("{}:{}owners", self.prefix, series.infix())
     }
 
+    /// The key of the hash that says how much of each journal the region has.
+    fn places_key(&self) -> String {
+        format!("{}:places", self.prefix)
+    }
+
     fn record_key(&self, id: &str) -> String {
         format!("{}:record:{}", self.prefix, escaped(id))
     }

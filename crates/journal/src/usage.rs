@@ -126,7 +126,7 @@ impl Unsent {
         self.is_accepted.load(Ordering::Relaxed)
     }
 
-    /// Notes whether control nodes have ever imported a Redis of this region.
+    /// Notes whether control nodes have imported a Redis that had this journal.
     pub fn set_was_imported(&self, was_imported: bool) {
         self.was_imported.get_or_init(|| was_imported);
     }

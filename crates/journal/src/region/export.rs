@@ -203,7 +203,7 @@ impl Export {
         if self.gate.store_refusal().is_some_and(|refusal| refusal.code == "OOM") {
             self.region.make_room().await?;
         }
-        let response = self.region.link.run("place", cmd("HGET").arg(self.places_key()).arg(&self.journal)).await?;
+        let response = self.region.link.run("place", cmd("HGET").arg(self.region.places_key()).arg(&self.journal)).await?;
         let place = bytes_of(&response).map(|bytes| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default();
         let is_known = known.is_none_or(|known| known == place);
         if let Some(next) = next
@@ -299,7 +299,7 @@ impl Export {
     }
 
     fn command(&self, batch: &Batch, series: Series, before: &str, after: &str) -> redis::Cmd {
-        let mut keys = vec![self.places_key(), self.region.stream_key(), self.region.owners_key(series), self.region.ids_key()];
+        let mut keys = vec![self.region.places_key(), self.region.stream_key(), self.region.owners_key(series), self.region.ids_key()];
         let mut arguments: Vec<Vec<u8>> = Vec::new();
         let mut push = |argument: &[u8]| arguments.push(argument.to_vec());
         for argument in [self.journal.as_str(), before, after] {
@@ -340,10 +340,6 @@ impl Export {
         let mut command = cmd("EVAL");
         command.arg(SCRIPT).arg(keys.len()).arg(keys).arg(arguments);
         command
-    }
-
-    fn places_key(&self) -> String {
-        format!("{}:places", self.region.prefix)
     }
 }
 

@@ -36,6 +36,13 @@ impl RegionLedger {
         Ok(Originals { owners, requests })
     }
 
+    /// The IDs of the journals that have added to the totals.
+    pub async fn journals(&self) -> Result<Vec<String>, StoreError> {
+        let fields_and_values = self.scan("HSCAN", &self.places_key()).await?;
+        let fields = fields_and_values.iter().step_by(2).map(|field| String::from_utf8_lossy(field).into_owned());
+        Ok(fields.filter(|field| !field.ends_with(":own")).collect())
+    }
+
     /// The rows of one of [`Originals::owners`].
     pub fn original_rows(&self, owner: &str, periods: &[Period]) -> OriginalRows<'_> {
         OriginalRows {

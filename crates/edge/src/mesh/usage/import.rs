@@ -5,11 +5,13 @@
 //! not say so, because a restored cluster lacks what an earlier one has acknowledged.
 
 use std::error::Error;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tidegate_journal::region::{Originals, RegionLedger};
+use tidegate_journal::segment::journal_id;
 use tidegate_journal::usage::{BATCH_ROWS, Import, Unsent, batches_of, new_source};
 use tidegate_ledger::{Increments, Period, Row};
 use tidegate_proto::v1::sync_client::SyncClient;
@@ -76,6 +78,10 @@ pub async fn import_from_redis(
         }
     }
     cluster.upload(&rows).await?;
+    // If Redis is lost now, these tell each edge that its past must not be reported again.
+    let journals = retry(retry_for, async || Ok(region.journals().await?)).await?;
+    let receipts: Vec<_> = journals.iter().map(|journal| receipt_of(journal)).collect();
+    cluster.call(async |totals| Ok(upload_all(totals, &receipts).await?)).await?;
     cluster.call(async |totals| Ok(upload_all(totals, std::slice::from_ref(&last)).await?)).await?;
     Ok(RedisImport::Imported(originals.requests))
 }
@@ -83,14 +89,16 @@ pub async fn import_from_redis(
 /// Keeps [`Import`] up to date, for `tidegate status` and usage reports. Never returns while the edge has a Redis.
 pub(crate) async fn watch_import(shared: Arc<Shared>) {
     let (Some(totals), Some(region)) = (&shared.spend.mesh_totals, shared.spend.totals.region()) else { return };
-    tokio::join!(ask_if_imported(totals, &shared.region), watch_originals(totals, region, &shared.region));
+    tokio::join!(ask_if_imported(totals, shared.config.ledger.directory.as_deref()), watch_originals(totals, region, &shared.region));
 }
 
 /// Needs no Redis, which may have been lost since.
-async fn ask_if_imported(totals: &MeshTotals, region: &str) {
+async fn ask_if_imported(totals: &MeshTotals, directory: Option<&Path>) {
+    let Some(directory) = directory else { return };
     loop {
-        if let Ok(sources) = stored(totals, vec![source_of(region)]).await {
-            let was_imported = sources.iter().filter_map(|source| source.stored.as_ref()).any(|sequences| sequences.count() > 0);
+        if let Ok(journal) = journal_id(directory)
+            && let Ok(was_imported) = is_stored(totals, &receipt_of(&journal)).await
+        {
             return totals.unsent().set_was_imported(was_imported);
         }
         sleep(RETRY_AFTER).await;
@@ -163,11 +171,14 @@ impl Cluster<'_> {
 
 /// As the edges of 0.6.0 write it after their own import.
 fn last_batch(region: &str, originals: &Originals) -> UsageBatch {
-    UsageBatch { source: source_of(region), sequence: originals.requests * 2 + 2, ..UsageBatch::default() }
+    let source = Bytes::copy_from_slice(&blake3::derive_key("tidegate usage import", region.as_bytes())[..16]);
+    UsageBatch { source, sequence: originals.requests * 2 + 2, ..UsageBatch::default() }
 }
 
-fn source_of(region: &str) -> Bytes {
-    Bytes::copy_from_slice(&blake3::derive_key("tidegate usage import", region.as_bytes())[..16])
+/// An empty batch, which says that an import has included this journal.
+fn receipt_of(journal: &str) -> UsageBatch {
+    let source = Bytes::copy_from_slice(&blake3::derive_key("tidegate imported journal", journal.as_bytes())[..16]);
+    UsageBatch { source, sequence: 1, ..UsageBatch::default() }
 }
 
 async fn is_stored(totals: &MeshTotals, batch: &UsageBatch) -> BackfillResult<bool> {
