@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidegate_control::log::state::raise_feature_level;
 use tidegate_control::node::sync_service::{Presence, SyncLimits, SyncParts, SyncService};
 use tidegate_control::sync::publisher::Followers;
 use tidegate_control::{Agreement, Alone, Machine, Published, State};
@@ -15,9 +16,9 @@ use tidegate_edge::config::{
 };
 use tidegate_edge::control_link::ControlServices;
 use tidegate_edge::simulation::SimulatedEdge;
-use tidegate_proto::Kind;
 use tidegate_proto::v1::sync_server::SyncServer;
 use tidegate_proto::v1::{Change, Command, CreateKey, Resource, SyncAddress, command};
+use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::mesh::{incoming, server};
 use tidegate_runtime::{Clock, Tasks};
 
@@ -215,7 +216,7 @@ pub fn edge(network: &Network, clock: Clock, setup: &EdgeSetup<'_>) -> Simulated
     SimulatedEdge::start(config, clock, services)
 }
 
-/// The first entries of a log: two providers of one model `m`, and the key of [`KEY`].
+/// The first entries of a log: the feature level, two providers of one model `m`, and the key of [`KEY`].
 #[must_use]
 pub fn foundation() -> Vec<command::Body> {
     let resources: Vec<Resource> =
@@ -224,6 +225,7 @@ pub fn foundation() -> Vec<command::Body> {
             .map(|(kind, name)| resource(kind, name, &Body::default()))
             .collect();
     vec![
+        raise_feature_level(FeatureLevel::NEWEST, 1),
         command::Body::Change(Change { upserts: resources, immediate: true, ..Change::default() }),
         command::Body::CreateKey(CreateKey { key: Some(key_of("test", KEY, "")), ..CreateKey::default() }),
     ]
