@@ -323,7 +323,7 @@ async fn stored_retired_settings_are_neither_shown_nor_a_change_nor_a_conflict()
     assert_eq!(api.get("/resources?configuration").await["resources"][0]["spec"], current, "`tidegate export` reads this");
 
     for spec in [&stored, &current] {
-        let plan = api.ok(Method::POST, "/plan", file_with_routing(spec.clone())).await;
+        let plan = api.ok(Method::POST, "/plan?source=mesh.yaml", file_with_routing(spec.clone())).await;
         assert_eq!(plan["changes"], json!([]), "{spec}");
         assert_eq!(plan["ownership_changes"], 0, "{spec}");
     }
