@@ -1,6 +1,6 @@
 //! Lifts a cluster to the feature level of the previous release, which is the lowest that this binary serves.
 //!
-//! The leader runs the [`STEPS`] in order, and then records the level. Until then the cluster takes no other change and no edge. So a migration
+//! The leader runs the `STEPS` in order, and then records the level. Until then the cluster takes no other change and no edge. So a migration
 //! that is killed runs again from its first step, and each step must be idempotent. A new cluster takes the same way, without steps.
 
 mod old_peers;
