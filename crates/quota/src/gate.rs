@@ -243,8 +243,8 @@ impl Gate {
         Some(decision)
     }
 
-    /// The decision, after one round trip to the store, or after a short wait for running requests, a larger share or a restart of the store. Dropping the future before it is
-    /// ready gives back what it may have taken.
+    /// The decision, after one round trip to the store, or after a short wait for running requests, a larger share or a restart of
+    /// the store. Dropping the future before it is ready gives back what it may have taken.
     pub async fn reserve(&self, request: &ReserveRequest<'_>) -> Decision {
         let decision = match self.once(request).await {
             // Boxed, because few requests wait, and otherwise the future of every request would be as large as this one.
