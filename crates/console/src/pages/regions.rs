@@ -32,7 +32,7 @@ pub(super) fn all(health: &Health, usage: &[RegionProgress], recent: &FailureLis
     judged.collect()
 }
 
-/// Those that have responded.
+/// How many edges of a region have responded.
 fn edges(recent: &FailureList, region: &str) -> u32 {
     recent.edges_by_region.get(region).copied().unwrap_or(0)
 }
