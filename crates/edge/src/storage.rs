@@ -158,12 +158,16 @@ impl Storage {
             Place::Memory(values) => {
                 let mut values = values.lock();
                 let now = Instant::now();
-                values.put(*name, owner, value, now, now + ttl).into_iter().flatten().for_each(on_eviction);
+                for kind in values.put(*name, owner, value, now, now + ttl).into_iter().flatten() {
+                    on_eviction(kind);
+                }
                 return if values.contains(name) { Ok(()) } else { Err("its share of `storage.memory_bytes` is full".to_owned()) };
             }
             Place::Disk(disk) => {
                 let outcome = disk.run(name, Operation::Write(Write::Put { owner, value, ttl })).await?;
-                outcome.evicted.into_iter().for_each(on_eviction);
+                for kind in outcome.evicted {
+                    on_eviction(kind);
+                }
                 return if outcome.is_done { Ok(()) } else { Err("its share of `storage.disk_bytes` is full".to_owned()) };
             }
             Place::Redis(redis) => &**redis,
@@ -187,12 +191,16 @@ impl Storage {
                 let mut values = values.lock();
                 let now = Instant::now();
                 let sum = amount + values.get(name, now, None).and_then(|value| value.first_chunk().copied()).map_or(0, i64::from_le_bytes);
-                values.put(*name, owner, sum.to_le_bytes().to_vec().into(), now, now + ttl).into_iter().flatten().for_each(on_eviction);
+                for kind in values.put(*name, owner, sum.to_le_bytes().to_vec().into(), now, now + ttl).into_iter().flatten() {
+                    on_eviction(kind);
+                }
                 return Ok(sum);
             }
             Place::Disk(disk) => {
                 let outcome = disk.run(name, Operation::Write(Write::Add { owner, amount, ttl })).await?;
-                outcome.evicted.into_iter().for_each(on_eviction);
+                for kind in outcome.evicted {
+                    on_eviction(kind);
+                }
                 return Ok(outcome.sum);
             }
             Place::Redis(redis) => &redis.0,
@@ -219,7 +227,11 @@ async fn make_room(link: &RedisLink, entry: shares::Entry<'_>, on_eviction: impl
     let evicted = shares::add(link, &entry).await?;
     // One command each, because the keys are in different slots of a cluster.
     let deleted = try_join_all(evicted.iter().map(|(name, _)| delete(link, name))).await?;
-    evicted.iter().zip(deleted).filter(|(_, existed)| *existed).for_each(|((_, kind), _)| on_eviction(*kind));
+    for ((_, kind), existed) in evicted.iter().zip(deleted) {
+        if existed {
+            on_eviction(*kind);
+        }
+    }
     if evicted.iter().any(|(name, _)| name == entry.name) { Err("its share of `storage.redis` is full".to_owned()) } else { Ok(()) }
 }
 

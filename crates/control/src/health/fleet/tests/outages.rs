@@ -77,7 +77,9 @@ fn other_regions_avoid_a_vendors_outage_and_failed_connections_need_a_second_reg
         (&["us", "ap"], 5, true, [true, true, false]),
     ] {
         let mut agreed = Health::default();
-        regions.iter().for_each(|region| publish(&mut failing(region, models, connect), region, &mut agreed, 250));
+        for region in regions {
+            publish(&mut failing(region, models, connect), region, &mut agreed, 250);
+        }
         assert_eq!(avoided(&mut fleet(), &agreed, 0), expected, "{regions:?} {models} {connect}");
     }
 }
