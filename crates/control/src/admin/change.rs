@@ -287,4 +287,4 @@ fn with_keys(owners: &BTreeMap<Id, usize>) -> Vec<UsedOwner> {
 
 const INSEPARABLE: &str = "a team, guardrail or issuer, which is never staged, refers to another part of the change";
 /// How often a change is planned again because the state has changed meanwhile.
-const ATTEMPTS: usize = 5;
+pub(super) const ATTEMPTS: usize = 5;

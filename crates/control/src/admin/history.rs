@@ -18,10 +18,10 @@ use tidegate_proto::v1::{AuditChange, AuditEntry, Change, ResourceId, Revision, 
 use tidegate_proto::{Kind, Problem};
 
 use super::Admin;
-use super::change::{expect_revision, plan_view};
+use super::change::{ATTEMPTS, expect_revision, plan_view};
 use super::configuration::parse_kind;
 use super::privileges::{Review, Staging, authorize};
-use super::request::{Consistency, Write};
+use super::request::{Consistency, Write, WriteContext};
 use super::validation::Secrets;
 use super::views::{change_view, spec_view};
 use crate::log::state::{Id, State};
@@ -165,6 +165,17 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
         context.principal.may(Permission::Needs(Role::Operator))?;
         context.needs_reason()?;
     }
+    // Every new key or token holder advances the revision. Unless the client expects one, the rollback is planned again on the new state.
+    let mut retries = if request.expected_revision.is_some() { 0 } else { ATTEMPTS - 1 };
+    loop {
+        match try_rollback(&admin, &context, &request).await {
+            Err(error) if error.code == "conflict" && retries > 0 => retries -= 1,
+            outcome => return outcome,
+        }
+    }
+}
+
+async fn try_rollback(admin: &Admin, context: &WriteContext, request: &RollbackRequest) -> Result<Json<RollbackResponse>> {
     let edges = admin.connected().await;
     let state = admin.read(context.consistency).await?;
     let Some(mut wanted) = state.history().back_to(request.to) else {
@@ -217,7 +228,7 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
             ..state.change_to(wanted, !request.staged)
         }),
     };
-    let applied = admin.write(&context, rollback).await?;
+    let applied = admin.write(context, rollback).await?;
     Ok(Json(RollbackResponse { plan, rejecting_edges, written: Some((&applied).into()) }))
 }
 

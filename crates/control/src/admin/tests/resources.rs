@@ -337,3 +337,23 @@ async fn stored_retired_settings_are_neither_shown_nor_a_change_nor_a_conflict()
     assert_eq!(api.get("/resources/routing/mesh").await["spec"], current);
     assert_eq!(api.apply(file_with_routing(stored)).await["changed"], 0);
 }
+
+#[tokio::test]
+async fn a_new_key_stops_a_rollback_only_if_that_expects_a_revision() {
+    let api = Api::start().await;
+    api.apply(file_with_routing(json!({ "max_attempts": 2 }))).await;
+    let first = api.published.load().revision();
+    for round in 0..10 {
+        api.apply(file_with_routing(json!({ "max_attempts": 3 }))).await;
+        let rollback = api.ok(Method::POST, "/rollback", json!({ "to": first }));
+        let key = api.post("/keys", KEYS, json!({ "name": format!("key-{round}"), "reason": "r" }));
+        assert_eq!(tokio::join!(rollback, key).1.0, StatusCode::CREATED);
+        assert_eq!(api.stored_routing(), json!({ "max_attempts": 2 }));
+    }
+
+    api.apply(file_with_routing(json!({ "max_attempts": 3 }))).await;
+    let expected = api.published.load().revision();
+    api.post("/keys", KEYS, json!({ "name": "later", "reason": "r" })).await;
+    let (status, _) = api.post("/rollback", OPERATOR, json!({ "to": first, "expected_revision": expected, "reason": "r" })).await;
+    assert_eq!(status, StatusCode::CONFLICT);
+}
