@@ -294,7 +294,7 @@ control:
   # @type settings of a control node
   config: {}
   # -- Finalize an upgrade at this feature level, as soon as every control node and edge of all regions supports it. After that, `helm rollback`
-  # to the previous version no longer works. This version has level 7. `null`: the level stays. A new cluster starts at the newest level.
+  # to the previous version no longer works. This version has level 8. `null`: the level stays. A new cluster starts at the newest level.
   # @type integer or null
   finalizeFeatureLevel: null
   # -- Migrate a mesh that is below feature level 7. Set it in every region, after you have made a backup and stopped all edges and control nodes.

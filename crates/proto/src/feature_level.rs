@@ -18,10 +18,12 @@ pub struct FeatureLevel(u32);
 impl FeatureLevel {
     /// The level of 0.6.0.
     pub const V7: Self = Self(7);
+    /// The level of 0.7.0.
+    pub const V8: Self = Self(8);
     /// The level of the previous release. Peers must support it, and a cluster serves only at this level or above.
     pub const OLDEST: Self = Self::V7;
     /// The highest level that this binary supports.
-    pub const NEWEST: Self = Self::V7;
+    pub const NEWEST: Self = Self::V8;
 
     /// The level in a protobuf field. `None` for 0.
     pub fn new(number: u32) -> Option<Self> {
