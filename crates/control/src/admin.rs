@@ -14,6 +14,7 @@ mod declared_keys;
 mod edge_queries;
 mod embedded;
 mod error;
+mod faults;
 mod feature_level;
 mod history;
 mod key_lifetime;
@@ -35,7 +36,6 @@ mod sign_ins;
 mod status;
 #[cfg(test)]
 mod tests;
-mod unmatched;
 mod usage;
 mod validation;
 mod views;
@@ -104,6 +104,8 @@ pub struct AdminParts {
     pub validate: Validate,
     /// Rules of keys.
     pub validate_policy: ValidatePolicy,
+    /// Finds the restrictions that do not do what they say.
+    pub audit: tidegate_spec::fault::AuditResources,
     /// Reads what a resource does with secrets, and what it leaves unrestricted.
     pub inspect: Inspect,
     /// Seals providers' credentials; without it none can be put.
@@ -123,6 +125,7 @@ pub struct AdminParts {
 pub struct Admin {
     parts: Arc<AdminParts>,
     sign_ins: Arc<sign_ins::Pending>,
+    last_audit: Arc<faults::LastAudit>,
     /// Set if the only edge runs in this process.
     embedded: Option<Arc<Embedded>>,
     /// `None` without Raft.
@@ -144,7 +147,7 @@ pub async fn serve(admin: Admin, listener: Arc<dyn Accept>) {
 impl Admin {
     /// An API over these parts.
     pub fn new(parts: AdminParts) -> Admin {
-        Admin { parts: Arc::new(parts), sign_ins: Arc::default(), embedded: None, standing: None }
+        Admin { parts: Arc::new(parts), sign_ins: Arc::default(), last_audit: Arc::default(), embedded: None, standing: None }
     }
 
     pub(crate) fn with_standing(self, standing: Arc<Standing>) -> Self {

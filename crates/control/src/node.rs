@@ -131,7 +131,7 @@ impl Node {
         services: NodeServices,
         embedded: Option<Embedded>,
     ) -> Result<Node, NodeError> {
-        let NodeServices { registry, validate, validate_policy, inspect, read_limits, build } = services;
+        let NodeServices { registry, validate, validate_policy, audit, inspect, read_limits, build } = services;
         let Connections { clock, tasks, admin_tasks, raft, sync, admin: admin_listener, .. } = connections;
         let operations_server = config.operations.map(OpsServer::bind_configured).transpose()?;
 
@@ -222,6 +222,7 @@ impl Node {
             access: config.access.clone().advertised_as(&config.admin_address),
             validate,
             validate_policy,
+            audit,
             inspect,
             keyring: config.keyring.clone(),
             pepper: config.pepper.clone(),

@@ -5,6 +5,7 @@ pub(crate) mod cluster_level;
 pub(crate) mod discovery;
 pub(crate) mod hash;
 pub(crate) mod issuers;
+pub(crate) mod known_names;
 pub(crate) mod management;
 pub(crate) mod max_cost;
 pub(crate) mod problems;

@@ -53,6 +53,12 @@ pub struct Limit {
     /// The most by which a grant raises `amount` for one person.
     #[serde(skip)]
     pub max_grant: Option<u64>,
+    /// `model` with each name replaced by its slug, where that differs. `model` itself stays, because it names the counter.
+    #[serde(skip)]
+    pub model_slugs: Option<Arc<str>>,
+    /// The same for `provider`.
+    #[serde(skip)]
+    pub provider_slugs: Option<Arc<str>>,
 }
 
 impl Limit {
@@ -81,6 +87,8 @@ impl Limit {
             of_person: false,
             fallback: None,
             max_grant: None,
+            model_slugs: None,
+            provider_slugs: None,
         }
     }
 
@@ -105,12 +113,12 @@ impl Limit {
 
     /// Whether it counts requests for the model with this slug.
     pub fn counts_model(&self, slug: &str) -> bool {
-        self.model.as_deref().is_none_or(|group| is_in_group(group, slug))
+        self.model_slugs.as_ref().or(self.model.as_ref()).is_none_or(|group| is_in_group(group, slug))
     }
 
     /// Whether it counts requests that the provider with this slug serves.
     pub fn counts_provider(&self, slug: &str) -> bool {
-        self.provider.as_deref().is_none_or(|group| is_in_group(group, slug))
+        self.provider_slugs.as_ref().or(self.provider.as_ref()).is_none_or(|group| is_in_group(group, slug))
     }
 }
 

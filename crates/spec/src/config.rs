@@ -6,7 +6,7 @@ use tidegate_guardrails::Action;
 use tidegate_runtime::logging::LogConfig;
 use tidegate_runtime::telemetry::TelemetryConfig;
 
-use crate::document::{self, Environment, Place, Problem, Reading, Report};
+use crate::document::{self, Environment, Place, Problem, Reading, Report, Scope};
 use crate::file::{File, Removable};
 use crate::mesh::{Check, MeshConfig};
 use crate::process::console::{ConsoleConfig, PublicUrl};
@@ -35,15 +35,6 @@ pub struct ProcessConfig {
     pub console: Option<ConsoleConfig>,
     /// Only `tidegate serve` uses them.
     pub backups: BackupsConfig,
-}
-
-/// How much of a configuration a file holds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
-    /// All of it.
-    Whole,
-    /// What it lacks, such as API keys, may be in the control plane.
-    Part,
 }
 
 /// Reads and validates a text. `name` is what messages call it.
@@ -84,12 +75,21 @@ pub fn validate(
     if file.catalog.is_none() {
         validator.without_shipped(&file, root);
     }
-    let mesh = validator.mesh(&file, endpoints, root, whole.as_ref());
+    let mut mesh = validator.mesh(&file, endpoints, root, whole.as_ref());
     if let Some(key) = mesh.keys.iter().find(|key| key.expires_at.is_none()).filter(|_| mesh.defaults.max_key_lifetime.is_some()) {
         let message = "this key never expires: `max_key_lifetime` cannot know when a key of a file was made";
         validator.warning(root.get("keys").get(&key.name), message, "give it an `expires_at`");
     }
     let Validator { mut report, .. } = validator;
+    let faults = report.problems.iter().filter(|problem| problem.is_fault);
+    mesh.faults = faults
+        .map(|fault| tidegate_proto::Problem {
+            resource: None,
+            path: fault.path.clone(),
+            message: fault.message.clone(),
+            help: fault.help.clone(),
+        })
+        .collect();
     // For a large mesh, these take most of the memory.
     drop((file, whole));
     let tree = tree.without_values();

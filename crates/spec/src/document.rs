@@ -20,7 +20,7 @@ mod yaml;
 pub use de::ReadError;
 pub use escape::visible;
 pub(crate) use place::Place;
-pub use problem::{Finding, Problem, Report, Severity, Source};
+pub use problem::{Finding, Problem, Report, Scope, Severity, Source};
 pub(crate) use read::read_structure;
 pub use read::{Environment, Reading, read, read_file, read_with};
 pub use spelling::{SPELLINGS, Spelling};

@@ -10,6 +10,7 @@
 pub mod catalog;
 mod config;
 pub mod document;
+pub mod fault;
 pub mod file;
 mod localize;
 mod mesh;
@@ -23,8 +24,8 @@ mod tests;
 mod validator;
 pub mod value;
 
-pub use config::{Config, ProcessConfig, Scope, parse, validate};
-pub use document::{Environment, Report};
+pub use config::{Config, ProcessConfig, parse, validate};
+pub use document::{Environment, Report, Scope};
 pub use file::File;
 pub use mesh::{Check, MeshConfig, Policies, StateProblem};
 pub use validator::{OpenSealed, Secrets};

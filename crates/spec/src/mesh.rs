@@ -7,7 +7,7 @@ use secrecy::SecretString;
 use tidegate_proto::v1::Override;
 use tidegate_routing::Settings;
 
-use crate::document::{Node, Place};
+use crate::document::{Node, Place, suggest};
 use crate::file::{CatalogChoice, File};
 use crate::process::console::Binding;
 use crate::resource::{
@@ -51,6 +51,15 @@ pub struct MeshConfig {
     pub settings: Settings,
     /// What operators force here, already applied to `endpoints`: to be shown.
     pub overrides: Vec<Override>,
+    /// The [faults](crate::fault) that show without compiling it.
+    pub faults: Vec<tidegate_proto::Problem>,
+}
+
+impl MeshConfig {
+    /// The providers that only other regions reach.
+    pub fn unreachable_providers(&self) -> impl Iterator<Item = &ProviderConfig> {
+        self.unreachable.iter().map(|unreachable| &unreachable.provider)
+    }
 }
 
 /// What rules and requests refer to by name.
@@ -148,18 +157,20 @@ impl Validator<'_> {
                 self.warning(root.get("keys").get(name).get("store_content"), "this key cannot open voice sessions", help);
             }
         }
+        self.owners_of_bindings(file, root.get("role_bindings"));
         let keys_pepper = match &file.keys_pepper {
             Some(reference) => self.pepper(reference, root.get("keys_pepper")),
             None => None,
         };
         MeshConfig {
             overrides: Vec::new(),
+            faults: Vec::new(),
             unreachable: Vec::new(),
             revision: 1,
             organisations: self.organisations(&file.organisations, &names, root.get("organisations")),
             workspaces: self.workspaces(&file.workspaces, &file.organisations, &names, root.get("workspaces")),
             role_bindings: self.role_bindings(&file.role_bindings, root.get("role_bindings")),
-            keys: self.keys(&file.keys, &names, root.get("keys")),
+            keys: self.keys(&file.keys, &file.organisations, &names, root.get("keys")),
             presets: self.presets(&file.presets, root.get("presets")),
             policies: Policies {
                 experiments: self.experiments(&file.experiments, &file.workspaces, &models, &endpoints, &names, root.get("experiments")),
@@ -186,6 +197,25 @@ impl Validator<'_> {
             policies.fallbacks.push((slug.clone(), self.model_slugs(&raw.fallbacks, names, root.get("models").get(slug).get("fallbacks"))));
         }
         policies
+    }
+
+    /// In one file of several, the owner may be declared elsewhere.
+    fn owners_of_bindings(&mut self, file: &File, section: Place<'_>) {
+        if self.is_part {
+            return;
+        }
+        let organisations: Vec<&str> = file.organisations.0.iter().map(|(name, _)| name.as_str()).collect();
+        let workspaces: Vec<&str> = file.workspaces.0.iter().map(|(name, _)| name.as_str()).collect();
+        for (name, binding) in &file.role_bindings.0 {
+            for (field, owner, known) in
+                [("organisation", &binding.organisation, &organisations), ("workspace", &binding.workspace, &workspaces)]
+            {
+                if let Some(owner) = owner.as_deref().filter(|owner| !known.contains(owner)) {
+                    let help = suggest::advice(owner, known).unwrap_or_else(|| format!("declare it under `{field}s`"));
+                    self.fault(section.get(name).get(field), format!("no {field} `{owner}`"), help);
+                }
+            }
+        }
     }
 
     /// Reports a file that lets everybody in, or nobody.
@@ -244,6 +274,11 @@ pub(crate) fn names_of(providers: &[ProviderConfig], models: &[ModelConfig]) -> 
     let servers = || providers.iter().filter_map(|provider| Some((&provider.info.slug, provider.server.as_ref()?)));
     Names {
         providers: providers.iter().map(|provider| provider.info.slug.clone()).collect(),
+        provider_names: providers
+            .iter()
+            .flat_map(|provider| [&provider.info.slug, &provider.info.name])
+            .map(|name| name.to_lowercase())
+            .collect(),
         models: by_name,
         servers: servers().map(|(slug, _)| slug.clone()).collect(),
         discovered: servers().flat_map(|(_, server)| &server.models).map(|(_, slug)| slug.clone()).collect(),

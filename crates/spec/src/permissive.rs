@@ -1,14 +1,13 @@
 //! Settings that look like a restriction and are none: an empty list that allows everything, and a pattern with a control character.
 //!
-//! They are found in the tree, because the typed file cannot tell an empty value from an absent one. In a file they are warnings, since such files
-//! have started edges. The admin API rejects new ones.
+//! They are found in the tree, because the typed file cannot tell an empty value from an absent one. They are [faults](crate::fault).
 
 use tidegate_proto::Kind;
 
 use crate::document::{Node, Problem, Report, Value};
 use crate::resource::section_of;
 
-/// Adds a warning for each such setting of a file. `whole` is the tree before unreadable values were taken out.
+/// Adds a fault for each such setting of a file. `whole` is the tree before unreadable values were taken out.
 pub(crate) fn warn(tree: &Node, whole: Option<&Node>, report: &mut Report) {
     let mut search = Search { root: whole.unwrap_or(tree), found: Vec::new() };
     for section in tree.entries() {
@@ -19,7 +18,7 @@ pub(crate) fn warn(tree: &Node, whole: Option<&Node>, report: &mut Report) {
             None => {}
         }
     }
-    report.problems.extend(search.found.into_iter().map(|(problem, _)| problem.warning()));
+    report.problems.extend(search.found.into_iter().map(Problem::fault));
 }
 
 /// What the admin API rejects in the body of a resource, or in the policy of a key.
@@ -29,22 +28,16 @@ pub(crate) fn in_resource(kind: Kind, body: &[u8]) -> Vec<tidegate_proto::Proble
     tree.number_all();
     let mut search = Search { root: &tree, found: Vec::new() };
     search.resource(kind, &tree);
-    let rejected = search.found.into_iter().filter(|(_, if_new)| *if_new == IfNew::Reject);
-    rejected.map(|(Problem { path, message, help, .. }, _)| tidegate_proto::Problem { resource: None, path, message, help }).collect()
-}
-
-/// What the admin API does with a new finding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum IfNew {
-    /// It reads as "nothing is allowed" or as a working pattern, and is neither.
-    Reject,
-    /// It reads as "not set", and is. Programs write `null` for that.
-    Accept,
+    search
+        .found
+        .into_iter()
+        .map(|Problem { path, message, help, .. }| tidegate_proto::Problem { resource: None, path, message, help })
+        .collect()
 }
 
 struct Search<'a> {
     root: &'a Node,
-    found: Vec<(Problem, IfNew)>,
+    found: Vec<Problem>,
 }
 
 impl Search<'_> {
@@ -68,14 +61,14 @@ impl Search<'_> {
                 && (value.is_null() || (*empty == Empty::AllowsAll && is_empty(value)))
             {
                 let problem = Problem::at(self.root, value, format!("`{key}` is empty, so {effect}"));
-                self.found.push((problem.help(format!("list what is allowed, or remove `{key}` to allow everything")), IfNew::Reject));
+                self.found.push(problem.help(format!("list what is allowed, or remove `{key}` to allow everything")));
             } else if value.is_null() && OTHER_RESTRICTIONS.contains(&key) {
                 let problem = Problem::at(self.root, value, format!("`{key}` has no value, so it restricts nothing"));
-                self.found.push((problem.help("give it a value, or remove it"), IfNew::Accept));
+                self.found.push(problem.help("give it a value, or remove it"));
             }
             for mapping in value.items().iter().filter(|item| key == "mappings" && item.is_null()) {
                 let problem = Problem::at(self.root, mapping, "the mapping is empty, so every token matches");
-                self.found.push((problem.help("give it `claims`, remove its `-`, or write `{}` to admit every token"), IfNew::Reject));
+                self.found.push(problem.help("give it `claims`, remove its `-`, or write `{}` to admit every token"));
             }
             match key {
                 _ if PATTERNS.contains(&key) => self.patterns(value),
@@ -90,8 +83,7 @@ impl Search<'_> {
     fn process(&mut self, section: &str, node: &Node) {
         let mut report = |value: Option<&Node>, message: &str| {
             let empty = value.filter(|value| value.is_null() || is_empty(value));
-            self.found
-                .extend(empty.map(|value| (Problem::at(self.root, value, message).help("give it a value, or remove it"), IfNew::Accept)));
+            self.found.extend(empty.map(|value| Problem::at(self.root, value, message).help("give it a value, or remove it")));
         };
         match section {
             "admin" => {
@@ -131,7 +123,7 @@ impl Search<'_> {
 
     fn control_character(&mut self, node: &Node, control: char, help: &str) {
         let message = format!("the pattern has the control character U+{:04X}, so it misses what it is meant to match", u32::from(control));
-        self.found.push((Problem::at(self.root, node, message).help(help), IfNew::Reject));
+        self.found.push(Problem::at(self.root, node, message).help(help));
     }
 }
 

@@ -122,7 +122,7 @@ pub fn compile_resources<'r>(
     let bases = sources.iter().map(|id| base_of(&tree, id)).collect::<Vec<_>>();
     let mut whole = None;
     let file: Option<File> = read_structure(&mut tree, &mut whole, &mut report);
-    let Some(mut file) = file else { return Err(located(&report, &sources, &bases)) };
+    let Some(mut file) = file else { return Err(located(errors(&report), &sources, &bases)) };
     for (name, organisation) in &mut file.organisations.0 {
         if let Some(top_ups) = top_ups.get(name.as_str()) {
             organisation.credits = Some(top_ups.beside(organisation.credits));
@@ -137,6 +137,7 @@ pub fn compile_resources<'r>(
         validator.files = Files::Allowed(edge.allowed_files);
         validator.skips_undecryptable = edge.skips_undecryptable;
     }
+    crate::permissive::warn(&tree, whole.as_ref(), &mut validator.report);
     let mut mesh = validator.mesh(&file, endpoints, root, whole.as_ref());
     if let Some(edge) = options.edge {
         exposure::unread_variables(&file.providers).for_each(edge.warn);
@@ -151,7 +152,8 @@ pub fn compile_resources<'r>(
     }
     mesh.revision = options.revision;
     mesh.keys_pepper = options.pepper;
-    let mut problems = located(&validator.report, &sources, &bases);
+    mesh.faults = located(validator.report.problems.iter().filter(|problem| problem.is_fault), &sources, &bases);
+    let mut problems = located(errors(&validator.report), &sources, &bases);
     if problems.is_empty()
         && let Err(found) = check(&mesh)
     {
@@ -213,7 +215,7 @@ pub fn check_resources(
 /// Compiles the policy of a key: `body` is the JSON that its resource holds; an empty one is the default policy.
 ///
 /// # Errors
-/// Everything that is wrong with it. Models are not looked up: a key may be there before its models are.
+/// Everything that is wrong with it. Names are not looked up.
 pub fn key_policy(body: &[u8]) -> Result<KeyPolicy, Vec<Problem>> {
     if body.is_empty() {
         return Ok(KeyPolicy::default());
@@ -391,10 +393,14 @@ fn base_of(tree: &Node, id: &ResourceId) -> String {
     }
 }
 
-/// The errors, each with the resource that it is about. Warnings are left out: they are for people who write files.
-fn located(report: &Report, sources: &[ResourceId], bases: &[String]) -> Vec<Problem> {
-    let errors = report.problems.iter().filter(|problem| problem.severity == Severity::Error);
-    errors
+/// Warnings are left out: they are for people who write files.
+fn errors(report: &Report) -> impl Iterator<Item = &crate::document::Problem> {
+    report.problems.iter().filter(|problem| problem.severity == Severity::Error)
+}
+
+/// Each problem with the resource that it is about.
+fn located<'a>(problems: impl Iterator<Item = &'a crate::document::Problem>, sources: &[ResourceId], bases: &[String]) -> Vec<Problem> {
+    problems
         .map(|problem| {
             let resource = sources.get(problem.span.source()).cloned();
             let path = match bases.get(problem.span.source()) {
@@ -414,8 +420,7 @@ fn located(report: &Report, sources: &[ResourceId], bases: &[String]) -> Vec<Pro
 }
 
 fn plain(report: &Report) -> Vec<Problem> {
-    let errors = report.problems.iter().filter(|problem| problem.severity == Severity::Error);
-    errors
+    errors(report)
         .map(|problem| Problem { resource: None, path: problem.path.clone(), message: problem.message.clone(), help: problem.help.clone() })
         .collect()
 }

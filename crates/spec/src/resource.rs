@@ -23,7 +23,7 @@ pub use endpoint::{EndpointConfig, Prior};
 pub use experiment::ExperimentConfig;
 pub use guardrail::{ExternalCheck, GuardrailConfig, OnError, Scan};
 pub use issuer::{ClaimMapping, IssuerConfig, KeySource, LoginClient};
-pub use key::{KeyConfig, KeyPolicy};
+pub use key::{KeyConfig, KeyPolicy, NO_ORGANISATION};
 pub use model::{DefaultParameters, ModelClass, ModelConfig};
 pub use owner::{OrganisationConfig, WorkspaceConfig};
 pub use pool::{Overflow, PoolConfig};

@@ -10,7 +10,6 @@ use std::collections::{HashMap, HashSet};
 
 pub(crate) use files::Files;
 pub(crate) use secrets::{is_placeholder, placeholder};
-use tidegate_pattern::matches_pattern;
 
 use crate::document::{Environment, Node, Place, Problem, Report, Source, read_structure, suggest};
 
@@ -65,6 +64,8 @@ pub(crate) struct Disabled {
 #[derive(Default)]
 pub(crate) struct Names {
     pub(crate) providers: HashSet<String>,
+    /// Their slugs and display names, in lower case.
+    pub(crate) provider_names: HashSet<String>,
     /// Slugs and aliases of models; the value is the slug.
     pub(crate) models: HashMap<String, String>,
     /// The slugs of the providers that discover models.
@@ -132,20 +133,16 @@ impl<'a> Validator<'a> {
         self.dangling.entry("models").or_default().push(slug.to_owned());
     }
 
-    /// A name that is unknown is an error. A pattern that matches nothing is a warning: it may be meant for models to come.
+    /// Reports a slug in a restriction that is not declared. Patterns and other names are resolved by the code of edges, which finds their faults.
+    pub(crate) fn restricted_model(&mut self, entry: &str, names: &Names, place: Place<'_>) {
+        if entry.contains('/') && !entry.contains('*') {
+            self.known_model_or_class(entry, names, place);
+        }
+    }
+
     pub(crate) fn allowed_models(&mut self, entries: &[String], names: &Names, place: Place<'_>) {
         for (index, entry) in entries.iter().enumerate() {
-            let classes = || names.classes.iter().map(|class| format!("auto/{class}")).filter(|_| entry.starts_with("auto/"));
-            if !entry.contains('*') {
-                self.known_model_or_class(entry, names, place.item(index));
-            } else if !names.models.values().any(|slug| matches_pattern(entry, slug))
-                && !classes().any(|class| matches_pattern(entry, &class))
-                && !names.may_discover(entry)
-                // Otherwise all models are declared elsewhere.
-                && (!self.is_part || !names.models.is_empty())
-            {
-                self.warning(place.item(index), format!("`{entry}` matches nothing yet"), "patterns match whole slugs, not aliases");
-            }
+            self.restricted_model(entry, names, place.item(index));
         }
     }
 
@@ -213,6 +210,11 @@ impl<'a> Validator<'a> {
 
     pub(crate) fn warning(&mut self, place: Place<'_>, message: impl Into<String>, help: impl Into<String>) {
         self.report.problems.push(place.problem(message).help(help).warning());
+    }
+
+    /// Reports a restriction that restricts nothing.
+    pub(crate) fn fault(&mut self, place: Place<'_>, message: impl Into<String>, help: impl Into<String>) {
+        self.report.problems.push(place.problem(message).help(help).fault());
     }
 }
 

@@ -214,6 +214,7 @@ impl Topology {
         let mut sims = HashMap::new();
         let mut config = MeshConfig {
             overrides: Vec::new(),
+            faults: Vec::new(),
             unreachable: Vec::new(),
             revision: 1,
             providers: Vec::new(),
@@ -395,6 +396,7 @@ pub(crate) fn config_without_providers(slugs: &[&str]) -> MeshConfig {
     let nobody = SocketAddr::from(([127, 0, 0, 1], 1));
     MeshConfig {
         overrides: Vec::new(),
+        faults: Vec::new(),
         unreachable: Vec::new(),
         revision: 1,
         providers: topology.providers.iter().map(|draft| provider_config(draft, nobody)).collect(),

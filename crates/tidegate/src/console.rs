@@ -16,7 +16,6 @@ use tidegate_edge::auth::{KeyAdmission, OwnerPolicy, Restrictions};
 use tidegate_edge::config::{IssuerConfig, MeshConfig};
 use tidegate_ledger::{Money, Rate};
 use tidegate_quota::{Dimension, Limit, TokenKind, Window};
-use tidegate_routing::Preferences;
 
 pub(crate) use control_source::ControlSource;
 pub(crate) use edge_source::StandaloneSource;
@@ -105,7 +104,7 @@ fn unit_prices(mesh: &MeshConfig, model: &str) -> BTreeMap<String, Rate> {
 /// The levels of policy above keys.
 #[derive(Default)]
 struct Owners {
-    defaults: Preferences,
+    defaults: Arc<Restrictions>,
     organisations: HashMap<String, OwnerPolicy>,
     workspaces: HashMap<String, OwnerPolicy>,
     issuers: Vec<IssuerConfig>,
@@ -116,7 +115,7 @@ struct Owners {
 impl Owners {
     fn of(mesh: &MeshConfig) -> Self {
         Self {
-            defaults: mesh.defaults.preferences.clone(),
+            defaults: Restrictions::of_defaults(mesh),
             issuers: mesh.issuers.clone(),
             admission: KeyAdmission::of(mesh),
             organisations: mesh.organisations.iter().map(|one| (one.name.clone(), one.into())).collect(),
@@ -128,7 +127,7 @@ impl Owners {
     fn access(&self, key: &KeyInfo, own: &[OwnerPolicy]) -> KeyAccess {
         let organisation = key.organisation.as_ref().and_then(|name| self.organisations.get(name));
         let levels = organisation.into_iter().chain(key.workspace.as_ref().and_then(|name| self.workspaces.get(name))).chain(own);
-        let all = levels.fold(Restrictions::of_defaults(&self.defaults), |above, level| above.with_owner(level));
+        let all = levels.fold(Arc::clone(&self.defaults), |above, level| above.with_owner(level));
         KeyAccess { preferences: Arc::clone(&all.preferences), allows: Box::new(move |snapshot, model| all.allows(snapshot, model)) }
     }
 }

@@ -120,9 +120,6 @@ pub struct IssuedKey {
     /// When the key expires, in Unix seconds. Absent if it never does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<u64>,
-    /// What in its policy may not be meant, such as a model that does not exist.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

@@ -93,6 +93,7 @@ impl Admin {
             let immediate = is_at_once || not_staged.is_some();
             with_missing(missing, self.validate(&state, &edges, &plan.changes, &secrets, immediate).await)?;
             self.reject_permissive(&state, &plan.changes)?;
+            self.reject_new_faults(&state, &plan.changes).await?;
             let name = |new: &&SecretInput| CredentialName { provider: new.provider.clone(), credential: new.credential.clone() };
             let mut response = ChangeResponse {
                 secrets: new_secrets.iter().map(name).collect(),

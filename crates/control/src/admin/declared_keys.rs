@@ -31,11 +31,17 @@ pub(super) async fn reinstate(
         Ok(_) => return is(SecretState::Rotated),
         Err(_) if admin.may_have_revoked(&state, &id).await? => return is(SecretState::Revoked),
         Err(_) => {
-            belongs(&state, &body.organisation, &body.workspace)?;
+            // The key has worked before, so it is not rejected for a missing owner.
+            let organisation = if body.organisation.is_empty() && body.workspace.is_empty() {
+                super::keys::only_organisation(&state, Default::default()).unwrap_or_default()
+            } else {
+                super::keys::named_organisation(&state, body.organisation)
+            };
+            belongs(&state, &organisation, &body.workspace)?;
             let key = Key {
                 public_id: id,
                 name: body.name,
-                organisation: body.organisation,
+                organisation,
                 workspace: body.workspace,
                 disabled: body.disabled,
                 expires_at: KeyLifetime::of(&state).capped(body.expires_at.unwrap_or_default(), admin.parts.clock.unix_seconds()),

@@ -1,23 +1,26 @@
 //! Admin routes for API keys. The secret of an API key appears only in the response that creates it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::StatusCode;
 use prost::Message;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 use tidegate_admin::api::requests::{Edit, NewKey, Revoke, Role, Rotate};
 use tidegate_admin::api::{Confirmation, IssuedKey, KeyBlocked, KeyList, KeyView, LastUse, RotatedKey, Unconfirmed, Written};
+use tidegate_admin::words;
 use tidegate_admin::{AdminError, Created, Json, Path, Query, Result};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Applied, CreateKey, EdgeStatus, EditKey, Key, KeyRole, KeySecret, RevokeKeys, RotateKey, command};
 use tidegate_runtime::api_key::{ApiKey, RANDOM_BYTES, parse_imported_digest};
+use tidegate_spec::resource::NO_ORGANISATION;
 
+use super::Admin;
 use super::key_lifetime::{KeyLifetime, is_before};
 use super::planning::canonical;
 use super::request::{Consistency, ReasonOnly, Write, WriteContext};
-use super::{Admin, unmatched};
 use crate::cluster::upgrade::ResourceChange;
 use crate::log::state::{Id, State, organisation_in};
 use crate::sync::edges::Confirmed;
@@ -118,7 +121,6 @@ fn issued(applied: Applied, id: String, text: &ApiKey, is_stored: bool, expires_
         id,
         key: (!applied.replayed).then(|| text.expose().to_owned()),
         expires_at: (expires_at != 0).then_some(expires_at),
-        warnings: Vec::new(),
     }
 }
 
@@ -130,7 +132,13 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
     let policy = admin.policy(body.policy).await?;
     admin.reject_permissive_policy(&[], &policy)?;
     let state = admin.read(context.consistency).await?;
-    belongs(&state, &body.organisation, &body.workspace)?;
+    // An imported key keeps the owner that it had.
+    let organisation = if body.organisation.is_empty() && body.workspace.is_empty() && body.digest.is_none() {
+        only_organisation(&state, body.role)?
+    } else {
+        named_organisation(&state, body.organisation)
+    };
+    belongs(&state, &organisation, &body.workspace)?;
     let person = match &body.person {
         Some(_) if matches!(body.role, Role::Management) => return Err(AdminError::bad_request("a management key cannot have a `person`")),
         Some(id) => admin.person_for_key(&state, id).await?,
@@ -149,7 +157,7 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
         disabled: body.disabled,
         public_id: text.public_id().to_owned(),
         name: body.name,
-        organisation: body.organisation,
+        organisation,
         workspace: body.workspace,
         secrets: vec![imported.unwrap_or_else(|| admin.secret(&text))],
         expires_at,
@@ -161,19 +169,18 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
     if is_import {
         return import(&admin, &context, key, &state).await.map(Created);
     }
-    let warnings = unmatched::warnings(&key.policy, &state);
+    admin.reject_new_faults_of_key(&state, None, &key).await?;
     let create = CreateKey { key: Some(key), expected_revision: None };
     let applied = admin.write(&context, command::Body::CreateKey(create)).await?;
     let id = applied.name.clone();
     let is_stored = applied.name == text.public_id();
-    Ok(Created(IssuedKey { warnings, ..issued(applied, id, &text, is_stored, expires_at) }))
+    Ok(Created(issued(applied, id, &text, is_stored, expires_at)))
 }
 
 /// Creates a key whose text only its holder knows, unless it is there already.
-async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &State) -> Result<IssuedKey> {
+async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &Arc<State>) -> Result<IssuedKey> {
     let id = key.public_id.clone();
     let expires_at = (key.expires_at != 0).then_some(key.expires_at);
-    let warnings = unmatched::warnings(&key.policy, state);
     let settings = |key: Key| (key.name, key.organisation, key.workspace, key.disabled, key.expires_at, key.role, key.policy, key.person);
     let applied = match present(state, &id).map(|(stored, _)| settings(stored) == settings(key.clone())) {
         Ok(true) => Applied { revision: state.revision(), ..Applied::default() },
@@ -181,9 +188,12 @@ async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &State) 
             let message = format!("it exists as `{id}` with other settings, which were kept: edit that key to change them");
             return Err(AdminError::new(StatusCode::CONFLICT, "conflict", message));
         }
-        Err(_) => admin.write(context, command::Body::CreateKey(CreateKey { key: Some(key), expected_revision: None })).await?,
+        Err(_) => {
+            admin.reject_new_faults_of_key(state, None, &key).await?;
+            admin.write(context, command::Body::CreateKey(CreateKey { key: Some(key), expected_revision: None })).await?
+        }
     };
-    Ok(IssuedKey { written: (&applied).into(), id, key: None, expires_at, warnings })
+    Ok(IssuedKey { written: (&applied).into(), id, key: None, expires_at })
 }
 
 fn imported_secret(digest: &str) -> Result<KeySecret> {
@@ -199,7 +209,7 @@ fn seed_of(secret: &KeySecret) -> [u8; RANDOM_BYTES] {
     seed
 }
 
-pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context, body): Write<Edit>) -> Result<Json<EditedKey>> {
+pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context, body): Write<Edit>) -> Result<Json<Written>> {
     context.needs_reason()?;
     let policy = match body.policy {
         Some(policy) => Some(admin.policy(Some(policy)).await?),
@@ -208,9 +218,15 @@ pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context,
     let state = admin.read(context.consistency).await?;
     let (key, _) = present(&state, &path.id)?;
     admin.reject_permissive_policy(&key.policy, policy.as_deref().unwrap_or_default())?;
-    let organisation = body.organisation.as_ref().unwrap_or(&key.organisation);
-    belongs(&state, organisation, body.workspace.as_ref().unwrap_or(&key.workspace))?;
-    let warnings = unmatched::warnings(policy.as_deref().unwrap_or_default(), &state);
+    let organisation = body.organisation.map(|name| named_organisation(&state, name));
+    let edited = Key {
+        organisation: organisation.clone().unwrap_or_else(|| key.organisation.clone()),
+        workspace: body.workspace.clone().unwrap_or_else(|| key.workspace.clone()),
+        policy: policy.clone().unwrap_or_else(|| key.policy.clone()),
+        ..key.clone()
+    };
+    belongs(&state, &edited.organisation, &edited.workspace)?;
+    admin.reject_new_faults_of_key(&state, Some(&key), &edited).await?;
     let expires_at = body.expires_at.map(|asked| KeyLifetime::of(&state).of_edit(&key, asked)).transpose()?;
     let edit = EditKey {
         public_id: key.public_id,
@@ -218,21 +234,12 @@ pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context,
         disabled: body.disabled,
         expires_at,
         policy,
-        organisation: body.organisation,
+        organisation,
         workspace: body.workspace,
         expected_revision: body.expected_revision,
     };
     let applied = admin.write(&context, command::Body::EditKey(edit)).await?;
-    Ok(Json(EditedKey { written: (&applied).into(), warnings }))
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct EditedKey {
-    #[serde(flatten)]
-    written: Written,
-    /// As for a new key.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
+    Ok(Json((&applied).into()))
 }
 
 pub(super) async fn disable(
@@ -358,6 +365,29 @@ impl Admin {
         self.upgrades().check_settings([change]).await.map_err(AdminError::invalid)?;
         Ok(body)
     }
+}
+
+/// The organization of a new key that names no owner. A key without one would escape every budget and rule, so it is never the default.
+pub(super) fn only_organisation(state: &State, role: Role) -> Result<String> {
+    let names: Vec<&str> = state.newest().of_kind(Kind::Organisation).map(|(id, _)| id.name()).collect();
+    let help = format!("name its `organisation` or `workspace`, or the organisation `{NO_ORGANISATION}`");
+    match names[..] {
+        [only] => Ok(only.to_owned()),
+        [] if matches!(role, Role::Management) => {
+            Err(AdminError::bad_request(format!("a management key without an owner manages all keys: {help}")))
+        }
+        [] => Ok(String::new()),
+        _ => Err(AdminError::bad_request(format!(
+            "the key needs an owner, as there are {} organisations ({}): {help}",
+            names.len(),
+            words::list(&names, 10)
+        ))),
+    }
+}
+
+/// Empty for [`NO_ORGANISATION`], unless an organization has that name.
+pub(super) fn named_organisation(state: &State, name: String) -> String {
+    if name == NO_ORGANISATION && state.get(Kind::Organisation, &name).is_none() { String::new() } else { name }
 }
 
 pub(super) fn belongs(state: &State, organisation: &str, workspace: &str) -> Result<()> {

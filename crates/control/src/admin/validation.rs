@@ -134,13 +134,17 @@ impl Admin {
 
     async fn problems(&self, proposal: Proposal) -> Result<Vec<Problem>> {
         let validate = Validate::clone(&self.parts.validate);
-        // A large mesh takes a while to compile.
-        tidegate_runtime::spawn_blocking(move || validate(&proposal).err().unwrap_or_default()).await.map_err(|error| {
-            tracing::error!(%error, "configuration validation failed with an internal error; nothing was changed. Please report this bug");
-            let message = "the rules failed on this set of resources; nothing was changed. Please report this";
-            AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
-        })
+        in_background(move || validate(&proposal).err().unwrap_or_default()).await
     }
+}
+
+/// A large mesh takes a while to compile.
+pub(super) async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+    tidegate_runtime::spawn_blocking(work).await.map_err(|error| {
+        tracing::error!(%error, "configuration validation failed with an internal error; nothing was changed. Please report this bug");
+        let message = "the rules failed on this set of resources; nothing was changed. Please report this";
+        AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
+    })
 }
 
 fn never_staged(changes: &Changes) -> Changes {
@@ -159,7 +163,7 @@ fn resource_changes<'a>(state: &'a State, changes: &'a Changes) -> Vec<ResourceC
 }
 
 /// The resources of a set with changes, as the rules take them: without keys, which are many and have rules of their own.
-fn with(set: &ResourceSet, changes: &Changes) -> Vec<Resource> {
+pub(super) fn with(set: &ResourceSet, changes: &Changes) -> Vec<Resource> {
     let kept = set.iter().filter(|(id, _)| !id.kind().is_some_and(Kind::is_client) && !changes.contains_key(id));
     let mut resources: Vec<Resource> = kept.map(|(_, resource)| resource.as_ref().clone()).collect();
     resources.extend(changes.iter().filter_map(|(id, body)| Some(Resource { id: Some(id.into()), body: body.clone()?, revision: 0 })));

@@ -131,6 +131,8 @@ pub struct NodeServices {
     pub validate: Validate,
     /// Rules of keys.
     pub validate_policy: ValidatePolicy,
+    /// Finds the restrictions that do not do what they say.
+    pub audit: tidegate_spec::fault::AuditResources,
     /// Reads what a resource does with secrets, and what it leaves unrestricted.
     pub inspect: Inspect,
     /// Reads limits that span regions from declared things.

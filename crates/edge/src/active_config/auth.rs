@@ -8,6 +8,7 @@ mod account;
 mod admission;
 mod credential;
 mod failure_limiter;
+pub(crate) mod faults;
 mod freshness;
 mod keys;
 mod model_list;
@@ -41,6 +42,7 @@ pub use admission::KeyAdmission;
 pub(crate) use credential::key_of;
 pub(crate) use credential::{CLIENT_SECRET_PREFIX, GOOGLES_KEY, choose};
 pub(crate) use failure_limiter::{FailureLimiter, WINDOW};
+pub use faults::audit;
 pub(crate) use freshness::Freshness;
 pub(crate) use keys::Keys;
 pub(crate) use people::{People, Person};
@@ -153,7 +155,7 @@ impl AuthFailure {
             Self::Management => "This API key manages other keys; it cannot call models.",
             Self::Inference => "This API key calls models; managing keys requires a management key.",
             Self::Ownerless => {
-                "The organisation, the workspace or a guardrail of this API key does not exist. Ask an administrator to correct that."
+                "The settings of this API key or of its team cannot be used. Ask an administrator: `tidegate status` names the fault."
             }
             Self::Token(reason) | Self::Forbidden(reason) => reason,
             Self::Unmapped => {

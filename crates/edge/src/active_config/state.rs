@@ -34,7 +34,6 @@ use crate::capacity::ActivePool;
 use crate::config::{MeshConfig, PresetConfig};
 use crate::net::upstream::Origin;
 use credential::CredentialOut;
-use names::BareNames;
 pub use tidegate_spec::StateProblem;
 
 pub use compile::check;
@@ -77,7 +76,6 @@ pub(crate) struct RoutingState {
     presets: HashMap<String, PresetConfig>,
     /// JSON objects, for the models that have any.
     default_parameters: HashMap<ModelIndex, String>,
-    bare_names: BareNames,
 }
 
 impl RoutingState {

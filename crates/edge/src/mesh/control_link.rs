@@ -49,6 +49,7 @@ pub struct ControlServices {
 pub fn nothing() -> MeshConfig {
     MeshConfig {
         revision: 0,
+        faults: Vec::new(),
         providers: Vec::new(),
         models: Vec::new(),
         endpoints: Vec::new(),

@@ -19,6 +19,15 @@ pub enum Severity {
     Warning,
 }
 
+/// How much of a configuration a file holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// All of it.
+    Whole,
+    /// What it lacks, such as API keys, may be in the control plane.
+    Part,
+}
+
 /// One finding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
@@ -34,13 +43,24 @@ pub struct Problem {
     pub context: Option<Box<(Span, String)>>,
     /// It is about a name that the file does not declare, and that a control plane may have.
     pub is_unknown_name: bool,
+    /// A warning about a restriction that restricts nothing. It is an error for whoever writes the file; see [`Report::deny_faults`].
+    pub is_fault: bool,
 }
 
 impl Problem {
     /// An error at a place without a key path.
     pub fn error(span: Span, message: impl Into<String>) -> Problem {
         let message = visible(&message.into()).into_owned();
-        Problem { severity: Severity::Error, span, path: String::new(), message, help: Vec::new(), context: None, is_unknown_name: false }
+        Problem {
+            severity: Severity::Error,
+            span,
+            path: String::new(),
+            message,
+            help: Vec::new(),
+            context: None,
+            is_unknown_name: false,
+            is_fault: false,
+        }
     }
 
     /// An error about a value of a tree.
@@ -51,6 +71,11 @@ impl Problem {
     /// The same, as a warning.
     pub fn warning(self) -> Problem {
         Problem { severity: Severity::Warning, ..self }
+    }
+
+    /// The same as a warning about a restriction that restricts nothing.
+    pub fn fault(self) -> Problem {
+        Problem { is_fault: true, ..self.warning() }
     }
 
     /// Adds advice.
@@ -107,6 +132,14 @@ impl Report {
     /// Something makes the configuration unusable.
     pub fn has_errors(&self) -> bool {
         self.errors() > 0
+    }
+
+    /// Makes errors of the restrictions that restrict nothing. A process that starts on such a file goes on serving, and does not call this.
+    pub fn deny_faults(&mut self, scope: Scope) {
+        let may_exist = |problem: &Problem| scope == Scope::Part && problem.is_unknown_name;
+        for problem in self.problems.iter_mut().filter(|problem| problem.is_fault && !may_exist(problem)) {
+            problem.severity = Severity::Error;
+        }
     }
 
     /// The first error with its place, for whoever wants one sentence.

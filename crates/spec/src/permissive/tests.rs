@@ -60,14 +60,16 @@ fn a_control_node_warns_of_an_empty_list_of_certificates() {
 }
 
 #[test]
-fn the_admin_api_rejects_empty_allow_lists_and_broken_patterns_but_not_every_null() {
+fn the_admin_api_rejects_empty_restrictions_and_broken_patterns() {
     for (kind, body, path) in [
         (Kind::Key, json!({ "allowed_models": [] }), Some("allowed_models")),
         (Kind::Key, json!({ "preferences": { "quantizations": null } }), Some("preferences.quantizations")),
         (Kind::Workspace, json!({ "limits": [{ "models": ["a/*\n"] }] }), Some("limits[0].models[0]")),
         (Kind::Issuer, json!({ "mappings": [{}, null] }), Some("mappings[1]")),
         (Kind::Guardrail, json!({ "patterns": { "p": "\u{8}x" } }), Some("patterns.p")),
-        (Kind::Key, json!({ "limits": null, "preferences": { "data_region": null } }), None),
+        (Kind::Key, json!({ "limits": null }), Some("limits")),
+        (Kind::Key, json!({ "preferences": { "data_region": null } }), Some("preferences.data_region")),
+        (Kind::Key, json!({ "limits": [], "preferences": { "sort": null } }), None),
         (Kind::Provider, json!({ "headers": { "claims": null } }), None),
     ] {
         let paths: Vec<_> = in_resource(kind, body.to_string().as_bytes()).into_iter().map(|problem| problem.path).collect();

@@ -33,7 +33,7 @@ macro_rules! policy {
             /// When the key stops working, as in RFC 3339: `2027-01-31T00:00:00Z`, or `2027-01-31` for the start of that UTC day.
             #[serde(default, with = "As::<Option<Date>>")]
             pub expires_at: Option<u64>,
-            /// Name of the organisation that pays. Default: the workspace's, or none.
+            /// Name of the organisation that pays, or `none`. Needed if there are organizations and the key has no workspace.
             pub organisation: Option<String>,
             /// Name of the workspace.
             pub workspace: Option<String>,
@@ -100,6 +100,9 @@ policy! {
     pub rules: Rules,
 }
 
+/// What a key names in place of an organization, to have none.
+pub const NO_ORGANISATION: &str = "none";
+
 impl KeyConfig {
     /// A key that may do everything, without limits.
     #[must_use]
@@ -109,7 +112,13 @@ impl KeyConfig {
 }
 
 impl Validator<'_> {
-    pub(crate) fn keys(&mut self, keys: &Named<KeyConfig>, names: &Names, section: Place<'_>) -> Vec<KeyConfig> {
+    pub(crate) fn keys(
+        &mut self,
+        keys: &Named<KeyConfig>,
+        organisations: &Named<super::OrganisationConfig>,
+        names: &Names,
+        section: Place<'_>,
+    ) -> Vec<KeyConfig> {
         let mut configs = Vec::with_capacity(keys.0.len());
         // Files hold up to a hundred thousand keys: comparing each with all before it would take minutes.
         let mut owners: HashMap<[u8; 32], &str> = HashMap::with_capacity(keys.0.len());
@@ -127,12 +136,18 @@ impl Validator<'_> {
                 }
             }
             let allowed_models = key.allowed_models.iter().map(|model| names.slug(model).to_owned()).collect();
-            configs.push(KeyConfig { name: name.clone(), allowed_models, limits, ..key.clone() });
+            if key.organisation.is_none() && key.workspace.is_none() && !organisations.0.is_empty() {
+                let message = "the key has no organization, so no organization's limits and rules bind it";
+                self.fault(place, message, format!("give it an `organisation`, or `organisation: {NO_ORGANISATION}`"));
+            }
+            let is_named = |owner: &String| owner != NO_ORGANISATION || organisations.0.iter().any(|(name, _)| name == owner);
+            let organisation = key.organisation.clone().filter(is_named);
+            configs.push(KeyConfig { name: name.clone(), organisation, allowed_models, limits, ..key.clone() });
         }
         configs
     }
 
-    /// Without `names`, references are not looked up: a key of the control plane may be there before its models are.
+    /// Without `names`, references are not looked up.
     pub(crate) fn key_policy(&mut self, policy: KeyPolicy, names: Option<&Names>, place: Place<'_>) -> KeyPolicy {
         if let Some(names) = names {
             self.allowed_models(&policy.allowed_models, names, place.get("allowed_models"));

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tidegate_ledger::Money;
-use tidegate_pattern::matches_pattern;
 use tidegate_quota::{Dimension, Limit, Scope, TokenKind, Window};
 
 use crate::document::Place;
@@ -45,7 +44,7 @@ pub(super) struct WrittenLimit {
     spend_total: Option<u64>,
     /// Requests to models that cost nothing, from midnight to midnight.
     free_requests_per_day: Option<u64>,
-    /// Counts only requests for this model. Default: all.
+    /// Counts only requests for this model, by any name that a request may use for it. Default: all.
     model: Option<String>,
     /// Counts only requests that this provider serves. When the limit is reached, they go to another provider. Default: all providers.
     provider: Option<String>,
@@ -132,18 +131,20 @@ impl Validator<'_> {
     fn limit(&mut self, mut limit: Limit, names: Option<&Names>, place: Place<'_>) -> Limit {
         if let Some(names) = names {
             if let Some((model, at)) = place.text("model") {
-                self.known_model(model, names, at);
+                self.restricted_model(model, names, at);
                 limit.model = Some(names.slug(model).into());
             }
-            if let Some((provider, at)) = place.text("provider") {
+            if let Some((provider, at)) = place.text("provider")
+                && !names.provider_names.contains(&provider.to_lowercase())
+            {
                 self.known_provider(provider, names, at);
             }
             if let Some((fallback, at)) = place.text("fallback") {
-                self.known_model(fallback, names, at);
+                self.restricted_model(fallback, names, at);
             }
         }
-        self.patterns("model", "models", names.map(|names| names.models.values()), place);
-        self.patterns("provider", "providers", names.map(|names| names.providers.iter()), place);
+        self.patterns("model", "models", place);
+        self.patterns("provider", "providers", place);
         if limit.fallback.as_ref().is_some_and(|fallback| limit.provider.is_some() || limit.counts_model(fallback)) {
             let help = "give the limit `model` or `models` that leave the fallback out, and no provider";
             self.error(place.get("fallback"), "this fallback would never be used", help);
@@ -156,15 +157,13 @@ impl Validator<'_> {
         limit
     }
 
-    fn patterns<'k>(&mut self, one: &str, list: &str, known: Option<impl Iterator<Item = &'k String> + Clone>, place: Place<'_>) {
+    fn patterns(&mut self, one: &str, list: &str, place: Place<'_>) {
         if place.is_set(one) && place.texts(list).next().is_some() {
             self.error(place.get(list), "both one name and a list", "move the name into the list");
         }
         for (pattern, at) in place.texts(list) {
             if pattern.contains(',') {
                 self.error(at, "a pattern with a comma", "make each pattern an item of the list");
-            } else if known.clone().is_some_and(|mut known| !known.any(|slug| matches_pattern(pattern, slug))) {
-                self.warning(at, format!("`{pattern}` matches nothing yet"), "patterns match whole slugs, not aliases");
             }
         }
     }

@@ -215,12 +215,12 @@ impl Validator<'_> {
         let known: Vec<&str> = own.flat_map(|provider| &provider.credentials).map(|credential| credential.name.as_str()).collect();
         for (index, name) in raw.credentials.iter().enumerate().filter(|(_, name)| !known.contains(&name.as_str())) {
             let help = format!("they have `{}`", known.join("`, `"));
-            self.warning(place.get("credentials").item(index), format!("the pool's providers have no credential `{name}`"), help);
+            self.fault(place.get("credentials").item(index), format!("the pool's providers have no credential `{name}`"), help);
         }
         if (has_endpoints || !self.is_part)
             && !endpoints.iter().any(|endpoint| raw.has_endpoint(&endpoint.provider, &endpoint.model, &endpoint.name))
         {
-            self.warning(place, "the pool has no endpoint, so it limits nothing", "check `models` and `endpoints`: aliases do not match");
+            self.fault(place, "the pool has no endpoint, so it limits nothing", "check `models` and `endpoints`: aliases do not match");
         }
     }
 

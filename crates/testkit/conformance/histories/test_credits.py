@@ -93,7 +93,7 @@ def test_a_payment_counts_once_and_no_rollback_takes_it_back(reseller):
     with pytest.raises(ViolationError, match="another ID"):
         reseller.pay(name, 11, "first")
     reseller.pay(name, -4, "refund")
-    reseller.config["organisations"][name] |= {"credits": 20, "allowed_models": ["none/*", GPT]}
+    reseller.config["organisations"][name] |= {"credits": 20, "allowed_models": [GPT]}
     reseller.regions.apply(reseller.config)
     reseller.regions.change("rollback", "--to", str(before), "--yes", "--reason", "a wrong list of models")
 

@@ -285,10 +285,11 @@ pub(super) fn rollback(args: &RollbackArgs, output: &mut Output) -> anyhow::Resu
 
 fn read(path: &Path, output: &mut Output) -> Option<ResourceFile> {
     let load = if server::is_for_server(path) { server::resources } else { resources::load };
-    let (declared, report) = load(path, &Environment::of_process(), tidegate_edge::check);
+    let (declared, mut report) = load(path, &Environment::of_process(), tidegate_edge::check);
+    report.deny_faults(tidegate_spec::Scope::Part);
     // A secret that is missing here may be in the control plane already. If it is not, the control node says so.
     show_problems(&report, output);
-    declared
+    declared.filter(|_| !report.has_errors())
 }
 
 /// `None` if the file refers to names that the control plane does not have either. They have been shown.

@@ -10,6 +10,7 @@ use tidegate_config::{Config, Environment, Report, Secrets, server};
 use tidegate_edge::config::EndpointConfig;
 use tidegate_ledger::UnixMillis;
 use tidegate_spec::document::Finding;
+use tidegate_spec::{Scope, fault};
 use tidegate_wire::ModelName;
 
 use super::{BAD_CONFIG, show_problems};
@@ -24,12 +25,18 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
         return control(args, secrets, output);
     }
     let is_for_server = server::is_for_server(&args.file);
-    let (config, report) = if is_for_server {
+    let (config, mut report) = if is_for_server {
         server::check(&args.file, &Environment::of_process(), secrets, tidegate_edge::check)
     } else {
         crate::config_file::load(&args.file, &Environment::of_process(), secrets)
     };
+    if let Some(config) = &config {
+        fault::add_to_report(&tidegate_edge::auth::audit(&config.mesh).faults, &mut report);
+    }
+    // What a server's file refers to may have been made in the console.
+    report.deny_faults(if is_for_server && secrets == Secrets::Optional { Scope::Part } else { Scope::Whole });
     let is_good = !report.has_errors();
+    let config = config.filter(|_| is_good);
     let probes = config.as_ref().filter(|_| args.probe).map(|config| probe::all(&config.mesh)).transpose()?.unwrap_or_default();
     if args.json {
         let result = CheckResult { probes: &probes, good: is_good, ..CheckResult::of(config.as_ref(), &report) };
@@ -69,7 +76,9 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
 
 /// The file of a control node.
 fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let (control, report) = crate::config_file::load_control(&args.file, &Environment::of_process(), secrets);
+    let (control, mut report) = crate::config_file::load_control(&args.file, &Environment::of_process(), secrets);
+    report.deny_faults(Scope::Whole);
+    let control = control.filter(|_| !report.has_errors());
     if args.json {
         let mut response = CheckResult::of(None, &report);
         response.good = control.is_some();

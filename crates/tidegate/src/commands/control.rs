@@ -22,6 +22,8 @@ use tidegate_runtime::ops::{BuildInfo, register_build_info, register_process_met
 use tidegate_runtime::signals::{StopSignals, reload_signals};
 use tidegate_runtime::telemetry::{SpanBridge, Telemetry};
 use tidegate_runtime::{Tasks, logging};
+use tidegate_spec::fault::Audit;
+use tidegate_spec::replicated::CompileOptions;
 use tidegate_spec::replicated::{key_policy, shared_limits};
 use tidegate_spec::resource::provider::inspect;
 
@@ -291,9 +293,16 @@ pub(super) fn services(registry: Registry) -> NodeServices {
         validate: Arc::new(check_resources),
         inspect: Arc::new(inspect),
         validate_policy: Arc::new(|policy| key_policy(policy).map(drop)),
+        audit,
         read_limits: Arc::new(shared_limits),
         build: env!("CARGO_PKG_VERSION").to_owned(),
     }
+}
+
+fn audit(resources: &[tidegate_proto::v1::Resource]) -> Option<Audit> {
+    let options = CompileOptions { revision: 1, region: None, open: None, pepper: None, edge: None };
+    let config = tidegate_spec::replicated::compile_resources(resources.iter(), options, |_| Ok(())).ok()?;
+    Some(tidegate_edge::auth::audit(&config))
 }
 
 /// Reloads `raft.peers`, which changes whenever a region is resized. Every other setting needs a restart.

@@ -118,12 +118,12 @@ pub(crate) enum KeysCommand {
 Examples:
   tidegate keys create --name search
   tidegate keys create --name search --workspace dev --organisation acme --policy policy.json
-  tidegate keys create --name deploy --management")]
+  tidegate keys create --name deploy --management --organisation acme")]
 pub(crate) struct CreateArgs {
     /// Name in logs and bills.
     #[arg(long)]
     name: String,
-    /// Organization that owns the key, from `organisations`.
+    /// Organization that owns the key, or `none`. Default: that of the workspace, or else the only one.
     #[arg(long, alias = "organization")]
     organisation: Option<String>,
     /// Workspace of the key, from `workspaces`.
@@ -209,7 +209,7 @@ fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     };
     let response = post::<IssuedKey>(&args.plane, "/keys", &body)?;
     Needs::of_policy(&policy.unwrap_or_default()).warn(&AdminClient::new(&args.plane)?, output);
-    response.warnings.iter().for_each(|warning| output.note(format_args!("warning: {}", tidegate_config::visible(warning))));
+
     shown_once(&response, &response.json, &args.plane, output, &format!("Its id is {}.", response.id))
 }
 

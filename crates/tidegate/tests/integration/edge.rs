@@ -96,6 +96,36 @@ fn a_good_change_is_taken_over_and_a_bad_one_is_rejected() {
 }
 
 #[test]
+fn a_restriction_that_matches_nothing_fails_a_check_and_a_reload_but_no_start() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("tidegate.yaml");
+    let write = |models: &[&str], allowed: &str| {
+        std::fs::write(&path, format!("{}organisations: {{acme: {{allowed_models: [{allowed}]}}}}\n", config(models))).unwrap();
+    };
+    let run = |arguments: &[&str]| {
+        let output = Command::new(env!("CARGO_BIN_EXE_tidegate")).args(arguments).output().unwrap();
+        (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    };
+    write(&["one", "two"], "onne");
+    let (is_good, said) = run(&["check", path.to_str().unwrap()]);
+    assert!(!is_good && said.contains("organisations.acme.allowed_models[0]") && said.contains("did you mean `openai/one`"), "{said}");
+    let edge = Edge::start(&path);
+    let status = || run(&["status", "--url", &format!("http://{}", edge.operations)]).1;
+    assert!(status().contains("no model `onne`"), "{}", status());
+
+    write(&["one", "two"], "one, two");
+    edge.wait_for_reloads("applied", 1);
+    assert!(run(&["check", path.to_str().unwrap()]).0 && !status().contains("no model"));
+    for (count, allowed) in [(1, "one, tow"), (2, "")] {
+        write(&["one", "two"], allowed);
+        edge.wait_for_reloads("refused", count);
+    }
+    write(&["one"], "one, two");
+    edge.wait_for_reloads("applied", 2);
+    assert!(status().contains("no model `two`"), "a retired model is only reported: {}", status());
+}
+
+#[test]
 fn a_file_that_is_being_written_takes_nothing_away() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("tidegate.yaml");

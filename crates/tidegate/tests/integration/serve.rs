@@ -1,6 +1,7 @@
 //! `tidegate serve`, from an empty directory to a restored backup.
 
 mod guide;
+mod restrictions;
 pub(crate) mod rig;
 
 use std::collections::BTreeSet;

@@ -10,6 +10,7 @@ use tidegate_runtime::api_key::KeyEnv;
 #[serde(deny_unknown_fields)]
 pub struct NewKey {
     pub name: String,
+    /// `none` for a key that no organization binds. Default: that of the workspace, or else the only one.
     #[serde(default, alias = "organization")]
     pub organisation: String,
     #[serde(default)]

@@ -10,6 +10,7 @@ use tidegate_admin::api::IssuedKey;
 use tidegate_admin::api::requests::{Edit, NewKey, Revoke, Rotate};
 use tidegate_admin::{AdminError, Result, Role};
 use tidegate_ledger::UnixMillis;
+use tidegate_spec::resource::NO_ORGANISATION;
 
 use super::addresses;
 use super::detail::OVERLAPS;
@@ -32,13 +33,15 @@ const NOT_STORED: &str = "Your sign-in was not stored, so a key could not follow
     If this stays, the console's log tells an operator why.";
 
 pub(super) fn form(cx: &Context<'_>, teams: &[&Team]) -> Markup {
+    let must_choose = teams.iter().any(|team| team.organisation != teams[0].organisation);
     let teams = teams.iter().map(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref())).take(300);
     let fields = html! {
         (ui::field("Name", html! { input name="name" value=[cx.form.get("name")] required maxlength="100"; }))
         (ui::field("Team", html! {
-            select name="team" {
-                @if cx.scope.is_mesh() { option value="mesh" { "None" } }
+            select name="team" required {
+                @if must_choose { option value="" { "Choose a team" } }
                 @for team in teams { option value=(team.parameter()) selected[cx.form.get("team") == Some(&team.parameter())] { (team.label()) } }
+                @if cx.scope.is_mesh() { option value="mesh" selected[cx.form.get("team") == Some("mesh")] { "None" } }
             }
         }))
         (Expiries::of(cx, !cx.rights.has(Right::ChangeAllKeys)).field(cx, None))
@@ -68,14 +71,8 @@ async fn create_key(cx: &Context<'_>) -> Result<Response> {
     }
     let expiries = Expiries::of(cx, is_member);
     let expires_at = expiries.chosen(cx)?.unwrap_or_else(|| expiries.first(cx));
-    let catalog = cx.catalog()?;
 
     let models: Vec<&str> = cx.form.get("models").unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
-    // The admin API warns of a class or pattern that matches nothing.
-    let is_unknown = |name: &&&str| !name.starts_with("auto/") && !name.contains('*') && catalog.snapshot.model(name).is_none();
-    if let Some(unknown) = models.iter().find(is_unknown) {
-        return Err(AdminError::bad_request(format!("There is no model `{unknown}`. The Models page lists all.")));
-    }
     let mut policy = if models.is_empty() { json!({}) } else { json!({ "allowed_models": models }) };
     limits::apply(&mut policy, &cx.form)?;
     addresses::apply(&mut policy, &cx.form);
@@ -92,7 +89,7 @@ async fn create_key(cx: &Context<'_>) -> Result<Response> {
     let body = NewKey {
         person: person.map(|id| id.as_str().to_owned()),
         name: cx.form.required("name")?.to_owned(),
-        organisation: team.organisation.unwrap_or_default(),
+        organisation: team.organisation.unwrap_or_else(|| NO_ORGANISATION.to_owned()),
         workspace: team.workspace.unwrap_or_default(),
         expires_at: (expires_at != 0).then_some(expires_at),
         policy: Some(policy),
@@ -165,11 +162,10 @@ fn changeable(cx: &Context<'_>, right: Right) -> Result<KeyInfo> {
 
 /// The only page that shows a secret.
 fn issued(cx: &Context<'_>, title: &str, response: &Value) -> Result<Response> {
-    let IssuedKey { id, key, warnings, expires_at, .. } = &typed(response)?;
+    let IssuedKey { id, key, expires_at, .. } = &typed(response)?;
     let is_client = cx.data.key(id).is_none_or(|key| !key.management);
     let usable = key.as_deref().filter(|_| is_client).zip(example_model(cx, id));
     let body = html! {
-        @for warning in warnings { p.notice.warn { (ui::message(warning)) } }
         section.card {
             @match key.as_deref() {
                 Some(secret) => { p { "Copy the key now. It is not stored, and cannot be shown again." } div #secret { (ui::snippet("The key", secret)) } }

@@ -16,6 +16,7 @@ use super::people::{Grant, OTHER_WORKSPACE, Person};
 use super::restrictions::OwnerPolicy;
 use super::{AuthFailure, Keys, Policy, Restrictions};
 use crate::active_config::hash;
+use crate::active_config::known_names::KnownNames;
 use crate::active_config::rules::{ActiveRules, RuleCompiler};
 use crate::config::{ClaimMapping, IssuerConfig, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
 
@@ -33,6 +34,8 @@ pub(crate) struct Owners {
     rules: RuleCompiler,
     /// Whether any level above a key has `allowed_addresses`.
     pub(super) limits_addresses: bool,
+    /// What the names in restrictions mean.
+    pub(crate) known: Arc<KnownNames>,
     /// Those of the defaults.
     restrictions: Arc<Restrictions>,
     /// With those of an organization, or of a workspace and its organization. Made when they are first needed.
@@ -138,7 +141,9 @@ impl Owners {
         self.workspaces.iter().map(|(name, workspace)| (workspace.organisation.as_str(), name.as_str()))
     }
 
-    pub(crate) fn of_config(config: &MeshConfig) -> Self {
+    /// See [`KnownNames::of`] for `declared_models`.
+    pub(crate) fn of_config(config: &MeshConfig, declared_models: usize) -> Self {
+        let known = Arc::new(KnownNames::of(config, declared_models));
         let rules = RuleCompiler::new(&config.defaults.rules, &config.policies.guardrails);
         let of_teams = config.organisations.iter().map(|one| &one.rules).chain(config.workspaces.iter().map(|one| &one.rules));
         let of_mappings = config.issuers.iter().flat_map(|issuer| &issuer.mappings).map(|mapping| &mapping.policy.rules);
@@ -146,7 +151,8 @@ impl Owners {
             limits_addresses: of_teams.chain(of_mappings).chain([&config.defaults.rules]).any(|rules| rules.allowed_addresses.is_some()),
             rules,
             issuers: config.issuers.clone(),
-            restrictions: Restrictions::of_defaults(&config.defaults.preferences),
+            restrictions: Restrictions::with_names(&config.defaults.preferences, Arc::clone(&known)),
+            known,
             ..Self::of(&config.organisations, &config.workspaces)
         }
     }
@@ -262,6 +268,10 @@ impl Account {
         let of_person = mapped.into_iter().flat_map(|policy| &policy.limits).map(|limit| Limit { of_person: true, ..limit.clone() });
         let shared = workspace.into_iter().flat_map(|one| &one.limits).chain(organisation.into_iter().flat_map(|one| &one.limits));
         let mut limits: Vec<Limit> = own.policy.own.limits.iter().cloned().chain(of_person).chain(shared.cloned()).collect();
+        for limit in &mut limits {
+            limit.model_slugs = resolved(limit.model.as_deref(), |name| owners.known.model_slug(name));
+            limit.provider_slugs = resolved(limit.provider.as_deref(), |name| owners.known.provider_slug(name));
+        }
         let granted = own.person.zip(workspace).filter(|(person, _)| !person.record.grants.is_empty());
         let grant_ends = granted.and_then(|(person, workspace)| person.raise(&mut limits, &workspace.name, unix_seconds()));
         let counted_in = named.or_else(|| person.as_ref()?.host.as_ref()?.organisation.as_deref());
@@ -372,6 +382,13 @@ fn stricter(one: StoreDown, other: StoreDown) -> StoreDown {
     [StoreDown::Closed, StoreDown::Local].into_iter().find(|strict| [one, other].contains(strict)).unwrap_or(StoreDown::Open)
 }
 
+/// A limit's group of names with a slug for each name that has one. `None` if that changes nothing.
+fn resolved<'a>(group: Option<&'a str>, slug_of: impl Fn(&str) -> Option<&'a str>) -> Option<Arc<str>> {
+    let group = group?;
+    let slugs = group.split(',').map(|name| slug_of(name).unwrap_or(name)).collect::<Vec<_>>().join(",");
+    (slugs != group).then(|| slugs.into())
+}
+
 impl Membership {
     pub(super) fn of_config(key: &KeyConfig) -> Self {
         Self { organisation: key.organisation.as_deref().map(Into::into), workspace: key.workspace.as_deref().map(Into::into) }
@@ -385,7 +402,7 @@ impl Membership {
 pub fn limits_of(config: &MeshConfig, key: &str) -> Result<Option<Arc<LimitSet>>, UnknownKey> {
     let found = config.keys.iter().find(|one| one.name == key);
     let key = found.ok_or_else(|| UnknownKey(format!("there is no key `{key}` in this configuration")))?;
-    let owners = Arc::new(Owners::of_config(config));
+    let owners = Arc::new(Owners::of_config(config, config.models.len()));
     Ok(Account::of_config(key, &owners).map_err(UnknownKey)?.limits)
 }
 

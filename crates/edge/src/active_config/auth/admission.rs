@@ -18,7 +18,7 @@ impl KeyAdmission {
     /// Those of this configuration.
     #[must_use]
     pub fn of(config: &MeshConfig) -> Self {
-        Self(Some(Arc::new(Owners::of_config(config))))
+        Self(Some(Arc::new(Owners::of_config(config, config.models.len()))))
     }
 
     /// Whether this client may use a key of a file.

@@ -14,7 +14,7 @@ impl ModelList {
         Self(entries.into())
     }
 
-    /// The entries as they were written.
+    /// Its entries, with a slug for each name of a model.
     pub(crate) fn entries(&self) -> &[String] {
         &self.0
     }

@@ -5,13 +5,16 @@ use std::sync::Arc;
 use tidegate_routing::{Intent, ModelIndex, Plan, Preferences, Snapshot, TierChoice, Timestamp};
 
 use super::model_list::ModelList;
-use crate::config::{KeyPolicy, OrganisationConfig, WorkspaceConfig};
+use crate::active_config::known_names::KnownNames;
+use crate::config::{KeyPolicy, MeshConfig, OrganisationConfig, WorkspaceConfig};
 
 /// All levels together. Keys that add nothing share the value of their owner.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Restrictions {
     /// A model must be on each. None is empty.
     model_lists: Vec<ModelList>,
+    /// Resolves the entries of the lists that lower levels add.
+    known: Arc<KnownNames>,
     /// Residency, retention and the other provider preferences.
     pub preferences: Arc<Preferences>,
     pub(crate) deny_premium_tiers: bool,
@@ -42,19 +45,18 @@ impl From<&WorkspaceConfig> for OwnerPolicy {
 impl Restrictions {
     /// The top level.
     #[must_use]
-    pub fn of_defaults(preferences: &Preferences) -> Arc<Self> {
-        Arc::new(Self { preferences: Arc::new(preferences.clone()), ..Self::default() })
+    pub fn of_defaults(config: &MeshConfig) -> Arc<Self> {
+        Self::with_names(&config.defaults.preferences, Arc::new(KnownNames::of(config, config.models.len())))
+    }
+
+    pub(super) fn with_names(preferences: &Preferences, known: Arc<KnownNames>) -> Arc<Self> {
+        Arc::new(Self { preferences: Arc::new(binding(preferences)), known, ..Self::default() })
     }
 
     /// With the level of an organization or a workspace.
     #[must_use]
     pub fn with_owner(self: &Arc<Self>, owner: &OwnerPolicy) -> Arc<Self> {
-        let mut preferences = owner.preferences.clone();
-        // An order without fallbacks is a filter, and a lower level could replace either setting.
-        if !preferences.fallbacks_allowed() && !preferences.order.is_empty() {
-            preferences.only.push(preferences.order.clone());
-        }
-        self.with(&owner.allowed_models, &preferences, [false; 2])
+        self.with(&owner.allowed_models, &owner.preferences, [false; 2])
     }
 
     /// With the level of a key or a person.
@@ -64,10 +66,11 @@ impl Restrictions {
 
     fn with(self: &Arc<Self>, models: &[String], preferences: &Preferences, [tiers, tools]: [bool; 2]) -> Arc<Self> {
         let mut next = Self::clone(self);
-        let list = ModelList::new(models);
+        let slugs: Vec<String> = models.iter().map(|name| self.known.model_slug(name).unwrap_or(name).to_owned()).collect();
+        let list = ModelList::new(&slugs);
         next.model_lists.extend((!models.is_empty() && !self.model_lists.contains(&list)).then_some(list));
         if *preferences != Preferences::default() {
-            next.preferences = Arc::new(Preferences::merge(&self.preferences, preferences.clone()));
+            next.preferences = Arc::new(Preferences::merge(&self.preferences, binding(preferences)));
         }
         next.deny_premium_tiers |= tiers;
         next.deny_paid_tools |= tools;
@@ -117,6 +120,15 @@ impl Restrictions {
     }
 }
 
+/// An order without fallbacks is a filter, and a lower level or a request could replace either setting.
+fn binding(preferences: &Preferences) -> Preferences {
+    let mut preferences = preferences.clone();
+    if !preferences.fallbacks_allowed() && !preferences.order.is_empty() {
+        preferences.only.push(preferences.order.clone());
+    }
+    preferences
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -124,7 +136,8 @@ mod tests {
     #[test]
     fn a_lower_level_cannot_lift_a_restriction() {
         let owner = |json| OwnerPolicy { preferences: Preferences::parse(json).unwrap(), ..OwnerPolicy::default() };
-        let organization = Restrictions::of_defaults(&Preferences::default()).with_owner(&owner(r#"{"zdr":true,"data_region":"eu"}"#));
+        let organization =
+            Restrictions::with_names(&Preferences::default(), Arc::default()).with_owner(&owner(r#"{"zdr":true,"data_region":"eu"}"#));
         let workspace = organization.with_owner(&owner(r#"{"zdr":false,"data_region":"us"}"#));
         assert!(workspace.preferences.zdr);
         assert_eq!(workspace.preferences.data_regions, ["eu", "us"]);

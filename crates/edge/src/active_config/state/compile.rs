@@ -11,7 +11,6 @@ use tidegate_wire::Quirks;
 use super::RoutingState;
 use super::credential::Credential;
 use super::model::ModelFacts;
-use super::names::BareNames;
 use super::provider::Provider;
 use super::snapshot::{quirks_of, spec_of};
 use super::target::Target;
@@ -38,7 +37,6 @@ impl RoutingState {
         let next_prices_at = config.endpoints.iter_mut().filter_map(|endpoint| endpoint.advance_prices(now)).min();
         let will_change = next_prices_at.is_some() || config.providers.iter().any(|provider| provider.server.is_some());
         let declared = will_change.then(|| Box::new(config.clone()));
-        let declared_models = config.models.len();
         let mut config = Cow::Owned(config);
         let Compiled { origins, providers, credentials, snapshot, quirks, owners, services } = Compiled::of(&mut config, previous)?;
         let mut config = config.into_owned();
@@ -57,8 +55,6 @@ impl RoutingState {
         let presets = config.presets.iter().map(|preset| (preset.slug.clone(), preset.clone())).collect();
         let indexed = (0u32..).map(ModelIndex::new).zip(&models);
         let default_parameters = indexed.filter_map(|(index, model)| Some((index, model.config.default_parameters.to_json()?))).collect();
-        let served = snapshot.endpoints().iter().zip(&targets).map(|(endpoint, target)| (endpoint.model(), &**target));
-        let bare_names = BareNames::of(&models, declared_models, served);
         let identities = providers.iter().filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
         let servers = providers.clone().into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
         let issuers = Issuers::of(&config.issuers, previous.and_then(|previous| previous.issuers.as_ref()));
@@ -82,7 +78,6 @@ impl RoutingState {
             origins,
             presets,
             default_parameters,
-            bare_names,
         };
         let experiments =
             state.config.policies.experiments.iter().filter_map(|config| super::ActiveExperiment::of(config, &state)).collect();
@@ -136,6 +131,7 @@ impl Compiled {
                 Err(message) => problems.push(StateProblem { section: "providers", entry: slug, message }),
             }
         }
+        let declared_models = config.models.len();
         let mut servers: Vec<_> = providers.iter().filter_map(|(slug, provider)| Some((slug, provider.server.as_ref()?))).collect();
         servers.sort_by_key(|(slug, _)| *slug);
         for (slug, server) in servers {
@@ -153,14 +149,14 @@ impl Compiled {
         if !problems.is_empty() {
             return Err(problems);
         }
-        let owners = owners_of(config, previous)?;
+        let owners = owners_of(config, declared_models, previous)?;
         Ok(Self { origins, providers, credentials, snapshot, quirks, owners, services })
     }
 }
 
 /// Compiles the organizations and workspaces, and checks the keys and issuer mappings against them.
-fn owners_of(config: &MeshConfig, previous: Option<&RoutingState>) -> Result<Arc<Owners>, Vec<StateProblem>> {
-    let owners = Owners::of_config(config);
+fn owners_of(config: &MeshConfig, declared_models: usize, previous: Option<&RoutingState>) -> Result<Arc<Owners>, Vec<StateProblem>> {
+    let owners = Owners::of_config(config, declared_models);
     let owners = match previous {
         Some(previous) => owners.with_shares(previous.owners.shares()),
         None => owners,

@@ -1,7 +1,6 @@
 //! The names by which clients may ask for a model besides its slug and aliases: without its author, as a dated snapshot, or as a moving name.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -9,34 +8,8 @@ use tidegate_routing::ModelIndex;
 use tidegate_spec::catalog::{author_of, is_repriced, moving_name};
 use tidegate_wire::Task;
 
-use super::model::ModelFacts;
 use super::{RoutingState, Target};
-
-/// Models by their name without its author, and by their name in the author's own API; `None` where several authors have a model of that name.
-pub(super) struct BareNames(HashMap<String, Option<ModelIndex>>);
-
-impl BareNames {
-    /// The first `declared_models` of `models` are configured, and the rest were discovered.
-    pub(super) fn of<'a>(models: &[ModelFacts], declared_models: usize, endpoints: impl Iterator<Item = (ModelIndex, &'a Target)>) -> Self {
-        let mut bare_names = HashMap::with_capacity(models.len());
-        for (position, model) in (0u32..).zip(models).filter(|(_, model)| model.task != Task::Tools) {
-            let found = bare_names.entry(bare(&model.slug)).or_insert(Some(ModelIndex::new(position)));
-            // A discovered model takes no short name away.
-            if *found != Some(ModelIndex::new(position)) && ModelIndex::new(position).get() < declared_models {
-                *found = None;
-            }
-        }
-        // Mistral calls `mistral-medium-3.5` `mistral-medium-2604`. Names with a whole date are snapshots, which are resolved apart.
-        for (model, target) in endpoints.filter(|(_, target)| is_at_author(target) && split_date(&target.upstream_model).is_none()) {
-            bare_names.entry(bare(&target.upstream_model)).or_insert(Some(model));
-        }
-        Self(bare_names)
-    }
-
-    fn get(&self, name: &str) -> Option<ModelIndex> {
-        *self.0.get(&bare(Some(name).filter(|name| !name.contains('/'))?))?
-    }
-}
+use crate::active_config::known_names::{bare, split_date};
 
 /// A vendor's name for one version of a model. The model's lists, limits and prices apply, and the vendor gets the name.
 #[derive(Debug, Clone)]
@@ -102,7 +75,7 @@ impl VendorName {
 impl RoutingState {
     /// The model that a client names: by slug or alias, or as its author's own SDKs do, without the author.
     pub(crate) fn named(&self, name: &str) -> Option<ModelIndex> {
-        self.exactly_named(name).or_else(|| self.bare_names.get(split_date(name).filter(|(_, date)| !date.contains('-'))?.0))
+        self.owners.known.model(name)
     }
 
     /// Like [`RoutingState::resolve`], without the guess for a new model.
@@ -112,7 +85,7 @@ impl RoutingState {
     }
 
     fn exactly_named(&self, name: &str) -> Option<ModelIndex> {
-        self.snapshot.model(name).or_else(|| self.bare_names.get(name))
+        self.snapshot.model(name).or_else(|| self.owners.known.bare_model(name))
     }
 
     /// Like [`RoutingState::named`], for a request that can pass a vendor's own name on.
@@ -128,11 +101,11 @@ impl RoutingState {
         }
         let known = match split_date(name) {
             Some((stem, date)) => {
-                self.bare_names.get(stem).zip(Some(if date.contains('-') { NameKind::Snapshot } else { NameKind::OnlySnapshot }))
+                self.owners.known.bare_model(stem).zip(Some(if date.contains('-') { NameKind::Snapshot } else { NameKind::OnlySnapshot }))
             }
             None => self.moving(name),
         };
-        let is_taken = || self.bare_names.0.contains_key(&bare(name));
+        let is_taken = || self.owners.known.has_bare(name);
         let (model, kind) = known.or_else(|| Some((self.relative_of(name).filter(|_| !is_taken())?, NameKind::NewModel)))?;
         let slug = &self.model(model).slug;
         let version = VendorName { model: (**slug).into(), name: name.into(), kind, has_fallen_back: None };
@@ -143,7 +116,7 @@ impl RoutingState {
 
     fn moving(&self, name: &str) -> Option<(ModelIndex, NameKind)> {
         let stem = name.strip_suffix("-latest")?;
-        if let Some(model) = moving_name(name).and_then(|slug| self.snapshot.model(slug)).or_else(|| self.bare_names.get(stem)) {
+        if let Some(model) = moving_name(name).and_then(|slug| self.snapshot.model(slug)).or_else(|| self.owners.known.bare_model(stem)) {
             return Some((model, NameKind::Moving));
         }
         let author = author_of(stem)?;
@@ -167,20 +140,6 @@ impl RoutingState {
 
 pub(super) fn is_at_author(target: &Target) -> bool {
     target.provider.info.has_own_name_for(&target.model)
-}
-
-/// The name of a model without its author, in one common spelling: some write `4-5` for `4.5`.
-pub(super) fn bare(slug: &str) -> String {
-    slug.rsplit('/').next().unwrap_or(slug).to_ascii_lowercase().replace('.', "-")
-}
-
-/// Splits off `-20251001` or `-2024-08-06`.
-pub(super) fn split_date(name: &str) -> Option<(&str, &str)> {
-    ["-20######", "-20##-##-##"].into_iter().find_map(|form| {
-        let (stem, date) = name.split_at_checked(name.len().checked_sub(form.len())?)?;
-        let fits = date.bytes().zip(form.bytes()).all(|(byte, wanted)| if wanted == b'#' { byte.is_ascii_digit() } else { byte == wanted });
-        fits.then(|| (stem, &date[1..]))
-    })
 }
 
 const MAX_NAME: usize = 128;

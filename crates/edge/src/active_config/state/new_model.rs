@@ -4,8 +4,9 @@ use tidegate_routing::ModelIndex;
 use tidegate_spec::catalog::is_listed;
 use tidegate_wire::Task;
 
-use super::names::{bare, is_at_author, split_date};
+use super::names::is_at_author;
 use super::{RoutingState, Target, VendorName};
+use crate::active_config::known_names::{bare, split_date};
 
 /// `claude-opus-5-6` is `claude-opus-`, 5.6 and nothing.
 #[derive(Debug, PartialEq, Eq)]

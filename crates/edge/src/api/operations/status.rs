@@ -12,8 +12,10 @@ use tidegate_admin::{FeatureLevelView, Json, OverrideView, State};
 use tidegate_journal::progress::Destination;
 use tidegate_journal::usage::Import;
 use tidegate_routing::Timestamp;
+use tidegate_spec::fault::FaultEffect;
 
 use super::EdgeSource;
+use crate::active_config::auth::faults;
 use crate::shared::Shared;
 
 pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>) -> Json<EdgeStatus> {
@@ -38,10 +40,17 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     let failing =
         failing.map(|one| Failing { message: format!("{} {}", one.sentence, one.extent()), unavailable_models: one.unavailable_models });
     let fault = shared.health.uptime.fault().map(|fault| format!("{} {}", fault.sentence(&shared.region), fault.evidence));
+    let faults = faults::of_served(&state.config, &state.owners, &shared.access.keys.load());
+    let described = |effect, what: &'static str| {
+        let found = faults.iter().filter(move |fault| fault.effect == effect);
+        found.take(MOST_FAULTS).map(move |fault| format!("{what}: {}", fault.problem))
+    };
+    let rejected_keys = described(FaultEffect::RejectsKeys, "API keys get 403");
+    let without_effect = described(FaultEffect::RestrictsNothing, "a restriction has no effect");
     Json(EdgeStatus {
         failing: failing.collect(),
-        problems: fault.into_iter().chain(problems.reported().into_values()).collect(),
-        notes: problems.new_models(&shared.state.load()),
+        problems: fault.into_iter().chain(problems.reported().into_values()).chain(rejected_keys).collect(),
+        notes: problems.new_models(&shared.state.load()).into_iter().chain(without_effect).collect(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         region: shared.region.to_string(),
         revision: state.snapshot.revision(),
@@ -85,3 +94,6 @@ fn only_in_redis(shared: &Shared) -> Option<&'static str> {
         Import::Done => Some("nothing"),
     }
 }
+
+/// Of each kind, so that the status stays readable.
+const MOST_FAULTS: usize = 20;

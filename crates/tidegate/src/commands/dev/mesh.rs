@@ -31,6 +31,7 @@ use tidegate_console::demo::{TENANTS, Tenant};
 use tidegate_runtime::api_key;
 use tidegate_runtime::signals::{ReloadSignals, StopSignals, reload_signals};
 use tidegate_runtime::{Tasks, logging, text_file};
+use tidegate_spec::resource::NO_ORGANISATION;
 use tokio::runtime::Runtime;
 
 use self::clients::{ClientKeys, LIMITED_KEY, LIMITED_POLICY, Tally};
@@ -265,9 +266,10 @@ impl Mesh<'_> {
         let of_tenant =
             |tenant: &Tenant| self.key(&format!("key-{}", tenant.key), &["--name", tenant.key, "--workspace", tenant.workspace]);
         Ok(ClientKeys {
-            own: self.key("key", &["--name", "dev"])?,
+            own: self.key("key", &["--name", "dev", "--organisation", NO_ORGANISATION])?,
             tenants: TENANTS.iter().map(of_tenant).collect::<anyhow::Result<_>>()?,
-            limited: self.key(&format!("key-{LIMITED_KEY}"), &["--name", LIMITED_KEY, "--policy", &policy])?,
+            limited: self
+                .key(&format!("key-{LIMITED_KEY}"), &["--name", LIMITED_KEY, "--organisation", NO_ORGANISATION, "--policy", &policy])?,
         })
     }
 

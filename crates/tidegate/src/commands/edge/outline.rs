@@ -10,8 +10,12 @@ use secrecy::ExposeSecret;
 use tidegate_config::Config;
 use tidegate_edge::config::{EdgeConfig, KeyConfig, MeshConfig, ProviderConfig, Rules};
 use tidegate_ledger::Rate;
+use tidegate_proto::Kind;
+use tidegate_proto::v1::ResourceId;
 use tidegate_routing::Preferences;
 use tidegate_spec::ProcessConfig;
+use tidegate_spec::fault::{Fault, FaultEffect, introduced};
+use tidegate_spec::resource::section_of;
 
 /// The parts of a configuration that are compared with the next one.
 pub(super) struct Outline {
@@ -32,6 +36,7 @@ pub(super) struct MeshOutline {
     pub(super) restrictions: BTreeMap<Box<str>, Restrictions>,
     /// The name of the key that comes last in the file.
     pub(super) last_key: Option<Box<str>>,
+    pub(super) faults: Vec<Fault>,
 }
 
 /// Which of the settings that restrict a key are set, in the order of [`Self::NAMES`].
@@ -110,6 +115,28 @@ impl MeshOutline {
             keys: mesh.keys.iter().filter(|key| !key.disabled).map(|key| (key.digest, key.name.as_str().into())).collect(),
             restrictions: mesh.keys.iter().map(|key| (key.name.as_str().into(), Restrictions::of(key))).collect(),
             last_key: mesh.keys.last().map(|key| key.name.as_str().into()),
+            faults: tidegate_edge::auth::audit(mesh).faults,
+        }
+    }
+
+    /// The faults that `new` introduces. A name that no longer matches because a model was removed is none: vendors retire models.
+    pub(super) fn new_faults_in(&self, new: &MeshOutline) -> Vec<Fault> {
+        let is_written =
+            |id: &ResourceId| id.kind.parse().is_ok_and(|kind| self.digest_of(kind, &id.name) != new.digest_of(kind, &id.name));
+        let mut faults = introduced(&self.faults, new.faults.clone());
+        faults.retain(|fault| match fault.effect {
+            FaultEffect::RejectsKeys => true,
+            FaultEffect::RestrictsNothing => fault.problem.resource.as_ref().is_none_or(is_written),
+            FaultEffect::NeedsLevel8 => false,
+        });
+        faults
+    }
+
+    fn digest_of(&self, kind: Kind, name: &str) -> Option<Hash> {
+        let section = section_of(kind);
+        match self.sections.iter().find(|(known, _)| *known == section) {
+            Some((_, entries)) => entries.get(name).map(|entry| entry.digest),
+            None => self.whole.iter().find(|(known, _)| *known == section).map(|(_, digest)| *digest),
         }
     }
 

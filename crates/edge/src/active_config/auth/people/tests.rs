@@ -77,7 +77,7 @@ fn a_personal_key_has_the_counters_of_its_persons_tokens_and_one_of_its_own() {
     let ann = person("ann", &json!({ "groups": ["interns"] }), &["eng"]);
     for (workspace, shared) in [(Some("eng"), 2), (None, 1)] {
         let config = config(workspace);
-        let owners = Arc::new(Owners::of_config(&config));
+        let owners = Arc::new(Owners::of_config(&config, config.models.len()));
         let policy = Policy::new(config.issuers[0].mappings[0].policy.clone(), Bytes::new());
         let membership = Arc::new(Membership { organisation: None, workspace: workspace.map(Into::into) });
         let token = Principal::of_token(&ann.id.usage_key("company"), Some(Arc::clone(&ann)), policy, membership).charged(&owners).unwrap();
@@ -93,7 +93,7 @@ fn a_personal_key_has_the_counters_of_its_persons_tokens_and_one_of_its_own() {
 #[test]
 fn a_personal_key_has_the_restrictions_of_the_mapping() {
     let key = key_of(&person("ann", &json!({ "groups": "interns" }), &[]));
-    let owners = Arc::new(Owners::of_config(&config(Some("eng"))));
+    let owners = Arc::new(Owners::of_config(&config(Some("eng")), 0));
     let account = key.charged(&owners).unwrap();
     assert!(account.restrictions.limits_models() && account.restrictions.deny_paid_tools && key.stores_content());
     assert_eq!(account.rules.as_ref().unwrap().mcp_tools, [["wiki/*"]]);
@@ -102,7 +102,7 @@ fn a_personal_key_has_the_restrictions_of_the_mapping() {
 
 #[test]
 fn a_key_works_only_while_the_last_sign_in_gives_access() {
-    let owners = Arc::new(Owners::of_config(&config(Some("eng"))));
+    let owners = Arc::new(Owners::of_config(&config(Some("eng")), 0));
     let omitted = AuthFailure::Forbidden(tidegate_identity::Undecided::Omitted.message());
     let unavailable = AuthFailure::Forbidden(tidegate_identity::Undecided::Unavailable.message());
     for (subject, claims, workspaces, expected) in [
@@ -123,7 +123,7 @@ fn the_client_must_be_in_the_addresses_of_every_level() {
     let mut config = config(Some("eng"));
     config.organisations[0].rules = only("10.0.0.0/8");
     config.issuers[0].mappings[0].policy.rules = only("10.1.0.0/16");
-    let owners = Arc::new(Owners::of_config(&config));
+    let owners = Arc::new(Owners::of_config(&config, config.models.len()));
     let key = key_of(&person("ann", &json!({ "groups": ["interns"] }), &[]));
     let clients = tidegate_runtime::client_address::ClientAddresses::default();
     let admits = |address: [u8; 4]| key.admits(clients.of_peer(address.into()), &owners).is_ok();
@@ -136,7 +136,7 @@ fn a_mapping_to_another_workspace_or_to_none_is_no_membership() {
     for mapped_to in [Some("sales"), None] {
         let mut config = config(mapped_to);
         config.workspaces.push(WorkspaceConfig::new("sales", "acme"));
-        let owners = Arc::new(Owners::of_config(&config));
+        let owners = Arc::new(Owners::of_config(&config, config.models.len()));
         let failure = |roles: &[&str]| key_of(&person("ann", &json!({ "groups": ["interns"] }), roles)).charged(&owners).err();
         assert_eq!([failure(&["eng"]), failure(&["sales"])], [None, Some(AuthFailure::Forbidden(NO_ACCESS))], "{mapped_to:?}");
     }
@@ -144,7 +144,7 @@ fn a_mapping_to_another_workspace_or_to_none_is_no_membership() {
 
 /// The account of an intern's key in `eng`.
 fn of_intern(config: &MeshConfig) -> Result<Arc<Account>, AuthFailure> {
-    key_of(&person("ann", &json!({ "groups": ["interns"] }), &["eng"])).charged(&Arc::new(Owners::of_config(config)))
+    key_of(&person("ann", &json!({ "groups": ["interns"] }), &["eng"])).charged(&Arc::new(Owners::of_config(config, config.models.len())))
 }
 
 #[test]

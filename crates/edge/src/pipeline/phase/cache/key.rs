@@ -164,7 +164,7 @@ mod tests {
             principal: "k1",
             organization: Some("acme"),
             workspace: None,
-            restrictions: &Restrictions::of_defaults(&Preferences::default()).with_owner(&owner),
+            restrictions: &Restrictions::of_defaults(&Default::default()).with_owner(&owner),
             preferences: &Preferences::parse(preferences).unwrap(),
             mode: Some(Mode::Latency),
             guardrails: Some(blake3::Hash::from_bytes([0x11; 32])),

@@ -34,6 +34,21 @@ impl Settings {
         (organisation, workspace, Some(policy))
     }
 
+    /// The control plane chooses the organization of a key that names no owner, and that choice stays.
+    pub(super) fn or_organisation(mut self, stored: Option<&str>) -> Self {
+        if let Some(stored) = stored
+            && self.get("organisation").is_null()
+            && self.get("workspace").is_null()
+        {
+            self.0.insert("organisation".to_owned(), stored.into());
+        }
+        self
+    }
+
+    pub(super) fn has_no_organisation(&self) -> bool {
+        self.get("organisation") == tidegate_spec::resource::NO_ORGANISATION
+    }
+
     /// With null for the fields that only `earlier` has. A restore can bring them back, so they are remembered.
     pub(super) fn after(mut self, earlier: &Self) -> Self {
         for field in earlier.0.keys() {

@@ -5,6 +5,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::api::requests::{Edit, Reinstate, Revoke};
 use tidegate_admin::api::{KeyView, Received, Reinstated, SecretState, Written};
+use tidegate_spec::resource::NO_ORGANISATION;
 
 use super::settings::{KeySpec, Settings};
 use crate::admin_client::{AdminClient, encode, if_found};
@@ -79,8 +80,9 @@ impl ManagedKey<'_> {
             let is_lost = is_behind && !self.record.revoked && self.record.replaced.is_some();
             return Ok(Some(if is_lost { ROTATED } else { "was revoked: delete its Secret to get a new key" }.to_owned()));
         };
+        let declared = declared.or_organisation(stored.organisation.as_deref());
         let present = Settings::from(KeySpec {
-            organisation: stored.organisation,
+            organisation: stored.organisation.or_else(|| declared.has_no_organisation().then(|| NO_ORGANISATION.to_owned())),
             workspace: stored.workspace,
             policy: stored.policy.as_object().cloned(),
         });

@@ -1,0 +1,117 @@
+//! Rejects a write that introduces a restriction which does not do what it says. Stored faults stay, so that an unchanged file still applies.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use prost::Message;
+use tidegate_admin::{AdminError, Result};
+use tidegate_proto::v1::Key;
+use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_spec::fault::{Audit, AuditResources, Fault, FaultEffect, introduced};
+
+use super::Admin;
+use super::validation::{Changes, in_background, with};
+use crate::log::state::{Id, State};
+
+/// The audit of the newest configuration. Creating thousands of keys must not compile it for each.
+#[derive(Default)]
+pub(super) struct LastAudit(Mutex<Option<(Vec<u64>, Arc<Audit>)>>);
+
+impl Admin {
+    /// A name that no longer matches because the change removes a model is not rejected: vendors retire models.
+    pub(super) async fn reject_new_faults(&self, state: &Arc<State>, changes: &Changes) -> Result<()> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let audit = self.parts.audit;
+        let last = Arc::clone(&self.last_audit);
+        let level = state.feature_level();
+        let state = Arc::clone(state);
+        let changes = changes.clone();
+        let faults = in_background(move || {
+            let Some(after) = audit(&with(state.newest(), &changes)) else { return Vec::new() };
+            let before = last.of(&state, audit);
+            let is_written = |fault: &Fault| fault.problem.resource.as_ref().is_some_and(|id| changes.contains_key(&Id::from(id)));
+            let mut faults = introduced(before.as_ref().map_or(&[], |before| &before.faults), after.faults.clone());
+            faults.retain(|fault| fault.effect == FaultEffect::RejectsKeys || is_written(fault));
+            if faults.is_empty() && changes.keys().any(applies_to_keys) {
+                faults = newly_rejected_keys(&state, before.as_deref(), &after);
+            }
+            faults
+        });
+        reject(faults.await?, level)
+    }
+
+    /// `before` is the key as it is stored.
+    pub(super) async fn reject_new_faults_of_key(&self, state: &Arc<State>, before: Option<&Key>, after: &Key) -> Result<()> {
+        if after.policy.is_empty() {
+            return Ok(());
+        }
+        let audit = self.parts.audit;
+        let last = Arc::clone(&self.last_audit);
+        let level = state.feature_level();
+        let state = Arc::clone(state);
+        // Faults are compared by the key's name, which an edit may change.
+        let before = before.map(|before| Key { name: after.name.clone(), ..before.clone() });
+        let after = after.clone();
+        let faults = in_background(move || {
+            let Some(audit) = last.of(&state, audit) else { return Vec::new() };
+            introduced(&before.map(|before| (audit.of_key)(&before)).unwrap_or_default(), (audit.of_key)(&after))
+        });
+        reject(faults.await?, level)
+    }
+}
+
+impl LastAudit {
+    fn of(&self, state: &State, audit: AuditResources) -> Option<Arc<Audit>> {
+        let kinds = Kind::ALL.into_iter().filter(|kind| !kind.is_client());
+        let resources = || kinds.clone().flat_map(|kind| state.newest().of_kind(kind)).map(|(_, resource)| resource);
+        let revisions: Vec<u64> = resources().map(|resource| resource.revision).collect();
+        let mut last = self.0.lock();
+        if last.as_ref().is_none_or(|(known, _)| *known != revisions) {
+            let resources: Vec<_> = resources().map(|resource| resource.as_ref().clone()).collect();
+            *last = audit(&resources).map(|audit| (revisions, Arc::new(audit)));
+        }
+        last.as_ref().map(|(_, audit)| Arc::clone(audit))
+    }
+}
+
+/// Whether the account of a key is put together from this resource.
+fn applies_to_keys(id: &Id) -> bool {
+    matches!(id.kind(), Some(Kind::Guardrail | Kind::Organisation | Kind::Workspace | Kind::Defaults))
+}
+
+/// Of keys with the same policy and owner, only the first is named.
+fn newly_rejected_keys(state: &State, before: Option<&Audit>, after: &Audit) -> Vec<Fault> {
+    let mut seen = HashSet::new();
+    let mut faults = Vec::new();
+    for (_, resource) in state.newest().of_kind(Kind::Key) {
+        let Ok(key) = Key::decode(resource.body.clone()) else { continue };
+        if key.policy.is_empty() || !seen.insert((key.policy.clone(), key.organisation.clone(), key.workspace.clone())) {
+            continue;
+        }
+        let mut found = (after.of_key)(&key);
+        found.retain(|fault| fault.effect == FaultEffect::RejectsKeys);
+        if !found.is_empty() {
+            faults.extend(introduced(&before.map(|before| (before.of_key)(&key)).unwrap_or_default(), found));
+        }
+        if faults.len() >= MOST_KEYS {
+            break;
+        }
+    }
+    for fault in &mut faults {
+        fault.problem.help.push("this API key would stop working: edit or revoke it first".to_owned());
+    }
+    faults
+}
+
+fn reject(mut faults: Vec<Fault>, level: FeatureLevel) -> Result<()> {
+    if level >= FeatureLevel::V8 {
+        faults.retain(|fault| fault.effect != FaultEffect::NeedsLevel8);
+    }
+    if faults.is_empty() { Ok(()) } else { Err(AdminError::invalid(faults.into_iter().map(|fault| fault.problem).collect())) }
+}
+
+/// As many as one error names.
+const MOST_KEYS: usize = 20;

@@ -1,0 +1,241 @@
+//! Finds the restrictions of a configuration and of its keys that do not do what they say.
+//!
+//! Accounts are put together and names are resolved as for a request. Control nodes and `tidegate check` reject what is found here, and
+//! `tidegate status` reports it.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::Deserialize;
+use tidegate_pattern::matches_pattern;
+use tidegate_proto::v1::{Key, ResourceId};
+use tidegate_proto::{Kind, Problem};
+use tidegate_quota::Limit;
+use tidegate_routing::Preferences;
+use tidegate_spec::document::suggest::nearest;
+use tidegate_spec::fault::{Audit, Fault, FaultEffect};
+use tidegate_spec::replicated::key_policy;
+
+use super::account::{Account, Membership, Own, Owners};
+use super::policy::Policy;
+use super::{AuthFailure, Keys};
+use crate::active_config::known_names::{KnownNames, bare};
+use crate::config::{KeyPolicy, MeshConfig, Rules};
+
+/// The faults of a configuration that no edge serves yet, with those of the keys in it.
+#[must_use]
+pub fn audit(config: &MeshConfig) -> Audit {
+    let owners = Arc::new(Owners::of_config(config, config.models.len()));
+    let mut faults = of_config(config, &owners);
+    for key in &config.keys {
+        let mut search = Search::of(&owners.known, Kind::Key, &key.name, &mut faults);
+        search.policy("", &KeyPolicy::of(key));
+    }
+    Audit { faults, of_key: Box::new(move |key| of_key(key, &owners)) }
+}
+
+/// The faults of what an edge serves. Of keys that share a policy or a fault, only the first is named.
+pub(crate) fn of_served(config: &MeshConfig, owners: &Arc<Owners>, keys: &Keys) -> Vec<Fault> {
+    let mut faults = of_config(config, owners);
+    let mut seen_policies = HashSet::new();
+    let mut seen_reasons: HashSet<String> = faults.iter().map(|fault| fault.problem.message.clone()).collect();
+    for (principal, account) in keys.accounts(owners) {
+        let mut search = Search::of(&owners.known, Kind::Key, principal.counted_as(), &mut faults);
+        if let Some(rejection) = &account.rejection
+            && rejection.failure == AuthFailure::Ownerless
+            && seen_reasons.insert(rejection.reason.clone())
+        {
+            search.rejects_keys(rejection.reason.clone());
+        }
+        if seen_policies.insert(Arc::as_ptr(&principal.policy)) {
+            search.policy("", &principal.policy.own);
+        }
+    }
+    faults
+}
+
+fn of_config(config: &MeshConfig, owners: &Arc<Owners>) -> Vec<Fault> {
+    let mut faults: Vec<Fault> =
+        config.faults.iter().map(|problem| Fault { problem: problem.clone(), effect: FaultEffect::RestrictsNothing }).collect();
+    let known = &*owners.known;
+
+    let mut search = Search::of(known, Kind::Defaults, "mesh", &mut faults);
+    search.preferences("preferences", &config.defaults.preferences);
+    search.mcp_tools("", &config.defaults.rules);
+
+    let mut broken = HashSet::new();
+    for organisation in &config.organisations {
+        let mut search = Search::of(known, Kind::Organisation, &organisation.name, &mut faults);
+        search.level("", &organisation.allowed_models, &organisation.preferences, &organisation.limits, &organisation.rules);
+        let membership = Membership { organisation: Some(organisation.name.as_str().into()), workspace: None };
+        if let Err(reason) = Account::of_membership(&membership, owners) {
+            search.rejects_keys(reason);
+            broken.insert(&organisation.name);
+        }
+    }
+    for workspace in &config.workspaces {
+        let mut search = Search::of(known, Kind::Workspace, &workspace.name, &mut faults);
+        search.level("", &workspace.allowed_models, &workspace.preferences, &workspace.limits, &workspace.rules);
+        let membership = Membership { organisation: None, workspace: Some(workspace.name.as_str().into()) };
+        if !broken.contains(&workspace.organisation)
+            && let Err(reason) = Account::of_membership(&membership, owners)
+        {
+            search.rejects_keys(reason);
+        }
+    }
+    for issuer in &config.issuers {
+        let mut search = Search::of(known, Kind::Issuer, &issuer.name, &mut faults);
+        for (index, mapping) in issuer.mappings.iter().enumerate() {
+            search.policy(&format!("mappings[{index}].policy."), &mapping.policy);
+        }
+    }
+    for preset in &config.presets {
+        if let Ok(PresetFields { provider }) = tidegate_json::from_slice(preset.fields.as_bytes()) {
+            Search::of(known, Kind::Preset, &preset.slug, &mut faults).preferences("provider", &provider);
+        }
+    }
+    faults
+}
+
+#[derive(Deserialize)]
+struct PresetFields {
+    provider: Preferences,
+}
+
+fn of_key(key: &Key, owners: &Arc<Owners>) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    // A policy that cannot be read is never stored.
+    let Ok(policy) = key_policy(&key.policy) else { return faults };
+    let mut search = Search::of(&owners.known, Kind::Key, &key.name, &mut faults);
+    search.policy("", &policy);
+    let named = |name: &str| (!name.is_empty()).then(|| name.into());
+    let membership = Membership { organisation: named(&key.organisation), workspace: named(&key.workspace) };
+    // The fault of an owner is reported with that owner.
+    if Account::of_membership(&membership, owners).is_ok()
+        && let Err(reason) = Account::of(&Own::new(&key.name, &membership, &Policy::new(policy, Bytes::new())), owners)
+    {
+        search.rejects_keys(reason);
+    }
+    faults
+}
+
+/// Collects the faults of one resource.
+struct Search<'a> {
+    known: &'a KnownNames,
+    kind: Kind,
+    name: &'a str,
+    found: &'a mut Vec<Fault>,
+}
+
+impl<'a> Search<'a> {
+    fn of(known: &'a KnownNames, kind: Kind, name: &'a str, found: &'a mut Vec<Fault>) -> Self {
+        Self { known, kind, name, found }
+    }
+
+    fn policy(&mut self, prefix: &str, policy: &KeyPolicy) {
+        self.level(prefix, &policy.allowed_models, &policy.preferences, &policy.limits, &policy.rules);
+    }
+
+    fn level(&mut self, prefix: &str, allowed_models: &[String], preferences: &Preferences, limits: &[Limit], rules: &Rules) {
+        for (index, entry) in allowed_models.iter().enumerate() {
+            let is_class = entry.starts_with("auto/") && self.known.classes().any(|class| matches_pattern(entry, class));
+            if !is_class {
+                self.model(&format!("{prefix}allowed_models[{index}]"), entry);
+            }
+        }
+        self.preferences(&format!("{prefix}preferences"), preferences);
+        for (index, limit) in limits.iter().enumerate() {
+            let path = format!("{prefix}limits[{index}]");
+            for entry in limit.model.iter().chain(&limit.fallback).flat_map(|group| group.split(',')) {
+                self.model(&path, entry);
+            }
+            for entry in limit.provider.iter().flat_map(|group| group.split(',')) {
+                self.provider(&path, entry);
+            }
+        }
+        self.mcp_tools(prefix, rules);
+    }
+
+    fn model(&mut self, path: &str, entry: &str) {
+        let known = self.known;
+        if known.is_slug_or_alias(entry) || known.may_discover(entry) {
+            return;
+        }
+        if entry.contains('*') {
+            if !known.model_slugs().any(|slug| matches_pattern(entry, slug)) {
+                let help = "a pattern matches whole slugs, such as `openai/gpt-5*`. `GET /v1/models` lists them";
+                self.unmatched(path, format!("`{entry}` matches no model"), help.to_owned());
+            }
+        } else if let Some(slug) = known.model_slug(entry) {
+            self.needs_level_8(path, entry, slug);
+        } else {
+            let mut names = known.model_slugs().chain(known.classes());
+            let near = nearest(entry, names.clone()).or_else(|| {
+                let bare_names: Vec<String> = names.clone().map(bare).collect();
+                let near = nearest(&bare(entry), bare_names.iter().map(String::as_str))?;
+                names.find(|name| bare(name) == near)
+            });
+            self.unmatched(path, format!("no model `{entry}`"), advice(near, "`GET /v1/models` lists the models"));
+        }
+    }
+
+    fn provider(&mut self, path: &str, entry: &str) {
+        let known = self.known;
+        if known.provider_slugs().any(|slug| matches_pattern(entry, slug)) {
+            return;
+        }
+        match known.provider_slug(entry) {
+            Some(slug) => self.needs_level_8(path, entry, slug),
+            None => self.no_provider(path, entry),
+        }
+    }
+
+    fn preferences(&mut self, path: &str, preferences: &Preferences) {
+        let only = preferences.only.iter().map(|list| ("only", list));
+        for (field, list) in only.chain([("ignore", &preferences.ignore), ("order", &preferences.order)]) {
+            for (index, entry) in list.iter().enumerate() {
+                if !self.known.is_provider_or_tag(entry) {
+                    self.no_provider(&format!("{path}.{field}[{index}]"), entry);
+                }
+            }
+        }
+    }
+
+    fn mcp_tools(&mut self, prefix: &str, rules: &Rules) {
+        for (index, pattern) in rules.mcp_tools.iter().flatten().enumerate() {
+            let Some((server, _)) = pattern.split_once('/') else { continue };
+            if server != "*" && !self.known.mcp_servers().any(|slug| matches_pattern(server, slug)) {
+                let help = advice(nearest(server, self.known.mcp_servers()), "add it under `providers`, with `service: mcp`");
+                self.unmatched(&format!("{prefix}rules.mcp_tools[{index}]"), format!("no MCP server `{server}`"), help);
+            }
+        }
+    }
+
+    fn no_provider(&mut self, path: &str, entry: &str) {
+        let help = advice(nearest(entry, self.known.provider_slugs()), "remove it, or add it under `providers`");
+        self.unmatched(path, format!("no provider `{entry}`"), help);
+    }
+
+    fn unmatched(&mut self, path: &str, message: String, help: String) {
+        self.push(path, message, vec![help], FaultEffect::RestrictsNothing);
+    }
+
+    fn needs_level_8(&mut self, path: &str, entry: &str, slug: &str) {
+        let help = format!("write `{slug}`, or finalize the upgrade");
+        self.push(path, format!("edges of 0.6.0 do not resolve `{entry}` here"), vec![help], FaultEffect::NeedsLevel8);
+    }
+
+    fn rejects_keys(&mut self, reason: String) {
+        self.push("", reason, Vec::new(), FaultEffect::RejectsKeys);
+    }
+
+    fn push(&mut self, path: &str, message: String, help: Vec<String>, effect: FaultEffect) {
+        let resource = Some(ResourceId { kind: self.kind.to_string(), name: self.name.to_owned() });
+        self.found.push(Fault { problem: Problem { resource, path: path.to_owned(), message, help }, effect });
+    }
+}
+
+fn advice(nearest: Option<&str>, otherwise: &str) -> String {
+    nearest.map_or_else(|| otherwise.to_owned(), |name| format!("did you mean `{name}`?"))
+}

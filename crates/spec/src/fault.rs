@@ -1,0 +1,100 @@
+//! Restrictions that do not do what they say.
+//!
+//! A fault is an error when it is written. One that is stored, or that arises because a model is retired, must not stop the rest of the
+//! configuration, so it is only reported.
+
+use std::collections::HashMap;
+
+use tidegate_proto::Problem;
+use tidegate_proto::v1::{Key, Resource};
+
+use crate::document::{Node, Place, Report};
+use crate::resource::section_of;
+
+/// One restriction that does not do what it says.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Fault {
+    /// Where it is, and what to do.
+    pub problem: Problem,
+    /// What follows from it.
+    pub effect: FaultEffect,
+}
+
+/// What follows from a [`Fault`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FaultEffect {
+    /// Edges reject the keys that it applies to.
+    RejectsKeys,
+    /// It matches nothing, or allows everything.
+    RestrictsNothing,
+    /// It works, but edges below feature level 8 do not resolve its name.
+    NeedsLevel8,
+}
+
+/// The faults of a configuration, as the code of edges finds them.
+pub struct Audit {
+    /// Those of its own resources.
+    pub faults: Vec<Fault>,
+    /// Finds those of an API key under this configuration.
+    pub of_key: Box<AuditKey>,
+}
+
+type AuditKey = dyn Fn(&Key) -> Vec<Fault> + Send + Sync;
+
+/// Audits a set of resources. `None` if edges would reject it as a whole.
+pub type AuditResources = fn(&[Resource]) -> Option<Audit>;
+
+/// Those of `after` that `before` lacks. A fault that has only moved within its resource is not new.
+pub fn introduced(before: &[Fault], mut after: Vec<Fault>) -> Vec<Fault> {
+    let identity = |Fault { problem, .. }: &Fault| {
+        let resource = problem.resource.as_ref().map(|id| (id.kind.clone(), id.name.clone()));
+        (resource, problem.message.clone())
+    };
+    let mut known: HashMap<_, usize> = HashMap::new();
+    for fault in before {
+        *known.entry(identity(fault)).or_default() += 1;
+    }
+    after.retain(|fault| match known.get_mut(&identity(fault)) {
+        Some(left) if *left > 0 => {
+            *left -= 1;
+            false
+        }
+        Some(_) | None => true,
+    });
+    after
+}
+
+/// Adds the faults of a file's resources to its report, each at its place.
+pub fn add_to_report(faults: &[Fault], report: &mut Report) {
+    let unreported = faults.iter().filter(|fault| fault.effect != FaultEffect::NeedsLevel8);
+    let mut unreported = unreported.filter_map(|fault| Some((fault.problem.resource.as_ref()?, fault))).peekable();
+    // The tree was freed. Only a file with faults is parsed again.
+    let Some(tree) = unreported.peek().and_then(|_| Node::read(&report.sources.first()?.text, 0, &mut Vec::new())) else { return };
+    for (id, Fault { problem, effect }) in unreported {
+        let Ok(kind) = id.kind.parse() else { continue };
+        let resource = Place::of(&tree).get(section_of(kind)).get(&id.name);
+        let steps = problem.path.split(['.', '[', ']']).filter(|step| !step.is_empty());
+        let place = steps.fold(resource, |place, step| step.parse().map_or_else(|_| place.get(step), |index| place.item(index)));
+        let found = problem.help.iter().fold(place.problem(&problem.message), |found, help| found.help(help));
+        report.problems.push(crate::document::Problem { is_unknown_name: *effect == FaultEffect::RestrictsNothing, ..found.fault() });
+    }
+    report.tidy();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_may_move_but_not_multiply() {
+        let fault = |path: &str, message: &str| Fault {
+            problem: Problem { resource: None, path: path.to_owned(), message: message.to_owned(), help: Vec::new() },
+            effect: FaultEffect::RestrictsNothing,
+        };
+        let before = [fault("limits[0]", "no model `a`")];
+        assert_eq!(introduced(&before, vec![fault("limits[1]", "no model `a`")]), []);
+        assert_eq!(introduced(&before, vec![fault("limits[0]", "no model `b`")]), [fault("limits[0]", "no model `b`")]);
+        let twice = vec![fault("limits[0]", "no model `a`"), fault("limits[1]", "no model `a`")];
+        assert_eq!(introduced(&before, twice), [fault("limits[1]", "no model `a`")]);
+    }
+}
