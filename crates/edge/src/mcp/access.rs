@@ -2,13 +2,9 @@
 
 use tidegate_pattern::matches_pattern;
 
-/// The allow-lists of a client.
+/// The allow-lists of a client. Each must have a matching pattern of `SERVER/TOOL`, and without any, nothing is allowed.
 #[derive(Clone, Copy)]
-pub(super) enum Access<'a> {
-    Nothing,
-    /// Each list must have a matching pattern of `SERVER/TOOL`.
-    Lists(&'a [Vec<String>]),
-}
+pub(super) struct Access<'a>(pub(super) &'a [Vec<String>]);
 
 impl Access<'_> {
     /// Whether some tool of the server could be allowed.
@@ -26,11 +22,11 @@ impl Access<'_> {
     }
 
     fn allows(self, server: &str, tools: impl Fn(&str) -> bool) -> bool {
-        let Self::Lists(lists) = self else { return false };
+        let Self(lists) = self;
         let matches = |pattern: &String| {
             let (of_server, of_tool) = pattern.split_once('/').unwrap_or((pattern, "*"));
             matches_pattern(of_server, server) && tools(of_tool)
         };
-        lists.iter().all(|list| list.iter().any(matches))
+        !lists.is_empty() && lists.iter().all(|list| list.iter().any(matches))
     }
 }

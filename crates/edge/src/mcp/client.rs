@@ -90,8 +90,7 @@ impl Client {
     }
 
     pub(super) fn access(&self) -> Access<'_> {
-        let lists = self.account.rules.as_ref().map_or(&[][..], |rules| &rules.mcp_tools);
-        if lists.is_empty() && self.account.restrictions.limits_models() { Access::Nothing } else { Access::Lists(lists) }
+        Access(self.account.rules.as_ref().map_or(&[], |rules| &rules.mcp_tools))
     }
 
     /// The servers of which the client may use anything.

@@ -52,7 +52,7 @@ pub struct Rules {
     /// Put prompts and responses into the traces that `telemetry` exports: masked, cut, and never under zero data retention. Default: `false`.
     pub trace_content: Option<bool>,
     /// MCP tools that may be listed and called, as patterns of `SERVER/TOOL` with `*`. A tool must be in the list of every level that has
-    /// one. Default: all, or none for a key with `allowed_models`.
+    /// one. If no level has one, none is allowed.
     pub mcp_tools: Option<Vec<String>>,
     /// IP addresses or CIDR ranges from which keys and tokens may be used. The client must be in the list of every level that has one. Behind a proxy,
     /// set `trusted_proxies`. Default: all.

@@ -25,10 +25,13 @@ def scripted():
 
 @pytest.fixture
 def start():
-    """Starts an edge. All edges have the same secret and the same key, whose settings are in `key`."""
+    """Starts an edge. All edges have the same secret and the same key, whose settings are in `key`. It is granted all servers."""
     with ExitStack() as stack:
 
-        def start(servers, key=None, **config):
+        def start(servers, key=None, granted=True, **config):
+            if granted:
+                defaults = config.get("defaults", {})
+                config["defaults"] = {**defaults, "rules": {"mcp_tools": ["*"], **defaults.get("rules", {})}}
             keys = {"test": {"digest": harness.new_key()[1], **(key or {})}, **config.pop("keys", {})}
             config = {"providers": servers, "keys": keys, "storage": {"secret": "env:SECRET"}, **config}
             return stack.enter_context(harness.configured(config, {"SECRET": "s" * 32, "TOKEN": "the-servers-token"}))

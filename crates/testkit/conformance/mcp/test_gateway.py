@@ -114,8 +114,8 @@ def test_allow_lists_of_key_and_workspace_apply_to_lists_and_calls(start, script
     assert "write" not in scripted.calls()[0][1]
 
 
-def test_a_key_with_allowed_models_has_no_tools_and_a_server_is_no_model(start, scripted):
-    edge = start(providers(docs=scripted.url), {"allowed_models": ["a/b"]}, models={"a/b": {}})
+def test_a_key_without_a_grant_has_no_tools_and_a_server_is_no_model(start, scripted):
+    edge = start(providers(docs=scripted.url), granted=False)
     assert message(rpc(edge, "/mcp", "tools/list"))["result"]["tools"] == []
     assert "It may use none" in error(rpc(edge, "/mcp/docs", "tools/call", name="read"))["message"]
     edge = start(providers(docs=scripted.url))

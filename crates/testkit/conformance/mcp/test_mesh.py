@@ -19,7 +19,7 @@ def test_a_mesh_serves_a_server_and_shows_its_health(scripted, tmp_path):
         mesh = json.loads(process.wait_until(ready.read_text))
         admin = ["--control", mesh["control"], "--identity", mesh["identity"]]
         server = {"service": "mcp", "base_url": scripted.url, "credentials": ["env:TOKEN"]}
-        (tmp_path / "mcp.yaml").write_text(json.dumps({"providers": {"docs": server}}))
+        (tmp_path / "mcp.yaml").write_text(json.dumps({"providers": {"docs": server}, "defaults": {"rules": {"mcp_tools": ["docs/*"]}}}))
         subprocess.run([binary, "apply", "-f", tmp_path / "mcp.yaml", "--yes", "--immediate", *admin], env={"TOKEN": "sealed"}, check=True)
         eu, us, _ = (harness.ConfiguredEdge(edge["http"], edge["ops"], mesh["key"], None) for edge in mesh["edges"])
 

@@ -133,7 +133,7 @@ impl Rig {
         });
         let grant = json!({ "workspace": "lab", "keys": ["key"], "routes": [{ "methods": ["GET", "POST", "PUT", "PATCH", "DELETE"], "path": "/**" }] });
         file["providers"]["raw"] = json!({ "service": "pass-through", "base_url": url, "pass_through": grant });
-        file["organisations"] = json!({ "acme": {} });
+        file["organisations"] = json!({ "acme": { "rules": { "mcp_tools": ["box/*"] } } });
         file["workspaces"] = json!({ "lab": { "organisation": "acme" } });
         file["keys"]["key"]["workspace"] = "lab".into();
         for name in SERVICES {

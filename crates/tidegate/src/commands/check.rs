@@ -2,13 +2,15 @@
 
 mod probe;
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
 use tidegate_config::{Config, Environment, Report, Secrets, server};
-use tidegate_edge::config::EndpointConfig;
+use tidegate_edge::config::{EndpointConfig, MeshConfig, ServiceKind};
 use tidegate_ledger::UnixMillis;
+use tidegate_pattern::matches_pattern;
 use tidegate_spec::document::Finding;
 use tidegate_spec::{Scope, fault};
 use tidegate_wire::ModelName;
@@ -49,7 +51,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
         }
         if let Some(config) = &config {
             output.good(args.file.display(), format_args!("{reader}{}", Counts::of(config)));
-            outdated(config).iter().for_each(|warning| output.line(format_args!("warning: {warning}")));
+            outdated(config).iter().chain(&ungranted(&config.mesh)).for_each(|warning| output.line(format_args!("warning: {warning}")));
             let unknown = not_looked_up(config);
             if !unknown.is_empty() {
                 let more = if unknown.len() > SHOWN { ", …" } else { "" };
@@ -136,6 +138,20 @@ fn outdated(config: &Config) -> Vec<String> {
     let retiring =
         config.mesh.models.iter().filter_map(|model| Some((&model.slug, model.retires.filter(|day| (now..now + 30 * DAY).contains(day))?)));
     prices.into_iter().chain(retiring.map(|(slug, day)| format!("{slug} retires on {}", date(day)))).collect()
+}
+
+/// Warnings about MCP servers that nothing in the file grants. A key of the control plane may have a grant.
+fn ungranted(mesh: &MeshConfig) -> Vec<String> {
+    let rules = std::iter::once(&mesh.defaults.rules)
+        .chain(mesh.organisations.iter().map(|organisation| &organisation.rules))
+        .chain(mesh.workspaces.iter().map(|workspace| &workspace.rules))
+        .chain(mesh.issuers.iter().flat_map(|issuer| &issuer.mappings).map(|mapping| &mapping.policy.rules))
+        .chain(mesh.keys.iter().map(|key| &key.rules));
+    let granted: BTreeSet<&str> =
+        rules.flat_map(|rules| rules.mcp_tools.iter().flatten()).filter_map(|tool| tool.split('/').next()).collect();
+    let servers = mesh.providers.iter().filter(|provider| provider.service == Some(ServiceKind::Mcp)).map(|server| &server.info.slug);
+    let closed = servers.filter(|server| !granted.iter().any(|pattern| matches_pattern(pattern, server)));
+    closed.map(|server| format!("this file grants the MCP server `{server}` to nobody; add `{server}/*` to `rules.mcp_tools`")).collect()
 }
 
 /// How much there is of everything.

@@ -78,7 +78,7 @@ pub(super) fn known(key: &str) -> Option<(ImportOutcome, &'static str)> {
         "cache_control_injection_points" | "merge_reasoning_content_in_choices" | "keep_alive" | "num_ctx" => {
             return Some((ImportOutcome::Todo, "not carried over, so responses or their cost may differ"));
         }
-        "mcp_servers" => "add each as a provider with `service: mcp`",
+        "mcp_servers" => "add each as a provider with `service: mcp`, and grant it in `rules.mcp_tools`",
         "cache_params" => "see `storage` for where cached responses are kept",
         _ if key.starts_with("redis_") => "to share limits between edges, set `quota.redis`",
         _ if key.starts_with("database_") => "Tidegate needs no database; `--keys` imports the keys in it",

@@ -154,6 +154,9 @@ fn config(upstream: &Upstream, archive: &Path, variants: usize, has_all_features
             file["organisations"][organisation]["limits"] = json!([budget, { "requests_per_minute": 100_000, "per_user": true }]);
         }
     }
+    for organisation in ["acme", "eu", "zdr", "in", "out"] {
+        file["organisations"][organisation]["rules"]["mcp_tools"] = json!(["box/*"]);
+    }
     file
 }
 

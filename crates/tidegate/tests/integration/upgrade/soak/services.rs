@@ -59,6 +59,7 @@ impl Services {
         let grant = json!({"workspace": "apps", "keys": [key_id], "routes": [{"methods": ["POST"], "path": "/search", "price": 0.002}]});
         mesh["providers"]["stores"] = json!({"service": "pass-through", "base_url": self.stores.url(), "pass_through": grant});
         mesh["providers"]["tickets"] = json!({"service": "mcp", "base_url": self.tickets.url()});
+        mesh["defaults"]["rules"]["mcp_tools"] = json!(["tickets/*"]);
         mesh["providers"]["voice"] = json!({"base_url": format!("http://{}/v1", self.voice), "credentials": ["none"]});
         mesh["models"]["voice/assistant"] = json!({"output_modalities": ["realtime"]});
         let audio = json!({"prompt": 4, "completion": 16, "audio": 32, "units": {"audio_output_tokens": 64}});
