@@ -43,6 +43,7 @@ pub(crate) use model::ModelFacts;
 pub(crate) use names::{NameKind, VendorName};
 pub(crate) use pools::workspace_id;
 pub(crate) use provider::Provider;
+pub(crate) use snapshot::price_of;
 pub use snapshot::routing_snapshot;
 pub(crate) use target::Target;
 

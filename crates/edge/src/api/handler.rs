@@ -46,7 +46,7 @@ pub use table::routes;
 use table::{Action, ROOT_ROUTES};
 pub(crate) use table::{Served, all_served};
 
-use crate::active_config::auth::{AuthFailure, Principal, Restrictions};
+use crate::active_config::auth::{AuthFailure, Restrictions};
 use crate::active_config::state::RoutingState;
 use crate::config::Limits;
 use crate::context::Arrived;
@@ -78,7 +78,9 @@ pub(crate) struct Reading<'a> {
     pub(crate) api: Api,
     pub(crate) fields: &'a Fields,
     pub(crate) query: Query<'a>,
-    /// Those of the client, on a route that needs no key and got one.
+    /// The client reads the published lists without an API key.
+    pub(crate) is_stranger: bool,
+    /// Those of the client, on a route that lists models.
     pub(crate) restrictions: Option<Arc<Restrictions>>,
     /// What the `{…}` segments matched.
     pub(crate) segments: Vec<&'a str>,
@@ -89,10 +91,18 @@ impl Reading<'_> {
         Timestamp(self.shared.clock.micros())
     }
 
-    /// With the restrictions of the client, if there is one and they have any.
+    /// Authenticates the reader of a list. Published lists need no key, but a wrong key is rejected: people test their keys this way.
     fn for_principal(self) -> Result<Self, EdgeError> {
-        let restrictions = check_key(&self)?.map(|principal| Arc::clone(&principal.resolve(&self.state.owners).restrictions));
-        Ok(Self { restrictions: restrictions.filter(|restrictions| restrictions.is_any()), ..self })
+        match authenticate(self.shared, self.connection, self.fields, self.now()) {
+            Ok(principal) => {
+                let restrictions = Arc::clone(&principal.resolve(&self.state.owners).restrictions);
+                Ok(Self { restrictions: restrictions.is_any().then_some(restrictions), ..self })
+            }
+            Err(EdgeError::Auth(AuthFailure::Missing | AuthFailure::Undecided)) if self.state.config.defaults.publish_models => {
+                Ok(Self { is_stranger: true, ..self })
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// The model that the path names: `author/slug` in one encoded segment or in two, without routing variants.
@@ -247,12 +257,14 @@ async fn respond(
             let api = arrived.api;
             let fields = &request.head.fields;
             let query = Query(request.head.query());
-            let reading = Reading { shared, state: &state, connection, api, fields, query, restrictions: None, segments };
+            let reading =
+                Reading { shared, state: &state, connection, api, fields, query, is_stranger: false, restrictions: None, segments };
             match action {
                 Action::Read(read) => {
                     let reading = reading.for_principal()?;
-                    let mut reply = read(&reading)?;
-                    if reading.restrictions.is_some() {
+                    let mut reply = read(&reading)?.public();
+                    if !reading.is_stranger {
+                        reply.headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
                         reply.headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, max-age=30"));
                     }
                     reply
@@ -289,16 +301,6 @@ fn root(shared: &Shared, connection: &ConnectionInfo, head: &Head) -> Result<Rep
         Method::GET | Method::HEAD => (route.serve)(shared, connection, head),
         Method::OPTIONS => Ok(preflight(allowed, &head.fields)),
         _ => Err(EdgeError::MethodNotAllowed { allowed }),
-    }
-}
-
-/// Public routes need no key, but a wrong key is rejected: people test their keys this way. While the edge cannot tell whether a key is
-/// wrong, it responds anyway.
-fn check_key(reading: &Reading<'_>) -> Result<Option<Arc<Principal>>, EdgeError> {
-    match authenticate(reading.shared, reading.connection, reading.fields, reading.now()) {
-        Ok(principal) => Ok(Some(principal)),
-        Err(EdgeError::Auth(AuthFailure::Missing | AuthFailure::Undecided)) => Ok(None),
-        Err(error) => Err(error),
     }
 }
 

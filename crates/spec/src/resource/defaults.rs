@@ -53,6 +53,8 @@ pub struct Defaults {
     pub jurisdictions: Vec<(String, Vec<String>)>,
     /// Serve requests without an API key, for testing. Allowed only if every listener is on a loopback address.
     pub anonymous: bool,
+    /// Show the lists of models, endpoints and providers, with prices and uptime, without an API key. They then have no discounts.
+    pub publish_models: bool,
     /// Longest life of an API key's secret, such as `90d`. New keys expire within it, and only a rotation extends a key beyond it. Existing keys
     /// keep their expiry until they are rotated. Default: no limit.
     pub max_key_lifetime: Option<Duration>,

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import threading
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection
@@ -79,7 +80,7 @@ def service(world, tmp_path):
 
 
 def models(edge):
-    listed = harness.exchange(f"{edge.url}/v1/models").json()["data"]
+    listed = harness.exchange(urllib.request.Request(f"{edge.url}/v1/models", headers=edge.headers)).json()["data"]
     return {model["id"]: model["context_length"] for model in listed if model["id"].startswith("gpu/")}
 
 

@@ -4,6 +4,7 @@ import json
 import re
 import textwrap
 import time
+import urllib.request
 from contextlib import ExitStack, contextmanager
 
 import pytest
@@ -86,7 +87,9 @@ def test_chat_interfaces_find_their_names_and_get_the_default_parameters(world):
 general_settings: {{master_key: {MASTER_KEY}}}
 """)
     with serving(world.result, world.environment) as url:
-        listed = harness.exchange(f"{url}/v1/models").json()["data"]
+        listed = harness.exchange(urllib.request.Request(f"{url}/v1/models", headers={"authorization": f"Bearer {MASTER_KEY}"})).json()[
+            "data"
+        ]
         assert sorted((model["id"], model["name"]) for model in listed) == [("house-default",) * 2, ("house-writer",) * 2]
         request = {"model": "house-writer", "messages": [{"role": "user", "content": "Hi"}]}
         for own, expected in [({}, [0.2, 77, None]), ({"temperature": 1, "max_completion_tokens": 5}, [1, None, 5])]:

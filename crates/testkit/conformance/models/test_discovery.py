@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import urllib.request
 
 import pytest
 
@@ -22,7 +23,7 @@ def test_model_and_context_length_come_from_the_server(servers):
             ).status
             == 200
         )
-        listed = harness.exchange(f"{edge.url}/v1/models").json()["data"]
+        listed = harness.exchange(urllib.request.Request(f"{edge.url}/v1/models", headers=edge.headers)).json()["data"]
         assert [(model["id"], model["context_length"]) for model in listed] == [("own/chat", llama.CHAT_CONTEXT)]
     with discovering(servers["embeddings"], output="embeddings") as edge:
         assert edge.post("/v1/embeddings", {"model": "own/embeddings", "input": "Hi"}).json()["data"][0]["embedding"]

@@ -61,7 +61,7 @@ def test_paths_are_relative_to_the_file(server):
     file = server.write("etc/server.yaml", resources | with_certificate(server, "etc"))
     server.run("check", file)
     server.start("--config", file)
-    assert server.client.get("https://127.0.0.1:8443/v1/models").status_code == 200
+    assert server.client.get("https://127.0.0.1:8443/health/region").status_code == 200
 
 
 def test_a_path_that_exists_only_in_the_working_directory_is_an_error(server):
@@ -73,10 +73,10 @@ def test_a_path_that_exists_only_in_the_working_directory_is_an_error(server):
 def test_neither_the_flag_nor_the_variable_drops_tls(server):
     file = server.write("server.yaml", with_certificate(server, "."))
     server.start("--config", file, "--listen", "127.0.0.1:8081")
-    assert server.client.get("https://127.0.0.1:8081/v1/models").status_code == 200
+    assert server.client.get("https://127.0.0.1:8081/health/region").status_code == 200
     server.environment["TIDEGATE_LISTEN"] = "127.0.0.1:8082"
     server.start("--config", file)
-    assert server.client.get("https://127.0.0.1:8082/v1/models").status_code == 200
+    assert server.client.get("https://127.0.0.1:8082/health/region").status_code == 200
 
 
 def test_check_takes_the_file_and_an_export_and_finds_their_mistakes(server):

@@ -100,11 +100,10 @@ async fn a_sign_of_life_needs_no_key() {
     assert_eq!((head.status, head.body.len()), (200, 0));
     let health = stranger.get("/health/region").await;
     assert_eq!((health.status, health.json()), (200, json!({ "serving": true })));
-    for path in ["/openapi.json", "/v1/models", "/v1/providers", "/v1/models/m/x/endpoints"] {
-        assert_ne!(stranger.get(path).await.status, 401, "{path} is public");
-    }
-    for path in ["/v1/key", "/v1/generation?id=gen-1"] {
-        assert_eq!(stranger.get(path).await.status, 401, "{path} is not");
+    assert_eq!(stranger.get("/openapi.json").await.status, 200);
+    for (_, path) in tidegate_edge::routes().filter(|(method, _)| method == Method::GET) {
+        let path = path.replace(['{', '}'], "");
+        assert!(stranger.get(&path).await.status >= 400, "{path}");
     }
 }
 
@@ -489,7 +488,7 @@ async fn one_model_is_found_under_every_address_that_sdks_use() {
         .start()
         .await;
     for path in ["/v1/models/house%2Flarge", "/v1/models/house/large", "/v1/models/~house%2Flatest", "/v1/models/house%2Flarge:nitro"] {
-        let model = mesh.client().without_key().get(path).await;
+        let model = mesh.get(path).await;
         assert_eq!((model.status, &model.json()["id"]), (200, &json!("house/large")), "{path}");
     }
     assert_eq!(mesh.get("/v1/models/m").await.json()["object"], "model");
@@ -510,6 +509,7 @@ async fn a_key_sees_what_it_can_use_and_anybody_what_retains_nothing() {
         })
         .provider("forgets", |p| p.models = vec!["house/closed".to_owned(), "m".to_owned()])
         .with(|t| {
+            t.defaults.publish_models = true;
             t.key.preferences.zdr = true;
             t.key.allowed_models = vec!["m".to_owned(), "house/open".to_owned()];
         })
@@ -549,13 +549,14 @@ async fn scripts_of_a_page_may_call_and_read_responses() {
 }
 
 #[tokio::test]
-async fn endpoints_show_prices_to_everyone_and_speeds_to_those_with_a_key() {
+async fn published_endpoints_show_prices_to_everyone_and_speeds_to_those_with_a_key() {
     let mesh = Topology::new()
         .model("house/large")
         .provider("a", |p| {
             p.models = vec!["house/large".to_owned()];
             p.price = "2".to_owned();
         })
+        .with(|t| t.defaults.publish_models = true)
         .start()
         .await;
     assert!(!mesh.stream(CHAT, &stream("house/large", "hello")).await.collect().await.is_empty());

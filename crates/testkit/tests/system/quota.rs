@@ -52,7 +52,7 @@ async fn a_rate_rejects_with_429_its_source_and_when_to_come_back() {
     assert!(number(&rejected, "x-ratelimit-reset") > 1_700_000_000_000, "milliseconds of Unix time");
     assert_eq!(rejected.header("x-ratelimit-limit-requests"), "12");
     assert_eq!(mesh.hits("a"), 2, "a refused request costs the provider nothing");
-    let other = mesh.client().without_key().get("/v1/models").await;
+    let other = mesh.get("/v1/models").await;
     assert_eq!(other.status, 200, "what is not limited goes on");
     mesh.edge.shutdown().await;
 }

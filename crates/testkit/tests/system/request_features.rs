@@ -70,7 +70,7 @@ async fn what_only_a_router_runs_goes_to_a_router_or_is_rejected() {
 
 #[tokio::test]
 async fn a_wrong_key_is_told_where_none_is_needed() {
-    let mesh = Topology::new().provider("a", |_| {}).start().await;
+    let mesh = Topology::new().provider("a", |_| {}).with(|t| t.defaults.publish_models = true).start().await;
     for path in ["/v1/models", "/api/v1/models/m", "/v1/models/count", "/v1/providers", "/v1/endpoints/zdr"] {
         assert_eq!(mesh.get(path).await.status, 200, "{path}");
         assert_eq!(mesh.client().without_key().get(path).await.status, 200, "{path}");

@@ -58,7 +58,7 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
     let mut texts = Texts::default();
     let endpoints = config.endpoints.iter().zip(quirks).map(|(endpoint, quirks)| EndpointSpec {
         tag: texts.share(&endpoint.tag),
-        price: price_of(&endpoint.prices),
+        price: price_of(&endpoint.prices, endpoint.prices.discount_ppm),
         context_length: endpoint.context_length,
         max_output: endpoint.max_output,
         quantization: endpoint.quantization,
@@ -98,9 +98,9 @@ fn jurisdictions_of<'a>(config: &'a MeshConfig, endpoint: &'a EndpointConfig) ->
 }
 
 /// Routing weighs by plain prices; discounts are applied here, overrides only matter to the bill.
-fn price_of(prices: &PriceTable) -> Price {
+pub(crate) fn price_of(prices: &PriceTable, discount_ppm: u32) -> Price {
     let discounted = |rate: tidegate_ledger::Rate| {
-        let kept = 1_000_000 - u128::from(prices.discount_ppm.min(1_000_000));
+        let kept = 1_000_000 - u128::from(discount_ppm.min(1_000_000));
         u64::try_from(u128::from(rate.picodollars()) * kept / 1_000_000).unwrap_or(u64::MAX)
     };
     Price {

@@ -6,13 +6,13 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
 use tidegate_ledger::UnixMillis;
-use tidegate_routing::{ModalitySet, ModelIndex, ParameterSet, Timestamp};
+use tidegate_routing::{ModalitySet, ModelIndex, ParameterSet};
 
 use tidegate_wire::Task;
 
 use super::{Data, Query, Reading, json_response};
 use crate::active_config::state::{ModelFacts, RoutingState};
-use crate::api::handler::pricing::Pricing;
+use crate::api::handler::pricing::{self, Pricing};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::authentication::authenticate_for_models;
@@ -87,18 +87,18 @@ struct ModelLinks {
 
 /// Lists models. Filters narrow, unknown parameters are ignored, paging happens when `offset` or `limit` is given.
 pub(super) fn models(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(json_response(&list(reading, admitted(reading)?)).public())
+    Ok(json_response(&list(reading, admitted(reading)?)))
 }
 
 /// The same for models that make vectors, which the usual list leaves out.
 pub(super) fn embedding_models(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let filter = Filter { outputs: vec!["embeddings".to_owned()], ..Filter::of(&reading.query)? };
-    Ok(json_response(&list(reading, admitted_by(reading, &filter))).public())
+    Ok(json_response(&list(reading, admitted_by(reading, &filter))))
 }
 
 /// How many models there are, with the same filters.
 pub(super) fn count(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(json_response(&Data { data: Count { count: by_listed_name(admitted(reading)?).len() } }).public())
+    Ok(json_response(&Data { data: Count { count: by_listed_name(admitted(reading)?).len() } }))
 }
 
 /// The models that the calling key can use: allowed to it, and with an endpoint that its policies leave.
@@ -112,12 +112,12 @@ pub(super) fn of_principal(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 
 /// One model by its slug or an alias, as OpenAI's SDKs ask for it.
 pub(super) fn model(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(json_response(&one(reading)?).public())
+    Ok(json_response(&one(reading)?))
 }
 
 /// The same in OpenRouter's shape.
 pub(super) fn model_data(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(json_response(&Data { data: one(reading)? }).public())
+    Ok(json_response(&Data { data: one(reading)? }))
 }
 
 fn one<'a>(reading: &Reading<'a>) -> Result<Model<'a>, EdgeError> {
@@ -144,13 +144,12 @@ fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &
     let now = reading.shared.clock.unix_seconds();
     let listed = (0u32..).map(ModelIndex::new).zip(state.models()).filter(|(_, model)| model.config.retires.is_none_or(|day| day > now));
     let is_usable = |index| reading.restrictions.as_ref().is_none_or(|restrictions| restrictions.can_reach(&state.snapshot, index));
-    listed.filter(|(index, model)| model.task != Task::Tools && filter.admits(state, *index, model) && is_usable(*index)).collect()
+    listed.filter(|(index, model)| model.task != Task::Tools && filter.admits(reading, *index, model) && is_usable(*index)).collect()
 }
 
 fn list<'a>(reading: &Reading<'a>, mut found: Vec<(ModelIndex, &'a ModelFacts)>) -> ModelList<'a> {
-    let state = reading.state;
     let query = &reading.query;
-    sort(&mut found, query.get("sort").as_deref(), state, reading.now());
+    sort(&mut found, query.get("sort").as_deref(), reading);
     let found = by_listed_name(found);
     let total = found.len();
     let number = |name| query.get(name).and_then(|text| text.parse::<usize>().ok());
@@ -228,7 +227,7 @@ pub(super) fn describe<'a>(reading: &Reading<'a>, index: ModelIndex, model: &'a 
             tokenizer: config.tokenizer.as_deref().unwrap_or("Other"),
             instruct_type: (),
         },
-        pricing: Pricing::cheapest(state, model),
+        pricing: Pricing::cheapest(reading, model),
         top_provider: TopProvider { context_length: context, max_completion_tokens: output, is_moderated: false },
         per_request_limits: (),
         supported_voices: (),
@@ -302,7 +301,7 @@ impl Filter {
         })
     }
 
-    fn admits(&self, state: &RoutingState, index: ModelIndex, model: &ModelFacts) -> bool {
+    fn admits(&self, reading: &Reading<'_>, index: ModelIndex, model: &ModelFacts) -> bool {
         let slug = model.slug.to_ascii_lowercase();
         let named = self.text.as_ref().is_none_or(|text| slug.contains(text) || model.config.name.to_ascii_lowercase().contains(text));
         let author = self.authors.is_empty() || self.authors.iter().any(|author| slug.split('/').next() == Some(author));
@@ -313,12 +312,13 @@ impl Filter {
             && author
             && outputs
             && distillable
-            && state.snapshot.endpoints_of(index).iter().any(|endpoint| self.admits_endpoint(state, *endpoint))
+            && reading.state.snapshot.endpoints_of(index).iter().any(|endpoint| self.admits_endpoint(reading, *endpoint))
     }
 
-    fn admits_endpoint(&self, state: &RoutingState, index: tidegate_routing::EndpointIndex) -> bool {
+    fn admits_endpoint(&self, reading: &Reading<'_>, index: tidegate_routing::EndpointIndex) -> bool {
+        let state = reading.state;
         let endpoint = state.endpoint(index);
-        let per_million = endpoint.price.prompt as f64 / 1e6;
+        let per_million = pricing::compared(reading, index).prompt as f64 / 1e6;
         let parameters =
             self.parameters.iter().all(|name| ParameterSet::from_name(name).is_some_and(|set| endpoint.parameters.contains(set)));
         let inputs = self
@@ -338,11 +338,13 @@ impl Filter {
 /// A model that is to be listed.
 type Listed<'m> = (ModelIndex, &'m ModelFacts);
 
-fn sort(models: &mut [Listed<'_>], by: Option<&str>, state: &RoutingState, now: Timestamp) {
+fn sort(models: &mut [Listed<'_>], by: Option<&str>, reading: &Reading<'_>) {
+    let state = reading.state;
+    let now = reading.now();
     let endpoints = |index: ModelIndex| state.snapshot.endpoints_of(index).iter();
     let price = |index: ModelIndex| {
         endpoints(index)
-            .map(|endpoint| state.endpoint(*endpoint).price)
+            .map(|endpoint| pricing::compared(reading, *endpoint))
             .map(|price| price.prompt + price.completion)
             .min()
             .unwrap_or(u64::MAX)
@@ -404,5 +406,5 @@ const PUBLISHED_PARAMETERS: [&str; 26] = [
 const PAGE: usize = 500;
 const PAGE_MAX: usize = 1000;
 
-/// Each entry of a filter is compared with every endpoint, and the route needs no API key.
+/// Each entry of a filter is compared with every endpoint, and the route may need no API key.
 const MAX_FILTER_ENTRIES: usize = 256;

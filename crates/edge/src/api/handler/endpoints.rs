@@ -11,7 +11,6 @@ use super::{Data, Reading, json_response};
 use crate::error::EdgeError;
 use crate::health::region_health::{Figures, RegionSummary, Spread};
 use crate::net::reply::Reply;
-use crate::pipeline::authentication::credential_of;
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct ModelEndpoints<'a> {
@@ -124,7 +123,7 @@ pub(super) fn of_model(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     };
     let model = catalog::describe(reading, index, reading.state.model(index));
     let endpoints = described(reading, reading.state.snapshot.endpoints_of(index).iter());
-    Ok(json_response(&Data { data: ModelEndpoints { model, endpoints } }).public())
+    Ok(json_response(&Data { data: ModelEndpoints { model, endpoints } }))
 }
 
 /// Every endpoint that keeps no prompts, of all models.
@@ -132,16 +131,14 @@ pub(super) fn zdr(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let state = reading.state;
     let models = (0u32..).map(ModelIndex::new).take(state.models().len());
     let endpoints = models.flat_map(|model| state.snapshot.endpoints_of(model)).filter(|endpoint| !state.endpoint(**endpoint).data.retains);
-    Ok(json_response(&Data { data: described(reading, endpoints) }).public())
+    Ok(json_response(&Data { data: described(reading, endpoints) }))
 }
 
 fn described<'a>(reading: &Reading<'a>, endpoints: impl Iterator<Item = &'a EndpointIndex>) -> Vec<Endpoint<'a>> {
-    let credential = credential_of(reading.shared, reading.fields, None);
-    let authenticated = reading.shared.access.keys.load().authenticate(credential, reading.shared.clock.unix_seconds()).is_ok();
-    endpoints.map(|endpoint| describe(reading, *endpoint, authenticated)).collect()
+    endpoints.map(|endpoint| describe(reading, *endpoint)).collect()
 }
 
-fn describe<'a>(reading: &Reading<'a>, index: EndpointIndex, authenticated: bool) -> Endpoint<'a> {
+fn describe<'a>(reading: &Reading<'a>, index: EndpointIndex) -> Endpoint<'a> {
     let state = reading.state;
     let shared = reading.shared;
     let now = reading.now();
@@ -150,7 +147,7 @@ fn describe<'a>(reading: &Reading<'a>, index: EndpointIndex, authenticated: bool
     let target = state.target(index);
     let agreed = shared.health.region.summaries(endpoint.id(), &target.provider.info.slug);
     let view = state.health.endpoint_view(index, now);
-    let shown = |percentiles: Option<Percentiles>, factor| percentiles.filter(|_| authenticated).map(|p| of_percentiles(p, factor));
+    let shown = |percentiles: Option<Percentiles>, factor| percentiles.filter(|_| !reading.is_stranger).map(|p| of_percentiles(p, factor));
     let least = state.snapshot.settings().uptime_min_requests;
     let figures = Figures::agreed(&agreed, least).or_own(&view, shared.uptime().windows(endpoint.id(), &target.provider.info.slug).0);
     Endpoint {
@@ -163,7 +160,7 @@ fn describe<'a>(reading: &Reading<'a>, index: EndpointIndex, authenticated: bool
         context_length: endpoint.context_length,
         max_completion_tokens: endpoint.max_output,
         max_prompt_tokens: (),
-        pricing: Pricing::of(&target.prices),
+        pricing: Pricing::of(reading, index),
         supported_parameters: catalog::published(endpoint.parameters),
         supports_implicit_caching: target.implicit_caching,
         supports_voice_cloning: false,
@@ -175,7 +172,7 @@ fn describe<'a>(reading: &Reading<'a>, index: EndpointIndex, authenticated: bool
         latency_last_30m: shown(view.latency_30m, MILLIS),
         throughput_last_30m: shown(view.throughput_30m, 1.0),
         valid_tool_calls: view.valid_tools,
-        seen_from: agreed.iter().map(|region| seen_from(region, authenticated, least)).collect(),
+        seen_from: agreed.iter().map(|region| seen_from(region, !reading.is_stranger, least)).collect(),
         region: endpoint.region.as_deref(),
         data_policy: DataPolicy { training: endpoint.data.trains, retains_prompts: endpoint.data.retains },
         service_tier: match endpoint.tier {

@@ -32,7 +32,7 @@ pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
             return catalog::models(reading);
         }
     };
-    Ok(json_response(&response).public())
+    Ok(json_response(&response))
 }
 
 /// One model by its slug or an alias.
@@ -57,7 +57,7 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let Some(index) = state.listed(&slug) else {
         return Err(EdgeError::NoSuchModel { similar: similar(state, &slug), model: slug });
     };
-    Ok(json_response(&show(reading, shown_as(state, index, &slug))).public())
+    Ok(json_response(&show(reading, shown_as(state, index, &slug))))
 }
 
 /// The models that can be called; the catalog also has retired ones.

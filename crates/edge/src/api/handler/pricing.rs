@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use tidegate_ledger::{Metered, PriceTable, Rate};
-use tidegate_routing::EndpointIndex;
+use tidegate_ledger::{Metered, Rate};
+use tidegate_routing::{EndpointIndex, Price};
 
-use crate::active_config::state::{ModelFacts, RoutingState};
+use super::Reading;
+use crate::active_config::state::{ModelFacts, price_of};
 
 /// US dollars per unit, as decimal strings.
 #[derive(Serialize, JsonSchema)]
@@ -28,13 +29,14 @@ pub(super) struct Pricing<'a> {
     internal_reasoning: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     audio: Option<String>,
-    /// From 0 to 1.
+    /// From 0 to 1. Only with an API key.
     #[serde(skip_serializing_if = "Option::is_none")]
     discount: Option<f64>,
 }
 
 impl<'a> Pricing<'a> {
-    pub(super) fn of(prices: &'a PriceTable) -> Self {
+    pub(super) fn of(reading: &Reading<'a>, endpoint: EndpointIndex) -> Self {
+        let prices = &reading.state.target(endpoint).prices;
         let units = prices.units.iter().filter(|(unit, _)| LISTED_UNITS.contains(&&**unit));
         Self {
             prompt: prices.prompt.usd_per_unit(),
@@ -47,19 +49,24 @@ impl<'a> Pricing<'a> {
             input_cache_write_1h: prices.cache_write_1h.map(Rate::usd_per_unit),
             internal_reasoning: prices.reasoning.map(Rate::usd_per_unit),
             audio: prices.audio.map(Rate::usd_per_unit),
-            discount: (prices.discount_ppm > 0).then(|| f64::from(prices.discount_ppm) / 1e6),
+            discount: (prices.discount_ppm > 0 && !reading.is_stranger).then(|| f64::from(prices.discount_ppm) / 1e6),
         }
     }
 
     /// The cheapest endpoint's prices stand for the model.
-    pub(super) fn cheapest(state: &'a RoutingState, model: &ModelFacts) -> Option<Self> {
-        let endpoints = state.snapshot.endpoints_of(state.snapshot.model(&model.slug)?).iter();
+    pub(super) fn cheapest(reading: &Reading<'a>, model: &ModelFacts) -> Option<Self> {
+        let snapshot = &reading.state.snapshot;
         let price = |endpoint: &&EndpointIndex| {
-            let price = state.endpoint(**endpoint).price;
+            let price = compared(reading, **endpoint);
             (price.prompt + price.completion, price.request)
         };
-        endpoints.min_by_key(price).map(|endpoint| Self::of(&state.target(*endpoint).prices))
+        snapshot.endpoints_of(snapshot.model(&model.slug)?).iter().min_by_key(price).map(|endpoint| Self::of(reading, *endpoint))
     }
+}
+
+/// The price by which lists filter and sort. With a discount in it, a stranger could find the discount by trying filters.
+pub(super) fn compared(reading: &Reading<'_>, endpoint: EndpointIndex) -> Price {
+    if reading.is_stranger { price_of(&reading.state.target(endpoint).prices, 0) } else { reading.state.endpoint(endpoint).price }
 }
 
 const LISTED_UNITS: [&str; 4] = [Metered::OUTPUT_IMAGES, Metered::INPUT_CHARACTERS, Metered::INPUT_SECONDS, Metered::IMAGE_INPUT];

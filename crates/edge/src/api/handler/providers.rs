@@ -18,7 +18,7 @@ pub(super) struct Provider<'a> {
     datacenters: &'a [String],
 }
 
-/// Lists the configured providers. Public: names and policies, no accounts.
+/// Lists the configured providers. It shows names and policies, and no accounts.
 pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let providers = reading.state.config.providers.iter().map(|provider| &provider.info).map(|info| Provider {
         name: &info.name,
@@ -29,5 +29,5 @@ pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
         headquarters: info.headquarters.as_deref(),
         datacenters: &info.datacenters,
     });
-    Ok(json_response(&Data { data: providers.collect::<Vec<_>>() }).public())
+    Ok(json_response(&Data { data: providers.collect::<Vec<_>>() }))
 }

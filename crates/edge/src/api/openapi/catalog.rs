@@ -6,8 +6,8 @@ pub(crate) const MODELS: Operation = Operation {
     id: "listModels",
     summary: "List models",
     description: "Every model of this gateway, with filters. Paging happens when `offset` or `limit` is given. The SDKs of Anthropic and Google, \
-                  known by their headers, get a list of their own shape, by the page.",
-    key: false,
+                  known by their headers, get a list of their own shape, by the page. An operator may publish the lists of models, \
+                  endpoints and providers, which then need no key.",
     parameters: MODEL_FILTERS,
     response: "ModelList",
     errors: &[401, 429],
@@ -25,7 +25,6 @@ pub(crate) const COUNT_MODELS: Operation = Operation {
     id: "countModels",
     summary: "Count models",
     description: "How many models the same filters leave.",
-    key: false,
     parameters: MODEL_FILTERS,
     response: "ModelCount",
     errors: &[401, 429],
@@ -46,7 +45,6 @@ pub(crate) const MODEL: Operation = Operation {
     id: "retrieveModel",
     summary: "Describe a model",
     description: "By slug or alias, with its slash encoded: `author%2Fslug`.",
-    key: false,
     response: "Model",
     errors: &[401, 404, 429],
     ..Operation::DEFAULT
@@ -62,7 +60,6 @@ pub(crate) const ZDR_ENDPOINTS: Operation = Operation {
     id: "listZdrEndpoints",
     summary: "List endpoints that retain nothing",
     description: "Every endpoint, of all models, that keeps no prompts: what `provider.zdr` leaves.",
-    key: false,
     response: "ZdrEndpointList",
     errors: &[401, 429],
     ..Operation::DEFAULT
@@ -72,7 +69,6 @@ pub(crate) const ENDPOINTS: Operation = Operation {
     id: "listEndpoints",
     summary: "List the endpoints of a model",
     description: "Who serves a model, for how much and how well. Latency and throughput are shown when a valid key is sent.",
-    key: false,
     response: "EndpointList",
     errors: &[400, 401, 429],
     ..Operation::DEFAULT
@@ -82,7 +78,6 @@ pub(crate) const PROVIDERS: Operation = Operation {
     id: "listProviders",
     summary: "List providers",
     description: "The providers that are configured here.",
-    key: false,
     response: "ProviderList",
     errors: &[401, 429],
     ..Operation::DEFAULT

@@ -1,5 +1,7 @@
 """Google's SDK, whoever serves the model."""
 
+import urllib.request
+
 import pytest
 from google import genai
 from google.genai import errors, types
@@ -93,7 +95,9 @@ def test_an_answer_is_parsed_by_its_schema(gemini: genai.Client, edge):
 def test_tokens_are_counted_and_models_listed(gemini: genai.Client, edge):
     assert gemini.models.count_tokens(model=edge.models[0], contents=QUESTION).total_tokens > 0
     names = [model.name for model in gemini.models.list(config={"page_size": 1})]
-    listed = harness.exchange(f"{edge.http}/v1/models").json()["data"]
+    listed = harness.exchange(urllib.request.Request(f"{edge.http}/v1/models", headers={"authorization": f"Bearer {edge.key}"})).json()[
+        "data"
+    ]
     assert sorted(names) == sorted(f"models/{model['id']}" for model in listed) and len(names) >= len(edge.models)
     model = gemini.models.get(model=edge.models[0])
     assert model.input_token_limit > 0 and "generateContent" in model.supported_actions

@@ -133,3 +133,37 @@ async fn a_response_that_a_guardrail_has_masked_is_not_cached() {
     }
     gateway.stop().await;
 }
+
+#[tokio::test]
+async fn lists_need_a_key_and_published_ones_give_no_discount_away() {
+    let world = World::new();
+    let paths = ["/v1/models", "/v1/models/test/gpt", "/v1/models/test/gpt/endpoints", "/v1/endpoints/zdr", "/v1/providers", "/api/tags"];
+    for is_published in [false, true] {
+        let gateway =
+            world.edge(json!({ "providers": { "gpt": { "discount": 1 } }, "defaults": { "publish_models": is_published } })).await;
+        let stranger = gateway.key("ann").without_key();
+        for path in paths {
+            let response = stranger.get(path).await;
+            assert_eq!(response.status, if is_published { 200 } else { 401 }, "{path}");
+            assert!(!response.text().contains("discount"), "{path}");
+        }
+        let own = gateway.key("ann").get("/v1/models?max_price=0.001").await;
+        assert_eq!((&own.json()["data"][0]["pricing"]["discount"], own.header("cache-control")), (&json!(1.0), "private, max-age=30"));
+        assert!(!stranger.get("/v1/models?max_price=0.001").await.text().contains("test/gpt"));
+        gateway.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn an_mcp_server_serves_only_those_to_whom_it_is_granted() {
+    let world = World::new();
+    let wiki = json!({ "service": "mcp", "base_url": format!("http://{}/mcp", world.sims["chat"].addr()) });
+    let gateway =
+        world.edge(json!({ "providers": { "wiki": wiki }, "workspaces": { "lab": { "rules": { "mcp_tools": ["wiki/*"] } } } })).await;
+    let call = json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": { "name": "wiki__read" } });
+    for (key, is_granted) in [("eve", false), ("ann", true)] {
+        let response = gateway.key(key).with_header("content-type", "application/json").post("/mcp", &call).await.text();
+        assert_eq!(response.contains("mcp_server_not_found"), !is_granted, "{key}: {response}");
+    }
+    gateway.stop().await;
+}
