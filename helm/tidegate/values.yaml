@@ -598,8 +598,7 @@ networkPolicy:
   # -- Labels of the namespace that metrics are read from.
   # @type map of string
   monitoringNamespace: { kubernetes.io/metadata.name: monitoring }
-  # -- Address ranges that may also reach the operations port of edges, such as a load balancer's for `/readyz`. That port has no authentication,
-  # and shows spend.
+  # -- Address ranges that may also reach the operations port of edges, such as a load balancer's for `/readyz`.
   # @type list of string
   operationsFrom: []
   # -- Additional `egress` rules for edges, such as for providers on ports other than 443. Redis and the trace collector are already allowed.

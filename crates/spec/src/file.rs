@@ -37,7 +37,7 @@ pub struct File {
     pub trusted_proxies: Vec<AddressRange>,
     /// The port for metrics and probes. Changes require a restart.
     pub operations: Operations,
-    /// Who may read `/admin/v1` on the operations port. Changes require a restart.
+    /// Who may read usage, requests and `/admin/v1` on the operations port. Changes require a restart.
     pub admin: EdgeAdmin,
     /// The web console of `tidegate serve`. An edge without `control` serves it read-only, if it is set. Changes require a restart.
     pub console: Option<ConsoleConfig>,

@@ -397,7 +397,7 @@ fn post_preferring(key: &str, streamed: bool, provider: &str) -> String {
 }
 
 pub(crate) fn get(path: &str, key: &str) -> String {
-    format!("GET {path} HTTP/1.1\r\nhost: edge\r\nauthorization: Bearer {key}\r\nconnection: close\r\n\r\n")
+    format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {key}\r\nconnection: close\r\n\r\n")
 }
 
 pub(crate) fn exchange(address: SocketAddr, request: &str) -> Raw {

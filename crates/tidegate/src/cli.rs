@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
+use secrecy::SecretString;
 use tidegate_runtime::logging::LogFormat;
 
 pub(crate) use self::days::Days;
@@ -502,6 +503,9 @@ pub(crate) struct StatusArgs {
     pub(crate) url: Vec<String>,
     #[command(flatten)]
     pub(crate) local: LocalGateway,
+    /// One of the edge's `admin.tokens`, to see the names of API keys and owners that have faults. Prefer the environment variable to the flag.
+    #[arg(long, value_name = "TOKEN", env = "TIDEGATE_TOKEN", hide_env_values = true)]
+    pub(crate) token: Option<SecretString>,
     /// Print one JSON array.
     #[arg(long)]
     pub(crate) json: bool,
@@ -553,6 +557,9 @@ pub(crate) struct QuotaExplainArgs {
     pub(crate) url: Option<String>,
     #[command(flatten)]
     pub(crate) local: LocalGateway,
+    /// One of the edge's `admin.tokens`. Prefer the environment variable to the flag.
+    #[arg(long, value_name = "TOKEN", env = "TIDEGATE_TOKEN", hide_env_values = true)]
+    pub(crate) token: Option<SecretString>,
     /// Print one JSON array.
     #[arg(long)]
     pub(crate) json: bool,

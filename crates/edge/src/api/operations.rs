@@ -1,7 +1,6 @@
 //! The routes that an edge adds to its operations port.
 //!
-//! Those below `/admin/v1` are the read side of the admin API and need authentication. The CLI uses the others, which are public
-//! unless the process protects its reports.
+//! Those below `/admin/v1` are the read side of the admin API, and the CLI uses the others. Only `/status` needs no authentication.
 
 mod budgets;
 mod connection;
@@ -17,7 +16,7 @@ mod usage;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tidegate_admin::Permission::{self, Public};
+use tidegate_admin::Permission::{Public, Read};
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
     self, Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList,
@@ -37,13 +36,12 @@ use crate::shared::Shared;
 pub(super) use health::quality_table;
 pub use queries::settings_of;
 
-pub(crate) fn routes(source: EdgeSource, protects_reports: bool) -> Routes {
-    let report = if protects_reports { Permission::Read } else { Public };
+pub(crate) fn routes(source: EdgeSource) -> Routes {
     Routes::new()
         .get("/status", status::status, Public.to("getEdgeStatus", "whether this edge serves, and whether what it depends on responds"))
-        .get("/explain/{id}", explain, report.to("explainGeneration", "how a generation was routed"))
-        .get("/usage", usage, report.to("getRegionUsage", "usage totals of the region, grouped ?by=model,key,…; ?scope=edge: of this edge"))
-        .get("/quota/shares", shares::shares, report.to("getShares", "shares of limits that span regions, by ?key="))
+        .get("/explain/{id}", explain, Read.to("explainGeneration", "how a generation was routed"))
+        .get("/usage", usage, Read.to("getRegionUsage", "usage totals of the region, grouped ?by=model,key,…; ?scope=edge: of this edge"))
+        .get("/quota/shares", shares::shares, Read.to("getShares", "shares of limits that span regions, by ?key="))
         .merge(read::routes())
         .with_state(source)
 }
@@ -193,7 +191,7 @@ impl ReadSource for EdgeSource {
     }
 }
 
-/// This route may be public, so it has neither words of a provider nor the client's address.
+/// Its output is pasted into tickets, so it has neither words of a provider nor the client's address.
 async fn explain(State(edge): State<EdgeSource>, path: Result<Path<RequestId>>) -> OpsResult<Explanation> {
     let mut found = Explanation { error: None, ..edge.explain(&path?.0.id).await? };
     found.request.client_address = None;

@@ -70,8 +70,6 @@ pub struct Services {
     pub control: Option<ControlServices>,
     /// The certificate that other members of the mesh see, to be measured with those that clients see.
     pub identity: Option<Arc<Identity>>,
-    /// Whether `/usage`, `/explain` and `/quota/shares` on the operations port need an admin token.
-    pub protects_reports: bool,
 }
 
 impl Default for Services {
@@ -83,7 +81,6 @@ impl Default for Services {
             clock: Clock::start(),
             control: None,
             identity: None,
-            protects_reports: false,
         }
     }
 }
@@ -99,7 +96,7 @@ impl Edge {
     }
 
     async fn assemble(config: EdgeConfig, mesh: MeshConfig, services: Services) -> Result<Self, StartError> {
-        let Services { registry, telemetry, routes, clock, control, identity, protects_reports } = services;
+        let Services { registry, telemetry, routes, clock, control, identity } = services;
         let following = config.control.clone().zip(control);
         let metrics = Metrics::register(&registry)?;
         let region: Arc<str> = config.region.as_str().into();
@@ -202,7 +199,7 @@ impl Edge {
                 registry: registry.clone(),
                 region: Some(Arc::clone(&shared.region)),
                 readiness: readiness.clone(),
-                routes: routes.merge(operations::routes(EdgeSource::new(&shared, &readiness), protects_reports)),
+                routes: routes.merge(operations::routes(EdgeSource::new(&shared, &readiness))),
                 access: Access {
                     clients: shared.config.clients.clone(),
                     ..Access::for_reads(shared.config.admin_tokens.clone(), server.local_addr())

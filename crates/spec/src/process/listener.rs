@@ -69,7 +69,7 @@ pub struct CertificateFiles {
     pub key: PathBuf,
 }
 
-/// The operations port: `/metrics`, `/livez`, `/readyz`, `/explain`.
+/// The operations port: metrics, probes and reports.
 #[derive(Debug, Clone, SmartDefault, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Operations {

@@ -304,6 +304,8 @@ def inspections(edge: Edge, sent: list[tuple[Exchange, Reply]]) -> Iterator[Resu
     if findings and not has_defects:
         yield Result("inspected", ids[0][0].name, [f"a sound host has a finding: {finding}" for finding in findings])
     for one, generation in ids:
-        notes = edge.call(f"/explain/{generation}", port=edge.operations_port)[2].decode() if has_defects else ""
+        notes = (
+            edge.call(f"/explain/{generation}", headers={"authorization": ""}, port=edge.operations_port)[2].decode() if has_defects else ""
+        )
         story = f"{one.content.native_end} {short(one.content.text)!r} {short(one.content.calls)}"
         yield Result("inspected", one.name, [f"{defect}: {story}" for defect in re.findall(r"has the defect `(\w+)`", notes)[:1]])

@@ -138,7 +138,7 @@ async fn a_budget_shows_what_its_counter_has() {
 }
 
 #[tokio::test]
-async fn with_tokens_the_admin_routes_need_one_and_the_others_do_not() {
+async fn with_tokens_reports_need_one_and_probes_do_not() {
     let token = Token { name: "ci".to_owned(), digest: tidegate_edge::auth::digest("secret", None), roles: [Role::Viewer].into() };
     let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.admin_tokens = vec![token]).start().await;
     for route in ROUTES {
@@ -148,7 +148,11 @@ async fn with_tokens_the_admin_routes_need_one_and_the_others_do_not() {
         let expected = if route.ends_with("explain") { 404 } else { 200 };
         assert_eq!(mesh.operations().with_key("secret").get(&path).await.status, expected, "{path}");
     }
-    for path in ["/metrics", "/readyz", "/status", "/usage"] {
+    for (path, found) in [("/usage", 200), ("/explain/gen-1", 404), ("/quota/shares?key=nobody", 404)] {
+        assert_eq!(mesh.operations().get(path).await.status, 401, "{path}");
+        assert_eq!(mesh.operations().with_key("secret").get(path).await.status, found, "{path}");
+    }
+    for path in ["/metrics", "/readyz", "/status"] {
         assert_eq!(mesh.operations().with_key("guess").get(path).await.status, 200, "{path}");
     }
 }
@@ -160,7 +164,8 @@ async fn a_foreign_host_gets_probes_and_metrics_but_no_admin_route() {
     for route in ROUTES {
         assert_eq!(foreign.get(&format!("/admin/v1/{route}")).await.json()["error"]["code"], "cross_site", "{route}");
     }
-    for path in ["/metrics", "/livez", "/readyz", "/status", "/usage"] {
+    assert_eq!(foreign.get("/usage").await.status, 403);
+    for path in ["/metrics", "/livez", "/readyz", "/status"] {
         assert_eq!(foreign.get(path).await.status, 200, "{path}");
     }
 }

@@ -5,6 +5,7 @@ mod replay;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
+use secrecy::SecretString;
 use serde_json::Value;
 use tidegate_admin::api::{GenerationView, Received};
 use tidegate_admin::read::Explanation;
@@ -80,21 +81,21 @@ fn ask(args: &ExplainArgs, id: &str) -> anyhow::Result<String> {
         Ok(AdminClient::for_reads(plane)?.get::<Value>(&format!("/requests/{}/explain", encode(id)))?.json.to_string())
     };
     match &args.url {
-        Some(url) => ask_edge(&args.plane.local, url, id),
-        // An operations port needs no token.
+        Some(url) => ask_edge(&args.plane.local, args.plane.token.as_ref(), url, id),
+        // The edge of `tidegate dev`, and one on a loopback address, need no token.
         None if args.plane.is_default() => of_mesh(&ControlPlane { timeout: 0, ..args.plane.clone() }).or_else(|error: anyhow::Error| {
-            ask_edge(&args.plane.local, &operations::local(&args.plane.local)?, id)
+            ask_edge(&args.plane.local, args.plane.token.as_ref(), &operations::local(&args.plane.local)?, id)
                 .map_err(|of_edge| if is_connect_error(&error) { of_edge } else { error })
         }),
         None => of_mesh(&args.plane),
     }
 }
 
-fn ask_edge(local: &LocalGateway, url: &str, id: &str) -> anyhow::Result<String> {
+fn ask_edge(local: &LocalGateway, token: Option<&SecretString>, url: &str, id: &str) -> anyhow::Result<String> {
     if !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_')) {
         bail!("`{id}` is not the id of a generation, such as gen-01JD8Z5V9Q");
     }
-    match operations::get(local, url, &format!("/explain/{id}"))? {
+    match operations::report(local, token, url, &format!("/explain/{id}"))? {
         (http::StatusCode::OK, text) => Ok(text),
         (http::StatusCode::NOT_FOUND, _) => bail!(
             "the edge at {url} does not know generation {id}: another edge served it, or it is older than its journal \

@@ -6,7 +6,7 @@ use anyhow::{Context, bail};
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{Request, StatusCode};
-use secrecy::ExposeSecret;
+use secrecy::{ExposeSecret, SecretString};
 use tidegate_runtime::http_client::{ClientLimits, Transport};
 
 use crate::admin_client::{LOCAL_EDGE, LocalGateway};
@@ -20,6 +20,27 @@ pub(super) fn local(gateway: &LocalGateway) -> anyhow::Result<String> {
 
 /// Returns the status and body of `GET path` at the operations port `url`. If that is the local `gateway`'s, it gets its admin token.
 pub(super) fn get(gateway: &LocalGateway, url: &str, path: &str) -> anyhow::Result<(StatusCode, String)> {
+    get_with_token(gateway, None, url, path)
+}
+
+/// The same for a route that needs a role. `token` may be meant for a control node, so it is sent only if the edge asks for one.
+pub(super) fn report(gateway: &LocalGateway, token: Option<&SecretString>, url: &str, path: &str) -> anyhow::Result<(StatusCode, String)> {
+    let mut response = get(gateway, url, path)?;
+    if response.0 == StatusCode::UNAUTHORIZED && token.is_some() {
+        response = get_with_token(gateway, token, url, path)?;
+    }
+    if response.0 == StatusCode::UNAUTHORIZED {
+        bail!("the edge at {url} needs a token: set TIDEGATE_TOKEN to one of its `admin.tokens`");
+    }
+    Ok(response)
+}
+
+pub(super) fn get_with_token(
+    gateway: &LocalGateway,
+    token: Option<&SecretString>,
+    url: &str,
+    path: &str,
+) -> anyhow::Result<(StatusCode, String)> {
     if !url.parse::<http::Uri>().is_ok_and(|uri| uri.scheme_str() == Some("http") && uri.path() == "/") {
         bail!("`{url}` is not the address of an operations port, such as http://127.0.0.1:9090");
     }
@@ -31,7 +52,7 @@ pub(super) fn get(gateway: &LocalGateway, url: &str, path: &str) -> anyhow::Resu
         .and_then(ServerState::running)
         .filter(is_at_url)
         .or_else(|| DataDir::find_dev(named).filter(is_at_url));
-    if let Some(token) = server.map(|server| server.admin_token()).transpose()?.flatten() {
+    if let Some(token) = server.map(|server| server.admin_token()).transpose()?.flatten().as_ref().or(token) {
         request = request.header(AUTHORIZATION, format!("Bearer {}", token.expose_secret()));
     }
     let response = match BlockingClient::with_transport(url, Transport::Plain, LIMITS)?.send(request, path, Bytes::new()) {

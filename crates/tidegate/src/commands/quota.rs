@@ -11,7 +11,6 @@ use tidegate_config::{Environment, Secrets};
 use tidegate_quota::{Bound, Dimension, Funding, StoreDown, Topology};
 
 use super::{BAD_CONFIG, operations, show_problems};
-use crate::admin_client::LocalGateway;
 use crate::admin_client::{encode, parse};
 use crate::cli::QuotaExplainArgs;
 use crate::output::Output;
@@ -19,7 +18,7 @@ use crate::output::Output;
 /// Every limit of a key: how it counts, and how far off it can be in each failure.
 pub(super) fn explain(args: &QuotaExplainArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let url = if args.url.is_none() && args.config.is_none() { Some(operations::local(&args.local)?) } else { args.url.clone() };
-    let now = url.as_deref().map(|url| shares_now(&args.local, url, &args.key)).transpose()?;
+    let now = url.as_deref().map(|url| shares_now(args, url)).transpose()?;
     let Some(path) = &args.config else {
         let now = now.context("give a configuration, or the operations port of an edge: `--url http://127.0.0.1:9090`")?;
         return explain_now(&now, args, output);
@@ -112,9 +111,9 @@ fn explain_now(now: &Received<KeyShares>, args: &QuotaExplainArgs, output: &mut 
 }
 
 /// What the edge behind an operations port says of a key's shares.
-fn shares_now(local: &LocalGateway, url: &str, key: &str) -> anyhow::Result<Received<KeyShares>> {
-    let path = format!("/quota/shares?key={}", encode(key));
-    let (status, body) = operations::get(local, url, &path)?;
+fn shares_now(args: &QuotaExplainArgs, url: &str) -> anyhow::Result<Received<KeyShares>> {
+    let path = format!("/quota/shares?key={}", encode(&args.key));
+    let (status, body) = operations::report(&args.local, args.token.as_ref(), url, &path)?;
     let why =
         || parse::<OpsError>(body.as_bytes()).map_or_else(|_| "no such route: is this an edge?".to_owned(), |failure| failure.body.error);
     anyhow::ensure!(status.is_success(), "{url}: {}", why());
@@ -302,7 +301,8 @@ mod tests {
             edges: Some(4),
             max_edges: Some(6),
             regions: None,
-            local: LocalGateway::default(),
+            local: crate::admin_client::LocalGateway::default(),
+            token: None,
             url: Some(format!("http://{address}")),
             json: false,
         };

@@ -24,7 +24,7 @@ pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<Exit
     }
     let began = Instant::now();
     let (found, is_good) = loop {
-        let found = ask_all(&args.local, &urls, args.replicas);
+        let found = ask_all(args, &urls);
         let is_good = found.iter().all(|(_, status)| status.as_ref().is_ok_and(|edge| problems(edge).is_empty()));
         if is_good || began.elapsed().as_secs() >= args.timeout {
             break (found, is_good);
@@ -64,11 +64,11 @@ fn readiness(local: &LocalGateway, urls: &[String], output: &mut Output) -> anyh
 }
 
 /// The status of each edge, by its URL.
-fn ask_all(local: &LocalGateway, urls: &[String], least: Option<usize>) -> Vec<(String, anyhow::Result<Received<EdgeStatus>>)> {
+fn ask_all(args: &StatusArgs, urls: &[String]) -> Vec<(String, anyhow::Result<Received<EdgeStatus>>)> {
     let mut found = Vec::new();
     for url in urls {
-        match least.map_or_else(|| Ok(vec![url.clone()]), |least| replicas(url, least)) {
-            Ok(urls) => found.extend(urls.iter().map(|url| (url.clone(), ask(local, url)))),
+        match args.replicas.map_or_else(|| Ok(vec![url.clone()]), |least| replicas(url, least)) {
+            Ok(urls) => found.extend(urls.iter().map(|url| (url.clone(), ask(args, url)))),
             Err(error) => found.push((url.clone(), Err(error))),
         }
     }
@@ -88,8 +88,8 @@ fn replicas(url: &str, least: usize) -> anyhow::Result<Vec<String>> {
     Ok(addresses.iter().map(|address| format!("http://{address}")).collect())
 }
 
-fn ask(local: &LocalGateway, url: &str) -> anyhow::Result<Received<EdgeStatus>> {
-    let (status, text) = operations::get(local, url, "/status")?;
+fn ask(args: &StatusArgs, url: &str) -> anyhow::Result<Received<EdgeStatus>> {
+    let (status, text) = operations::get_with_token(&args.local, args.token.as_ref(), url, "/status")?;
     anyhow::ensure!(status.is_success(), "it returned {status}: is this the operations port of an edge?");
     let edge = parse::<EdgeStatus>(text.as_bytes())?;
     anyhow::ensure!(!edge.counters.store.is_empty(), "this is not the operations port of an edge");

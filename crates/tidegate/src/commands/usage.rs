@@ -71,7 +71,7 @@ fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Row
     let mut rows = Rows::default();
     let mut regions = HashSet::new();
     for url in urls {
-        let (status, text) = operations::get(&args.plane.local, url, path)?;
+        let (status, text) = operations::report(&args.plane.local, args.plane.token.as_ref(), url, path)?;
         if status != http::StatusCode::OK {
             bail!("the edge at {url} returned {status}: {text}");
         }

@@ -29,7 +29,7 @@ spec:
     - { name: http, port: {{ . }}, targetPort: http, appProtocol: http }
     {{- end }}
 ---
-# For metrics and `tidegate status`, within the cluster: it has no authentication.
+# For metrics and `tidegate status`, within the cluster.
 apiVersion: v1
 kind: Service
 metadata:

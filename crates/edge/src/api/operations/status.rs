@@ -1,6 +1,6 @@
 //! `GET /status`, for `tidegate status`: whether an edge serves, and whether its counters and records arrive.
 //!
-//! It works when nothing else does: it calls no other process.
+//! It works when nothing else does: it calls no other process. It is a probe, so it names API keys and their owners only to a client with a role.
 
 use std::sync::atomic::Ordering;
 
@@ -8,7 +8,7 @@ use tidegate_admin::api::{
     BlockedCredential, ControlPlaneStatus, EdgeStatus, Failing, FileStatus, LedgerStatus, QuotaStoreStatus, RejectedField,
 };
 use tidegate_admin::read::FailureQuery;
-use tidegate_admin::{FeatureLevelView, Json, OverrideView, State};
+use tidegate_admin::{Client, FeatureLevelView, Json, OverrideView, Permission, Result, State};
 use tidegate_journal::progress::Destination;
 use tidegate_journal::usage::Import;
 use tidegate_routing::Timestamp;
@@ -18,7 +18,8 @@ use super::EdgeSource;
 use crate::active_config::auth::faults;
 use crate::shared::Shared;
 
-pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>) -> Json<EdgeStatus> {
+pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>, client: Result<Client>) -> Json<EdgeStatus> {
+    let may_read = client.is_ok_and(|client| client.principal.may(Permission::Read).is_ok());
     let gate = shared.spend.quotas.gate();
     let state = shared.state.load();
     let file = shared.file.load();
@@ -43,7 +44,8 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     let faults = faults::of_served(&state.config, &state.owners, &shared.access.keys.load());
     let described = |effect, what: &'static str| {
         let found = faults.iter().filter(move |fault| fault.effect == effect);
-        found.take(MOST_FAULTS).map(move |fault| format!("{what}: {}", fault.problem))
+        let most = if may_read { MOST_FAULTS } else { 1 };
+        found.take(most).map(move |fault| if may_read { format!("{what}: {}", fault.problem) } else { format!("{what}: {NEEDS_TOKEN}") })
     };
     let rejected_keys = described(FaultEffect::RejectsKeys, "API keys get 403");
     let without_effect = described(FaultEffect::RestrictsNothing, "a restriction has no effect");
@@ -56,7 +58,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         revision: state.snapshot.revision(),
         unready: readiness.missing(),
         file: FileStatus {
-            rejected: file.rejected.clone(),
+            rejected: file.rejected.as_ref().map(|reason| if may_read { reason.clone() } else { NEEDS_TOKEN.to_owned() }),
             rejected_since: problems.file.get(),
             restart: file.restart.iter().map(ToString::to_string).collect(),
         },
@@ -97,3 +99,4 @@ fn only_in_redis(shared: &Shared) -> Option<&'static str> {
 
 /// Of each kind, so that the status stays readable.
 const MOST_FAULTS: usize = 20;
+const NEEDS_TOKEN: &str = "the details need one of the edge's `admin.tokens`; `tidegate check` finds them in its file or in an export";

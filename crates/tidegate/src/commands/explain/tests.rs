@@ -20,14 +20,14 @@ fn operations_port(response: &'static str) -> (String, std::thread::JoinHandle<S
 #[test]
 fn asks_the_operations_port_by_id() {
     let (url, port) = operations_port("HTTP/1.1 200 OK\r\ncontent-length: 13\r\n\r\n{\"text\":\"ok\"}");
-    assert_eq!(ask_edge(&LocalGateway::default(), &url, "gen-1").unwrap(), "{\"text\":\"ok\"}");
+    assert_eq!(ask_edge(&LocalGateway::default(), None, &url, "gen-1").unwrap(), "{\"text\":\"ok\"}");
     assert!(port.join().unwrap().starts_with("GET /explain/gen-1 HTTP/1.1\r\n"));
 }
 
 #[test]
 fn says_what_to_do_when_there_is_no_response() {
     let (url, port) = operations_port("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n");
-    let error = ask_edge(&LocalGateway::default(), &url, "gen-1").unwrap_err().to_string();
+    let error = ask_edge(&LocalGateway::default(), None, &url, "gen-1").unwrap_err().to_string();
     assert!(error.contains("does not know generation gen-1"), "{error}");
     port.join().unwrap();
     for (url, id, part) in [
@@ -35,7 +35,7 @@ fn says_what_to_do_when_there_is_no_response() {
         ("http://edge/path", "gen-1", "not the address of an operations port"),
         ("http://127.0.0.1:9", "gen-1/../metrics", "not the id of a generation"),
     ] {
-        let error = ask_edge(&LocalGateway::default(), url, id).unwrap_err().to_string();
+        let error = ask_edge(&LocalGateway::default(), None, url, id).unwrap_err().to_string();
         assert!(error.contains(part), "{error}");
     }
 }
