@@ -64,6 +64,8 @@ pub struct EndpointSpec {
     pub has_queue: bool,
     /// This edge's region prefers its provider.
     pub is_preferred: bool,
+    /// The only organization that it serves.
+    pub organisation: Option<Arc<str>>,
 }
 
 impl EndpointSpec {
@@ -90,6 +92,7 @@ impl EndpointSpec {
             drained: false,
             pinned: false,
             is_preferred: false,
+            organisation: None,
             provisioned: false,
             jurisdictions: Vec::new(),
             max_concurrency: None,

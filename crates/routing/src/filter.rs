@@ -296,7 +296,7 @@ impl Filter<'_> {
             (endpoint.drained && self.intent.probe.is_none(), Exclusion::Drained),
             (!self.admits_tier(endpoint, provider), Exclusion::Tier),
             (preferences.only.iter().any(|list| !listed(list)), Exclusion::Allowed),
-            (listed(&preferences.ignore), Exclusion::Ignored),
+            (listed(&preferences.ignore) || !preferences.may_use_what_belongs_to(endpoint.organisation.as_deref()), Exclusion::Ignored),
             (!preferences.fallbacks_allowed() && !preferences.order.is_empty() && !listed(&preferences.order), Exclusion::NotListed),
             (
                 preferences.data_collection == Some(DataCollection::Deny) && (endpoint.data.trains || endpoint.data.retains),

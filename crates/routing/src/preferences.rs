@@ -7,6 +7,8 @@ mod parse;
 
 pub use parse::PreferencesError;
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::price::MaxPrice;
@@ -44,6 +46,8 @@ pub struct Preferences {
     pub max_price: Option<MaxPrice>,
     /// Regions that the data must stay in. It must be inside every one of them, so that a request's region never replaces that of an account.
     pub data_regions: Vec<String>,
+    /// The client's organization, if it has providers of its own. No request can set it.
+    pub organisation: Option<Arc<str>>,
 }
 
 impl Preferences {
@@ -80,12 +84,18 @@ impl Preferences {
             preferred_max_latency: request.preferred_max_latency.or(base.preferred_max_latency),
             max_price: both(base.max_price, request.max_price, MaxPrice::tightened),
             data_regions,
+            organisation: base.organisation.clone().or(request.organisation),
         }
     }
 
     /// The filters that name no provider, as fields of a `provider` object. Of several regions, it has the narrowest.
     pub fn filters(&self) -> serde_json::Map<String, serde_json::Value> {
         parse::filters(self)
+    }
+
+    /// Whether something that belongs to `owner`, or to nobody, may be used.
+    pub fn may_use_what_belongs_to(&self, owner: Option<&str>) -> bool {
+        owner.is_none() || owner == self.organisation.as_deref()
     }
 
     /// Whether another endpoint may be tried after the first choice failed.

@@ -158,6 +158,8 @@ impl Validator<'_> {
             }
         }
         self.owners_of_bindings(file, root.get("role_bindings"));
+        let mut organisations = self.organisations(&file.organisations, &names, root.get("organisations"));
+        self.owners_of_providers(&providers, &mut organisations, root.get("providers"));
         let keys_pepper = match &file.keys_pepper {
             Some(reference) => self.pepper(reference, root.get("keys_pepper")),
             None => None,
@@ -167,7 +169,7 @@ impl Validator<'_> {
             faults: Vec::new(),
             unreachable: Vec::new(),
             revision: 1,
-            organisations: self.organisations(&file.organisations, &names, root.get("organisations")),
+            organisations,
             workspaces: self.workspaces(&file.workspaces, &file.organisations, &names, root.get("workspaces")),
             role_bindings: self.role_bindings(&file.role_bindings, root.get("role_bindings")),
             keys: self.keys(&file.keys, &file.organisations, &names, root.get("keys")),
@@ -197,6 +199,29 @@ impl Validator<'_> {
             policies.fallbacks.push((slug.clone(), self.model_slugs(&raw.fallbacks, names, root.get("models").get(slug).get("fallbacks"))));
         }
         policies
+    }
+
+    /// Lets each organization use its own providers.
+    fn owners_of_providers(&mut self, providers: &[ProviderConfig], organisations: &mut [OrganisationConfig], section: Place<'_>) {
+        for provider in providers {
+            let place = section.get(&provider.info.slug);
+            let Some(owner) = provider.organisation.as_deref() else {
+                if provider.credentials.iter().any(|credential| credential.own_key) {
+                    let help = "move it to a provider of its own, with `inherits` and the customer's `organisation`";
+                    self.fault(place.get("credentials"), "a credential with `own_key` would serve every organization", help);
+                }
+                continue;
+            };
+            match organisations.iter_mut().find(|organisation| organisation.name == owner) {
+                Some(organisation) => organisation.preferences.organisation = Some(owner.into()),
+                None if self.is_part => {}
+                None => {
+                    let names: Vec<&str> = organisations.iter().map(|organisation| organisation.name.as_str()).collect();
+                    let help = suggest::advice(owner, &names).unwrap_or_else(|| "declare it under `organisations`".to_owned());
+                    self.fault(place.get("organisation"), format!("no organisation `{owner}`"), help);
+                }
+            }
+        }
     }
 
     /// In one file of several, the owner may be declared elsewhere.

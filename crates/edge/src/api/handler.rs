@@ -105,6 +105,11 @@ impl Reading<'_> {
         }
     }
 
+    /// Whether the client may see a provider of this organization, or of none.
+    fn may_see(&self, owner: Option<&str>) -> bool {
+        self.restrictions.as_ref().map_or(owner.is_none(), |restrictions| restrictions.preferences.may_use_what_belongs_to(owner))
+    }
+
     /// The model that the path names: `author/slug` in one encoded segment or in two, without routing variants.
     fn model_name(&self) -> String {
         ModelName::parse(&detect_api::model_in(&self.segments)).slug.to_owned()

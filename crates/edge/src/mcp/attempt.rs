@@ -157,6 +157,7 @@ pub(super) fn plan(client: &Client, server: &Server) -> Result<Box<Plan>> {
         data_regions: own.data_regions.clone(),
         zdr: own.zdr,
         data_collection: own.data_collection,
+        organisation: own.organisation.clone(),
         ..Preferences::default()
     };
     let intent = Intent {

@@ -41,6 +41,7 @@ pub(super) fn from_value(value: &Value) -> Result<Preferences, PreferencesError>
     };
     let fields = Fields(object);
     Ok(Preferences {
+        organisation: None,
         order: fields.get("order", slugs)?.unwrap_or_default(),
         allow_fallbacks: fields.get("allow_fallbacks", boolean)?,
         require_parameters: fields.get("require_parameters", boolean)?,

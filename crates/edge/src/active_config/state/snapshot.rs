@@ -55,6 +55,8 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
     let infos: HashMap<&str, &ProviderInfo> = config.providers.iter().map(|one| (one.info.slug.as_str(), &one.info)).collect();
     let servers: HashSet<&str> = config.providers.iter().filter(|one| one.server.is_some()).map(|one| one.info.slug.as_str()).collect();
     let preferred: HashSet<&str> = config.providers.iter().filter(|one| one.is_preferred).map(|one| one.info.slug.as_str()).collect();
+    let owners: HashMap<&str, &str> =
+        config.providers.iter().filter_map(|one| Some((one.info.slug.as_str(), one.organisation.as_deref()?))).collect();
     let mut texts = Texts::default();
     let endpoints = config.endpoints.iter().zip(quirks).map(|(endpoint, quirks)| EndpointSpec {
         tag: texts.share(&endpoint.tag),
@@ -73,6 +75,7 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
         is_aggregated: quirks.aggregator,
         is_of_author: infos.get(endpoint.provider.as_str()).is_some_and(|info| info.is_author_of(&endpoint.model)),
         is_preferred: preferred.contains(endpoint.provider.as_str()),
+        organisation: owners.get(endpoint.provider.as_str()).map(|owner| texts.share(owner)),
         has_queue: servers.contains(endpoint.provider.as_str()),
         jurisdictions: jurisdictions_of(config, endpoint).map(|name| texts.share(name)).collect(),
         max_concurrency: endpoint.max_concurrency,

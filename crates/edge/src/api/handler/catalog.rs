@@ -331,7 +331,7 @@ impl Filter {
         let context = self.context.is_none_or(|least| endpoint.context_length >= least);
         let policy = !self.zdr || !(endpoint.data.retains || endpoint.data.trains);
         let region = self.region.as_ref().is_none_or(|region| endpoint.stays_in(region));
-        parameters && inputs && providers && price && context && policy && region
+        parameters && inputs && providers && price && context && policy && region && reading.may_see(endpoint.organisation.as_deref())
     }
 }
 

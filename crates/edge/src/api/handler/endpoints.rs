@@ -135,7 +135,8 @@ pub(super) fn zdr(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 }
 
 fn described<'a>(reading: &Reading<'a>, endpoints: impl Iterator<Item = &'a EndpointIndex>) -> Vec<Endpoint<'a>> {
-    endpoints.map(|endpoint| describe(reading, *endpoint)).collect()
+    let visible = endpoints.filter(|endpoint| reading.may_see(reading.state.endpoint(**endpoint).organisation.as_deref()));
+    visible.map(|endpoint| describe(reading, *endpoint)).collect()
 }
 
 fn describe<'a>(reading: &Reading<'a>, index: EndpointIndex) -> Endpoint<'a> {

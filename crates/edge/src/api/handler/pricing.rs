@@ -60,7 +60,9 @@ impl<'a> Pricing<'a> {
             let price = compared(reading, **endpoint);
             (price.prompt + price.completion, price.request)
         };
-        snapshot.endpoints_of(snapshot.model(&model.slug)?).iter().min_by_key(price).map(|endpoint| Self::of(reading, *endpoint))
+        let endpoints = snapshot.endpoints_of(snapshot.model(&model.slug)?).iter();
+        let visible = endpoints.filter(|endpoint| reading.may_see(reading.state.endpoint(**endpoint).organisation.as_deref()));
+        visible.min_by_key(price).map(|endpoint| Self::of(reading, *endpoint))
     }
 }
 

@@ -20,14 +20,21 @@ pub(super) struct Provider<'a> {
 
 /// Lists the configured providers. It shows names and policies, and no accounts.
 pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    let providers = reading.state.config.providers.iter().map(|provider| &provider.info).map(|info| Provider {
-        name: &info.name,
-        slug: &info.slug,
-        privacy_policy_url: info.privacy_policy_url.as_deref(),
-        terms_of_service_url: info.terms_of_service_url.as_deref(),
-        status_page_url: info.status_page_url.as_deref(),
-        headquarters: info.headquarters.as_deref(),
-        datacenters: &info.datacenters,
-    });
+    let providers = reading
+        .state
+        .config
+        .providers
+        .iter()
+        .filter(|provider| reading.may_see(provider.organisation.as_deref()))
+        .map(|provider| &provider.info)
+        .map(|info| Provider {
+            name: &info.name,
+            slug: &info.slug,
+            privacy_policy_url: info.privacy_policy_url.as_deref(),
+            terms_of_service_url: info.terms_of_service_url.as_deref(),
+            status_page_url: info.status_page_url.as_deref(),
+            headquarters: info.headquarters.as_deref(),
+            datacenters: &info.datacenters,
+        });
     Ok(json_response(&Data { data: providers.collect::<Vec<_>>() }))
 }

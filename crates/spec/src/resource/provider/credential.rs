@@ -29,7 +29,8 @@ pub struct CredentialConfig {
     /// Share of requests relative to the provider's other credentials; 0 disables the credential.
     #[serde(default = "default_weight")]
     pub weight: u32,
-    /// Bring your own key (BYOK): the provider bills the client directly, and Tidegate charges only `fee.own_key_percent`.
+    /// Bring your own key (BYOK): the provider bills the client directly, and Tidegate charges only `fee.own_key_percent`. The provider
+    /// needs an `organisation`.
     #[serde(default)]
     pub own_key: bool,
 

@@ -121,6 +121,7 @@ fn destination(raw: &ProviderConfig) -> Destination {
         discount_ppm: _,
         reachable_from: _,
         preferred_in: _,
+        organisation: _,
         catalog: _,
         http: _,
         connect_timeout: _,

@@ -39,6 +39,8 @@ pub struct ProviderConfig {
     pub reachable_from: Vec<String>,
     /// The regions of your mesh that prefer it to a model's other providers, whatever their prices, while it has room and is not slower.
     pub preferred_in: Vec<String>,
+    /// The only organization that it serves, such as a customer who brought its credential. Default: it serves all.
+    pub organisation: Option<String>,
     /// For Vertex AI: the id of the project.
     pub project: Option<String>,
     /// For Azure OpenAI and Foundry: the name of the resource.

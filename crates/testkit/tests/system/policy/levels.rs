@@ -167,3 +167,29 @@ async fn an_mcp_server_serves_only_those_to_whom_it_is_granted() {
     }
     gateway.stop().await;
 }
+
+#[tokio::test]
+async fn a_provider_of_one_organization_serves_and_is_shown_to_nobody_else() {
+    let world = World::new();
+    let endpoint = |provider| json!({ "model": "test/chat", "provider": provider, "prices": { "prompt": 1, "completion": 1 }, "context_length": 4_000 });
+    let theirs = json!({ "base_url": format!("http://{}/v1", world.sims["gpt"].addr()), "credentials": ["none"], "organisation": "acme" });
+    let gateway = world
+        .edge(json!({
+            "providers": { "theirs": theirs },
+            "endpoints": [endpoint("chat"), endpoint("theirs")],
+            "organisations": { "beta": {} },
+            "workspaces": { "other": { "organisation": "beta" } },
+        }))
+        .await;
+    let asking = |provider: Value| with(chat("test/chat", "Hi"), json!({ "provider": provider }));
+    assert_eq!(gateway.key("eve").post(CHAT, &asking(json!({ "order": ["theirs"], "organisation": "acme" }))).await.status, 200);
+    assert_eq!(gateway.key("eve").post(CHAT, &asking(json!({ "only": ["theirs"] }))).await.status, 404);
+    assert_eq!((world.hits("chat"), world.hits("gpt")), (1, 0));
+    assert_eq!(gateway.key("ann").post(CHAT, &asking(json!({ "order": ["theirs"] }))).await.status, 200);
+    assert_eq!((world.hits("chat"), world.hits("gpt")), (1, 1));
+    for path in ["/v1/providers", "/v1/models/test/chat/endpoints"] {
+        let sees = async |key| gateway.key(key).get(path).await.text().contains("theirs");
+        assert_eq!([sees("ann").await, sees("eve").await], [true, false], "{path}");
+    }
+    gateway.stop().await;
+}

@@ -86,6 +86,21 @@ fn a_name_that_matches_nothing_any_more_is_reported_and_stops_nothing() {
 }
 
 #[test]
+fn a_customers_credential_needs_its_organization() {
+    let machine = Machine::new();
+    let _server = machine.serve("");
+    machine.write("credential", "sk-of-acme\n");
+    let file = |owner: Option<&str>| {
+        let credentials = json!([{ "secret": "file:credential", "own_key": true }]);
+        let provider = json!({ "inherits": "openai", "credentials": credentials, "organisation": owner });
+        json!({ "catalog": "shipped", "providers": { "acme-openai": provider }, "organisations": { "acme": {} } })
+    };
+    assert!(machine.fail(apply(&machine, &file(None))).contains("would serve every organization"));
+    assert!(machine.fail(apply(&machine, &file(Some("acmee")))).contains("did you mean `acme`"));
+    machine.run(apply(&machine, &file(Some("acme"))));
+}
+
+#[test]
 fn a_new_key_belongs_to_the_only_organization() {
     let machine = Machine::new();
     let _server = machine.serve("");

@@ -105,6 +105,8 @@ fn encode_preferences(preferences: &Preferences) -> impl Serialize {
         preferred_max_latency,
         max_price,
         data_regions,
+        // Each organization has its own cache.
+        organisation: _,
     } = preferences;
     let cutoffs = |Cutoffs { p50, p75, p90, p99 }| [p50, p75, p90, p99];
     (
