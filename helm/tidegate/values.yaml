@@ -369,14 +369,19 @@ control:
 
   # Backups of the replicated state. Secrets in them stay encrypted.
   backup:
-    # -- Create a CronJob that backs up the control plane.
-    enabled: false
+    # -- Create a CronJob that backs up the control plane. With `control.ephemeral`, it needs `url` or `claimName`.
+    enabled: true
     # -- Backup schedule, in cron syntax.
     schedule: "17 3 * * *"
     # -- Bucket for the backups, as `s3://BUCKET/PREFIX`.
     url: ""
-    # -- PersistentVolumeClaim for the backups, instead of a bucket.
+    # -- Your own PersistentVolumeClaim for the backups. Without it and `url`, the chart creates the claim `<fullname>-backup`, which an uninstall keeps.
     claimName: ""
+    # -- Size of the claim that the chart creates. It can only grow.
+    # @type string
+    storageSize: 10Gi
+    # -- Storage class of that claim. Empty: `control.storageClassName`.
+    storageClassName: ""
     # -- Number of backups to keep.
     # @type positive integer
     keep: 14

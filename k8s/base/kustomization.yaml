@@ -4,10 +4,14 @@ namespace: tidegate
 resources:
 - configmap-tidegate-control.yaml
 - configmap-tidegate-edge.yaml
+- cronjob-tidegate-backup.yaml
 - cronjob-tidegate-secrets.yaml
+- deployment-tidegate-backup-reader.yaml
 - deployment-tidegate-edge.yaml
 - deployment-tidegate-redis.yaml
+- job-tidegate-backup-claim-6b55ee08.yaml
 - job-tidegate-secrets-a2d47d19.yaml
+- persistentvolumeclaim-tidegate-backup.yaml
 - poddisruptionbudget-tidegate-control.yaml
 - poddisruptionbudget-tidegate-edge.yaml
 - role-tidegate-control.yaml
@@ -20,6 +24,7 @@ resources:
 - service-tidegate-edge.yaml
 - service-tidegate-edge-operations.yaml
 - service-tidegate-redis.yaml
+- serviceaccount-tidegate-backup.yaml
 - serviceaccount-tidegate-control.yaml
 - serviceaccount-tidegate-edge.yaml
 - serviceaccount-tidegate-secrets.yaml

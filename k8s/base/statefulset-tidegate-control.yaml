@@ -74,6 +74,8 @@ spec:
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7201
         - name: TIDEGATE__SYNC__ADVERTISE
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
+        - name: TIDEGATE__BACKUP_INTERVAL
+          value: 24h
         image: tidegate:0.7.0
         imagePullPolicy: IfNotPresent
         lifecycle:

@@ -34,6 +34,8 @@ def fixed(manifest: Manifest) -> Manifest:
             return {key: spec.get(key) for key in ("template", "selector", "completions", "completionMode")}
         case "Service":
             return {"headless": spec.get("clusterIP") == "None", "loadBalancerClass": spec.get("loadBalancerClass")}
+        case "PersistentVolumeClaim":
+            return {key: value for key, value in spec.items() if key != "resources"}
         case "RoleBinding":
             return {"roleRef": manifest["roleRef"]}
         case _:

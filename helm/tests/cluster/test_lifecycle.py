@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from kube import wait_for
+from kube import TIMEOUT, wait_for
 from load import create_keys, without_failures
 from pasted import example, paste
 from release import WAIT, Release
@@ -48,6 +48,20 @@ def test_the_commands_of_the_notes_and_the_manual_work(release):
     status = paste(release.namespace, *(example("operate/kubernetes.md", "Run admin commands", number) for number in (0, 1)))
     assert "local-tidegate-control-2" in status
     assert (release.namespace.folder / "admin/tls.key").stat().st_mode & 0o077 == 0
+
+
+def fetch_a_new_backup(release):
+    """Runs the CronJob, and fetches `mesh.backup` as the manual does."""
+    namespace = release.namespace
+    namespace.kubectl("create", "job", "--from=cronjob/tidegate-backup", "now")
+    namespace.kubectl("wait", "job/now", "--for=condition=complete", f"--timeout={TIMEOUT}s")
+    namespace.kubectl("delete", "job/now")
+    paste(namespace, example("operate/backup.md", "On Kubernetes"))
+
+
+@pytest.mark.brief
+def test_the_claim_for_backups_is_bound_before_the_first_backup(release):
+    assert release.namespace.get("pvc/tidegate-backup")["status"]["phase"] == "Bound"
 
 
 @pytest.mark.brief
@@ -116,16 +130,18 @@ def test_upgrade_and_rollback(release):
 
 
 @pytest.mark.whole
-def test_a_new_install_continues_with_the_kept_volumes_and_keys(release):
+def test_a_new_install_continues_with_the_kept_volumes_backups_and_keys(release):
     client = release.client()
+    claim = release.namespace.get("pvc/tidegate-backup")["metadata"]["uid"]
     release.namespace.run("helm", "uninstall", "tidegate", "--cascade=foreground", *WAIT)
     release.install(*WAIT)
     client.wait_until_served()
+    assert release.namespace.get("pvc/tidegate-backup")["metadata"]["uid"] == claim
 
 
 def test_edges_serve_while_all_control_volumes_are_lost_and_restored(release):
     namespace = release.namespace
-    release.admin("control", "backup", "--output=mesh.backup")
+    fetch_a_new_backup(release)
     old_edges = release.containers("edge")
 
     def asks_for_a_backup():

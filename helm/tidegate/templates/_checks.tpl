@@ -87,8 +87,8 @@
 {{- if and (eq .Values.edge.service.ipFamilyPolicy "RequireDualStack") (eq .Values.listen "0.0.0.0") -}}
 {{- fail "edge.service.ipFamilyPolicy is RequireDualStack, and pods listen on IPv4 only: set listen to `[::]`" -}}
 {{- end -}}
-{{- if and $control.backup.enabled (eq (empty $control.backup.claimName) (empty $control.backup.url)) -}}
-{{- fail "control.backup.enabled: name either a bucket in control.backup.url or a PersistentVolumeClaim in control.backup.claimName" -}}
+{{- if and $control.backup.enabled $control.backup.claimName $control.backup.url -}}
+{{- fail "control.backup: name either a bucket in control.backup.url or a PersistentVolumeClaim in control.backup.claimName, not both" -}}
 {{- end -}}
 {{- if and $control.backup.url (not (hasPrefix "s3://" $control.backup.url)) -}}
 {{- fail "control.backup.url: write it as s3://BUCKET/PREFIX, with AWS_ENDPOINT_URL in control.backup.pod.extraEnv for a store other than Amazon's" -}}

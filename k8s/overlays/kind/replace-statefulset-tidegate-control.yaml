@@ -65,6 +65,8 @@
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7201
           - name: TIDEGATE__SYNC__ADVERTISE
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
+          - name: TIDEGATE__BACKUP_INTERVAL
+            value: 24h
           - name: TIDEGATE_CONTROL_CONFIG
             value: /etc/tidegate/config/control.yaml
           image: tidegate:0.7.0

@@ -8,8 +8,6 @@ resources:
 - certificate-tidegate-edge-identity.yaml
 - certificate-tidegate-edge-tls.yaml
 - configmap-tidegate-declare.yaml
-- cronjob-tidegate-backup.yaml
-- deployment-tidegate-backup-reader.yaml
 - deployment-tidegate-declare.yaml
 - networkpolicy-tidegate-control.yaml
 - networkpolicy-tidegate-edge.yaml
@@ -17,14 +15,15 @@ resources:
 - role-tidegate-declare.yaml
 - rolebinding-tidegate-declare.yaml
 - service-tidegate-declare.yaml
-- serviceaccount-tidegate-backup.yaml
 - serviceaccount-tidegate-declare.yaml
 - statefulset-tidegate-edge.yaml
 patches:
 - path: remove-cronjob-tidegate-secrets.yaml
 - path: remove-deployment-tidegate-edge.yaml
 - path: remove-deployment-tidegate-redis.yaml
+- path: remove-job-tidegate-backup-claim-6b55ee08.yaml
 - path: remove-job-tidegate-secrets-a2d47d19.yaml
+- path: remove-persistentvolumeclaim-tidegate-backup.yaml
 - path: remove-role-tidegate-secrets.yaml
 - path: remove-rolebinding-tidegate-secrets.yaml
 - path: remove-service-tidegate-redis.yaml
@@ -37,6 +36,14 @@ patches:
   target:
     kind: ConfigMap
     name: tidegate-edge
+- path: replace-cronjob-tidegate-backup.yaml
+  target:
+    kind: CronJob
+    name: tidegate-backup
+- path: replace-deployment-tidegate-backup-reader.yaml
+  target:
+    kind: Deployment
+    name: tidegate-backup-reader
 - path: replace-service-tidegate-edge.yaml
   target:
     kind: Service

@@ -48,7 +48,7 @@ containers:
       # The nodes of this cluster call each other inside it, and not through their load balancers.
       - { name: TIDEGATE_POD_DOMAIN, value: {{ include "tidegate.host" (dict "root" $root "name" (printf "%s-peers" .name)) }} }
       {{- end }}
-      {{- if and $control.backup.enabled (not $control.config.backup_interval) }}
+      {{- if and (include "tidegate.backup.enabled" $root) (not $control.config.backup_interval) }}
       - { name: TIDEGATE__BACKUP_INTERVAL, value: {{ include "tidegate.control.backupInterval" $root }} }
       {{- end }}
       {{- if $console }}

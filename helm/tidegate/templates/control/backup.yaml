@@ -1,11 +1,35 @@
-{{- if and .Values.control.enabled .Values.control.backup.enabled }}
+{{- if include "tidegate.backup.enabled" . }}
 {{- $backup := .Values.control.backup }}
 {{- $name := printf "%s-backup" (include "tidegate.fullname" .) }}
 {{- $place := default "/backup" $backup.url | trimSuffix "/" }}
 {{- $task := dict "root" . "component" "backup" "own" $backup.pod "serviceAccount" $name }}
-{{- with $backup.claimName }}
+{{- if not $backup.url }}
 {{- $_ := set $task "mounts" (list (dict "name" "backup" "mountPath" "/backup")) }}
-{{- $_ := set $task "volumes" (list (dict "name" "backup" "persistentVolumeClaim" (dict "claimName" .))) }}
+{{- $_ := set $task "volumes" (list (dict "name" "backup" "persistentVolumeClaim" (dict "claimName" (default $name $backup.claimName)))) }}
+{{- end }}
+{{- if not (or $backup.url $backup.claimName) }}
+{{- $claim := include "tidegate.backup.claim" . }}
+{{- $keep := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Delete=false,Prune=false" }}
+# It outlives the release. A new install under the same name adopts it.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  {{- include "tidegate.metadata" (dict "root" . "component" "backup" "name" $name "annotations" $keep) | nindent 2 }}
+spec:
+  {{- $claim | nindent 2 }}
+---
+{{- $template := include "tidegate.taskPod" (merge (dict "args" (list "--version")) $task) }}
+{{- $job := include "tidegate.jobName" (dict "name" (printf "%s-claim" $name) "template" (print $template $claim)) }}
+# Most storage classes bind a claim only when a pod mounts it, and `helm install --wait` waits for that. This pod only mounts it.
+# It makes no backup: after a loss of the control nodes, that of an empty cluster would become the newest one.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "tidegate.metadata" (dict "root" . "component" "backup" "name" $job) | nindent 2 }}
+spec:
+  template:
+    {{- $template | nindent 4 }}
+---
 {{- end }}
 apiVersion: v1
 kind: ServiceAccount

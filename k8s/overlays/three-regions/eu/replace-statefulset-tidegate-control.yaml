@@ -65,6 +65,8 @@
             value: $(POD_NAME).eu.mesh.example.org:7202
           - name: TIDEGATE_POD_DOMAIN
             value: tidegate-control-peers.tidegate.svc.cluster.local
+          - name: TIDEGATE__BACKUP_INTERVAL
+            value: 24h
           image: tidegate:0.7.0
           imagePullPolicy: IfNotPresent
           lifecycle:

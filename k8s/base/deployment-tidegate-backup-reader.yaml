@@ -72,4 +72,4 @@ spec:
         name: scratch
       - name: backup
         persistentVolumeClaim:
-          claimName: tidegate-backups
+          claimName: tidegate-backup

@@ -88,4 +88,4 @@ spec:
               secretName: tidegate-admin-identity
           - name: backup
             persistentVolumeClaim:
-              claimName: tidegate-backups
+              claimName: tidegate-backup

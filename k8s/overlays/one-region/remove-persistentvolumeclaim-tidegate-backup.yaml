@@ -1,0 +1,6 @@
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: tidegate-backup
+  namespace: tidegate
+$patch: delete
