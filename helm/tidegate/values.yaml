@@ -527,7 +527,7 @@ jobs: {}
 
 # == Redis ==
 redis:
-  # -- Run a small Redis without persistence, for trials.
+  # -- Run a small Redis without persistence, for trials. A Job generates its password, in the Secret `<fullname>-redis-password`.
   trial: true
   # -- Image of the trial Redis.
   image: docker.io/valkey/valkey:8.1-alpine
@@ -553,6 +553,7 @@ storage:
   # edges. Use the same one in all regions.
   secretName: ""
   # -- Run a second Redis for stored and cached responses. It has no persistence, and evicts the least recently used entries when it is full.
+  # It has the same generated password as the trial Redis.
   bundled: false
   # -- Memory for the entries of the bundled Redis, in MiB.
   memoryMiB: 256

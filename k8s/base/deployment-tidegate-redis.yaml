@@ -39,6 +39,14 @@ spec:
         - noeviction
         - --protected-mode
         - 'no'
+        - --requirepass
+        - $(BUNDLED_REDIS_PASSWORD)
+        env:
+        - name: BUNDLED_REDIS_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              key: password
+              name: tidegate-redis-password
         image: docker.io/valkey/valkey:8.1-alpine
         livenessProbe:
           periodSeconds: 10

@@ -10,13 +10,16 @@ resources:
 - deployment-tidegate-edge.yaml
 - deployment-tidegate-redis.yaml
 - job-tidegate-backup-claim-6b55ee08.yaml
+- job-tidegate-password-4093d48c.yaml
 - job-tidegate-secrets-a2d47d19.yaml
 - persistentvolumeclaim-tidegate-backup.yaml
 - poddisruptionbudget-tidegate-control.yaml
 - poddisruptionbudget-tidegate-edge.yaml
 - role-tidegate-control.yaml
+- role-tidegate-password.yaml
 - role-tidegate-secrets.yaml
 - rolebinding-tidegate-control.yaml
+- rolebinding-tidegate-password.yaml
 - rolebinding-tidegate-secrets.yaml
 - service-tidegate-control.yaml
 - service-tidegate-control-peers.yaml
@@ -27,5 +30,6 @@ resources:
 - serviceaccount-tidegate-backup.yaml
 - serviceaccount-tidegate-control.yaml
 - serviceaccount-tidegate-edge.yaml
+- serviceaccount-tidegate-password.yaml
 - serviceaccount-tidegate-secrets.yaml
 - statefulset-tidegate-control.yaml

@@ -15,7 +15,7 @@ import pytest
 import yaml
 from test_upgrade import chart_of, in_clone
 
-from cases import CHART, Manifest, merged, read, rendered
+from cases import CHART, Manifest, helm4, merged, read, rendered
 from test_chart import one
 
 # By version.
@@ -43,6 +43,7 @@ class Release:
             template.write_text(LOOKUP.sub(r'(include "running" (printf "%s/%s" \2 \4) | fromJson)', template.read_text()))
         self.objects = rendered(values or {}, self.installed_chart)
         self.pods: list[Manifest] = []
+        self.notes = ""
         self.roll_out()
 
     def upgrade(self, *layers: Manifest) -> None:
@@ -56,6 +57,7 @@ class Release:
         for layer in layers:
             values = merged(values, layer)
         self.objects = rendered(values, self.chart)
+        self.notes = next(text for path, text in helm4(values, self.chart, upgrade=True).items() if path.endswith("NOTES.txt"))
         self.roll_out(ready=0)
 
     def roll_out(self, ready: int = 1) -> None:
@@ -74,8 +76,8 @@ class Release:
         self.objects = [manifest for manifest in self.objects if "status" not in manifest or stays(manifest)]
         self.pods = [pod for pod in self.pods if stays(pod)]
 
-    def redis(self) -> Manifest:
-        return one(self.objects, "Deployment", "tidegate-redis")["spec"]["template"]
+    def redis(self, component: str = "redis") -> Manifest:
+        return one(self.objects, "Deployment", f"tidegate-{component}")["spec"]["template"]
 
 
 def pod(values: Manifest, kind: str, component: str) -> Manifest:
@@ -186,7 +188,6 @@ def test_the_previous_release_keeps_its_redis_until_this_version_has_rolled_out(
 def test_the_previous_release_takes_its_own_values_and_may_allow_the_restart(tmp_path: Path) -> None:
     release = Release(tmp_path, PREVIOUS)
     before = release.redis()
-    assert one(rendered({}), "Deployment", "tidegate-redis")["spec"]["template"] == before, "also where Helm does not read the cluster"
     # `--reuse-values` replaces the defaults of the chart too.
     (release.chart / "values.yaml").write_text(yaml.safe_dump(read(release.installed_chart / "values.yaml")))
     release.upgrade(CHANGE, ALLOW)

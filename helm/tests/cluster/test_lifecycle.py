@@ -1,6 +1,7 @@
 """The life of one release of the demo, under load. The scenarios run in order, and each leaves the release healthy."""
 
 import re
+import socket
 from contextlib import contextmanager
 from functools import partial
 
@@ -62,6 +63,23 @@ def fetch_a_new_backup(release):
 @pytest.mark.brief
 def test_the_claim_for_backups_is_bound_before_the_first_backup(release):
     assert release.namespace.get("pvc/tidegate-backup")["status"]["phase"] == "Bound"
+
+
+@pytest.mark.brief
+def test_redis_requires_the_password_that_the_edges_have(release):
+    address = release.namespace.expose("tidegate-redis", "redis")
+    password = release.namespace.secret("tidegate-redis-password")["password"]
+
+    def ask(*commands):
+        try:
+            with socket.create_connection(address, timeout=5) as connection:
+                connection.sendall("".join(f"{command}\r\n" for command in (*commands, "QUIT")).encode())
+                return connection.makefile().read()
+        except OSError:
+            return ""
+
+    assert wait_for("Redis responds", lambda: ask("PING")).startswith("-NOAUTH")
+    wait_for("an edge has run a script", lambda: re.search("cmdstat_eval.*calls=[1-9]", ask(f"AUTH {password}", "INFO commandstats")))
 
 
 @pytest.mark.brief

@@ -125,7 +125,7 @@ spec:
 {{- end }}
 {{- range $component, $_ := include "tidegate.redis.bundled" . | fromYaml }}
 ---
-# Edges only: it has no password.
+# Edges only.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

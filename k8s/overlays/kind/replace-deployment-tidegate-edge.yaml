@@ -25,6 +25,7 @@
           app.kubernetes.io/version: 0.7.0
         annotations:
           checksum/config: c33b5c0f22350a0571d1a7c40092bd4f46460ed024dab59ee64231a653292030
+          tidegate/redis-password: 'true'
       spec:
         automountServiceAccountToken: false
         containers:
@@ -39,6 +40,10 @@
                 fieldPath: metadata.name
           - name: TIDEGATE__CONTROL__CLUSTER_ID
             value: tidegate
+          - name: TIDEGATE__QUOTA__REDIS__PASSWORD
+            value: file:/etc/tidegate/quota-password/password
+          - name: TIDEGATE__QUOTA__REDIS__USERNAME
+            value: default
           image: tidegate:0.7.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
@@ -92,6 +97,9 @@
           - mountPath: /etc/tidegate/sealing
             name: sealing
             readOnly: true
+          - mountPath: /etc/tidegate/quota-password
+            name: quota-password
+            readOnly: true
         enableServiceLinks: false
         securityContext:
           fsGroup: 65532
@@ -125,6 +133,13 @@
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
         volumes:
+        - name: quota-password
+          secret:
+            defaultMode: 288
+            items:
+            - key: password
+              path: password
+            secretName: tidegate-redis-password
         - configMap:
             name: tidegate-edge
           name: config

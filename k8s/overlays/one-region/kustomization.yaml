@@ -22,11 +22,15 @@ patches:
 - path: remove-deployment-tidegate-edge.yaml
 - path: remove-deployment-tidegate-redis.yaml
 - path: remove-job-tidegate-backup-claim-6b55ee08.yaml
+- path: remove-job-tidegate-password-4093d48c.yaml
 - path: remove-job-tidegate-secrets-a2d47d19.yaml
 - path: remove-persistentvolumeclaim-tidegate-backup.yaml
+- path: remove-role-tidegate-password.yaml
 - path: remove-role-tidegate-secrets.yaml
+- path: remove-rolebinding-tidegate-password.yaml
 - path: remove-rolebinding-tidegate-secrets.yaml
 - path: remove-service-tidegate-redis.yaml
+- path: remove-serviceaccount-tidegate-password.yaml
 - path: remove-serviceaccount-tidegate-secrets.yaml
 - path: replace-configmap-tidegate-control.yaml
   target:

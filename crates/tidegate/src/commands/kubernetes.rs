@@ -9,6 +9,7 @@ mod lineage;
 mod objects;
 mod pod_dialer;
 mod reconcile;
+mod redis_password;
 mod scale;
 mod secrets;
 mod wait;
@@ -28,6 +29,14 @@ pub(crate) use scale::stops_for_good;
 pub(crate) enum KubernetesCommand {
     /// Create a release's certificates and key-encryption key, and renew certificates that expire soon.
     Secrets(secrets::SecretsArgs),
+    /// Create NAME-redis-password, with the password of the chart's bundled Redis.
+    #[command(after_help = "\
+An existing password is never replaced.
+
+Example:
+  kubectl proxy &
+  tidegate kubernetes redis-password --api http://127.0.0.1:8001 --namespace llm")]
+    RedisPassword(Cluster),
     /// Hand a running region's Secrets and values to a new region, which joins the mesh with them.
     Invite(invite::InviteArgs),
     /// Create and update API keys, each in its own Secret.
@@ -58,6 +67,7 @@ pub(crate) struct Cluster {
 pub(super) fn run(command: &KubernetesCommand, output: &mut Output) -> anyhow::Result<ExitCode> {
     match command {
         KubernetesCommand::Secrets(args) => secrets::run(args, output),
+        KubernetesCommand::RedisPassword(cluster) => redis_password::run(cluster, output),
         KubernetesCommand::Keys(args) => keys::run(args, output),
         KubernetesCommand::Reconcile(args) => reconcile::run(args, output),
         KubernetesCommand::Wait(args) => wait::run(args, output),

@@ -51,7 +51,7 @@
 {{- if .Values.redis.tlsSecretName -}}{{- $_ := set $redis "tls" (merge (default dict $redis.tls) (dict "ca" "/etc/tidegate/redis/ca.crt")) -}}{{- end -}}
 {{- $_ := set $config "quota" (dict "redis" $redis) -}}
 {{- else if .Values.redis.trial -}}
-{{- $address := printf "%s:6379" (include "tidegate.host" (dict "root" . "name" (printf "%s-redis" (include "tidegate.fullname" .)))) -}}
+{{- $address := include "tidegate.redis.address" (dict "root" . "component" "redis") -}}
 {{- $_ := set $config "quota" (dict "redis" (dict "address" $address)) -}}
 {{- end -}}
 {{- if .Values.storage.secretName -}}
@@ -59,7 +59,7 @@
 {{- if .Values.storage.external -}}
 {{- $_ := set $storage "redis" .Values.storage.external -}}
 {{- else if .Values.storage.bundled -}}
-{{- $address := printf "%s:6379" (include "tidegate.host" (dict "root" . "name" (printf "%s-storage" (include "tidegate.fullname" .)))) -}}
+{{- $address := include "tidegate.redis.address" (dict "root" . "component" "storage") -}}
 {{- $_ := set $storage "redis" (dict "address" $address) -}}
 {{- end -}}
 {{- $_ := set $config "storage" (deepCopy $storage) -}}

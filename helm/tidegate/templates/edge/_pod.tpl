@@ -12,6 +12,16 @@
 {{- $_ := set $passwords $section (last $from).secretName -}}
 {{- end -}}
 {{- end -}}
+{{- /* The sections that use a bundled Redis. `edge.config` may name another server, which must not get this password. */ -}}
+{{- $bundled := list -}}
+{{- range $component, $_ := include "tidegate.redis.bundled" $root | fromYaml -}}
+{{- $section := ternary "quota" "storage" (eq $component "redis") -}}
+{{- $redis := (default dict (get $config $section)).redis | default dict -}}
+{{- if and (eq (get $redis "address" | toString) (include "tidegate.redis.address" (dict "root" $root "component" $component))) (not $redis.password) -}}
+{{- $bundled = append $bundled $section -}}
+{{- $_ := set $passwords $section (include "tidegate.redis.passwordSecret" $root) -}}
+{{- end -}}
+{{- end -}}
 {{- $preStop := int (include "tidegate.edge.preStopSeconds" $root) -}}
 serviceAccountName: {{ .name }}
 automountServiceAccountToken: {{ $edge.automountServiceAccountToken }}
@@ -42,6 +52,10 @@ containers:
       {{- end }}
       {{- range $section, $_ := $passwords }}
       - { name: TIDEGATE__{{ upper $section }}__REDIS__PASSWORD, value: "file:/etc/tidegate/{{ $section }}-password/password" }
+      {{- end }}
+      {{- /* A Redis without a password rejects `AUTH PASSWORD`, and accepts `AUTH default PASSWORD`. */}}
+      {{- range $bundled }}
+      - { name: TIDEGATE__{{ upper . }}__REDIS__USERNAME, value: default }
       {{- end }}
       {{- if and $root.Values.redis.external $root.Values.redis.secretName }}
       - name: REDIS_PASSWORD

@@ -43,7 +43,7 @@ spec:
     {{- $spec := include "tidegate.edge.pod" (dict "root" . "name" $name "follows" $follows "identity" $identity) }}
     {{- $demo := include "tidegate.demoResources" (dict "root" . "role" $edge "defaultCpu" "500m") | fromYaml }}
     {{- $checksum := dict "checksum/config" (toJson $fixed | sha256sum) }}
-    {{- $annotations := merge (include "tidegate.migration.annotations" . | fromYaml) $checksum }}
+    {{- $annotations := merge (include "tidegate.migration.annotations" . | fromYaml) (include "tidegate.redis.edgeAnnotations" . | fromYaml) $checksum }}
     {{- $pod := include "tidegate.pod" (dict "root" . "component" "edge" "spec" $spec "own" (list $edge $demo) "annotations" $annotations) }}
     {{- if and .Values.control.migrate $follows (default dict $config.quota).redis }}
     {{- $pod = include "tidegate.migration.withImport" $pod }}

@@ -10,11 +10,18 @@
 {{- define "tidegate.redis.spec" -}}
 {{- $root := .root -}}
 {{- $server := get (include "tidegate.redis.bundled" $root | fromYaml) .component -}}
+{{- $hasPassword := not (include "tidegate.redis.staysOpen" .) -}}
 {{- with $root -}}
 containers:
   - name: redis
     image: {{ with .Values.global.imageRegistry }}{{ . }}/{{ $root.Values.redis.image | splitList "/" | rest | join "/" }}{{ else }}{{ .Values.redis.image }}{{ end }}
-    args: [valkey-server, --save, "", --appendonly, "no", {{ with $server.entries }}--maxmemory, {{ int . }}mb, {{ end }}--maxmemory-policy, {{ $server.policy }}, --protected-mode, "no"]
+    args: [valkey-server, --save, "", --appendonly, "no", {{ with $server.entries }}--maxmemory, {{ int . }}mb, {{ end }}--maxmemory-policy, {{ $server.policy }}, --protected-mode, "no"
+      {{- if $hasPassword }}, --requirepass, $(BUNDLED_REDIS_PASSWORD){{ end }}]
+    {{- if $hasPassword }}
+    env:
+      - name: BUNDLED_REDIS_PASSWORD
+        valueFrom: { secretKeyRef: { name: {{ include "tidegate.redis.passwordSecret" . }}, key: password } }
+    {{- end }}
     ports: [{ name: redis, containerPort: 6379 }]
     readinessProbe: { tcpSocket: { port: redis }, periodSeconds: 2 }
     livenessProbe: { tcpSocket: { port: redis }, periodSeconds: 10 }

@@ -10,3 +10,8 @@ storage: { policy: allkeys-lru, entries: {{ int .Values.storage.memoryMiB }}, li
 {{- end }}
 {{- end }}
 {{- end -}}
+
+{{/* {root, component} */}}
+{{- define "tidegate.redis.address" -}}
+{{- printf "%s:6379" (include "tidegate.host" (dict "root" .root "name" (printf "%s-%s" (include "tidegate.fullname" .root) .component))) -}}
+{{- end -}}

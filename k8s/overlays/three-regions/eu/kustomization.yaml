@@ -21,10 +21,14 @@ resources:
 patches:
 - path: remove-cronjob-tidegate-secrets.yaml
 - path: remove-deployment-tidegate-redis.yaml
+- path: remove-job-tidegate-password-4093d48c.yaml
 - path: remove-job-tidegate-secrets-a2d47d19.yaml
+- path: remove-role-tidegate-password.yaml
 - path: remove-role-tidegate-secrets.yaml
+- path: remove-rolebinding-tidegate-password.yaml
 - path: remove-rolebinding-tidegate-secrets.yaml
 - path: remove-service-tidegate-redis.yaml
+- path: remove-serviceaccount-tidegate-password.yaml
 - path: remove-serviceaccount-tidegate-secrets.yaml
 - path: replace-configmap-tidegate-control.yaml
   target:
