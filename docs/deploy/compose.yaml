@@ -19,8 +19,9 @@ services:
       - ${PUBLISH_API:-127.0.0.1:8080}:8080
       - ${PUBLISH_CONSOLE:-127.0.0.1:7204}:7204
     volumes:
-      # The image's user owns this directory, so it also owns a new volume there.
+      # The image's user owns these directories, so it also owns a new volume there.
       - data:/home/tidegate
+      - backups:/home/tidegate/data/backups
       # For a configuration file and a certificate.
       - ./config:/etc/tidegate:ro
     healthcheck:
@@ -39,3 +40,7 @@ services:
 
 volumes:
   data:
+  # `docker compose down --volumes` never deletes an external volume. Create it once: `docker volume create tidegate_backups`.
+  backups:
+    name: ${COMPOSE_PROJECT_NAME}_backups
+    external: true

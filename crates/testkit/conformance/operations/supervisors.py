@@ -59,6 +59,12 @@ def compose(*words: str) -> None:
         sys.exit(f"unknown: docker compose {words}")
 
 
+def docker_volume(*words: str) -> None:
+    """`compose` makes the directory of each volume."""
+    if words != ("create", "tidegate_backups"):
+        sys.exit(f"unknown: docker volume {words}")
+
+
 def systemctl(*words: str) -> None:
     if words != ("enable", "--now", "tidegate"):
         sys.exit(f"unknown: systemctl {words}")
@@ -73,4 +79,4 @@ def systemctl(*words: str) -> None:
 
 if __name__ == "__main__":
     STATE.mkdir(exist_ok=True)
-    {"compose": compose, "systemctl": systemctl}[sys.argv[1]](*sys.argv[2:])
+    {"compose": compose, "volume": docker_volume, "systemctl": systemctl}[sys.argv[1]](*sys.argv[2:])
