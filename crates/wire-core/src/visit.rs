@@ -4,9 +4,11 @@
 //! Everything that is not replaced keeps its bytes. Time and memory are linear in the size of the document, and nothing here runs unless it is
 //! called.
 //!
-//! Tool definitions, names, URLs, citations and unknown blocks are listed only by [`Texts::with_other_strings`], and base64 data never is.
+//! Tool definitions, names, URLs, citations and unknown blocks are listed only by [`Texts::with_other_strings`], and binary data never is.
+//! An attached text file is decoded, and listed as one text.
 
 mod collector;
+mod file;
 mod leaves;
 mod other;
 mod path;
@@ -54,7 +56,17 @@ struct Embedded {
     string: Span,
     /// The arguments, or the file as a JSON string.
     json: Bytes,
-    is_file: bool,
+    encoding: Encoding,
+}
+
+/// How the string of an [`Embedded`] holds its content.
+#[derive(Debug, PartialEq, Eq)]
+enum Encoding {
+    Json,
+    /// In base64, after `prefix`: the start of a data URL, or nothing.
+    File {
+        prefix: String,
+    },
 }
 
 /// A part of a stream that ends the model's text, such as an image.
@@ -180,9 +192,12 @@ impl Texts {
         })
     }
 
-    /// Like [`Texts::iter`], with `true`, `false` and `null` in arguments and results too. Each has the index of the first text in its JSON value.
+    /// Like [`Texts::iter`], without attached files, and with `true`, `false` and `null` in arguments and results. Each has the index of the first
+    /// text in its JSON value.
     pub fn with_literals(&self) -> impl Iterator<Item = TextRef<'_>> {
-        let leaves = self.entries.iter().flat_map(|entry| self.leaves(entry).with_literals().map(move |leaf| (entry, leaf)));
+        let is_file = |entry: &Entry| entry.within.is_some_and(|within| self.embedded[within as usize].encoding != Encoding::Json);
+        let entries = self.entries.iter().filter(move |entry| !is_file(entry));
+        let leaves = entries.flat_map(|entry| self.leaves(entry).with_literals().map(move |leaf| (entry, leaf)));
         leaves.map(|(entry, (span, form))| self.text(entry.first, entry, span, form))
     }
 
@@ -261,10 +276,14 @@ impl Texts {
             let mut replacements = numbered.filter_map(|((span, _), index)| Some((span, all.remove(&index)?))).peekable();
             match embedded {
                 None => replacements.for_each(|(span, text)| edits.replace(span, text)),
-                Some(Embedded { string, is_file: true, .. }) => replacements.for_each(|(_, json)| {
-                    let text = Cursor::resume(&json, 0).string().map(|text| text.decode(&json)).unwrap_or_default();
-                    edits.replace(*string, quoted(&STANDARD.encode(&*text)));
-                }),
+                Some(Embedded { string, encoding: Encoding::File { prefix }, .. }) => {
+                    for (_, json) in replacements {
+                        let text = Cursor::resume(&json, 0).string().map(|text| text.decode(&json)).unwrap_or_default();
+                        let mut file = prefix.clone();
+                        STANDARD.encode_string(&*text, &mut file);
+                        edits.replace(*string, quoted(&file));
+                    }
+                }
                 Some(Embedded { string, json, .. }) if replacements.peek().is_some() => {
                     let mut inner = Edits::default();
                     replacements.for_each(|(span, text)| inner.replace(span, text));

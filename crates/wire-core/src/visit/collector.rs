@@ -5,7 +5,6 @@
 
 use std::{borrow::Cow, collections::HashMap};
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_json::{
@@ -13,7 +12,7 @@ use tidegate_json::{
     scan::{self, Kind, ScanError, Span},
 };
 
-use super::{Embedded, Interruption, Signing, TextForm, TextInfo, TextRole, Texts};
+use super::{Embedded, Encoding, Interruption, Signing, TextForm, TextInfo, TextRole, Texts, file};
 use crate::call::{Body, JsonField};
 
 /// Collects the texts of one document.
@@ -173,21 +172,51 @@ impl Collector {
         if !json.trim_start().starts_with(['{', '[']) || scan::check(json.as_bytes()).is_err() {
             return self.string(node, TextRole::ToolArguments, TextForm::Whole);
         }
-        self.embed(node, json.into_owned().into(), TextRole::ToolArguments, false);
+        self.embed(node, json.into_owned().into(), TextRole::ToolArguments, Encoding::Json);
     }
 
     /// Adds a text file in base64. Bytes that are not UTF-8 are read as replacement characters.
     pub fn encoded_text(&mut self, node: Node<'_>, role: TextRole) {
-        match node.string().and_then(|encoded| STANDARD.decode(&*encoded).ok()) {
-            Some(file) => self.embed(node, quoted(&decode_file(&file)).into(), role, true),
-            None => self.string(node, role, TextForm::Whole),
+        self.file(node, "text/plain", role);
+    }
+
+    /// Adds the file in the field `data` of `object`, if it is text. It is in base64, and its media type is in the field `media_type`.
+    pub fn inline_file(&mut self, object: &Object<'_>, media_type: &str, data: &str, role: TextRole) {
+        // A type that is given twice could be read either way, so the content decides.
+        let media_type = if object.all(media_type).count() == 1 { object.word(media_type) } else { Cow::Borrowed("") };
+        for node in object.all(data) {
+            self.file(node, &media_type, role);
         }
     }
 
-    fn embed(&mut self, node: Node<'_>, json: Bytes, role: TextRole, is_file: bool) {
+    /// Adds the text files in these fields of `object`. Each is a data URL, or base64 without a media type.
+    pub fn file_urls(&mut self, object: &Object<'_>, names: &[&str], role: TextRole) {
+        for node in names.iter().flat_map(|name| object.all(name)) {
+            self.file(node, "", role);
+        }
+    }
+
+    fn file(&mut self, node: Node<'_>, media_type: &str, role: TextRole) {
+        let Some(written) = node.string() else { return };
+        let (media_type, data, is_url) = match file::split_data_url(&written) {
+            Some((media_type, data)) => (media_type, data, true),
+            None => (media_type, &*written, false),
+        };
+        match file::read(media_type, data) {
+            file::Content::Text(text) => {
+                // An edited file is UTF-8, so its `charset` is dropped.
+                let prefix = if is_url { format!("data:{media_type};base64,") } else { String::new() };
+                self.embed(node, quoted(&text).into(), role, Encoding::File { prefix });
+            }
+            file::Content::UndecodableText => self.string(node, role, TextForm::Whole),
+            file::Content::Other => {}
+        }
+    }
+
+    fn embed(&mut self, node: Node<'_>, json: Bytes, role: TextRole, encoding: Encoding) {
         let within = u32::try_from(self.texts.embedded.len()).ok();
         let all = Span { start: 0, end: json.len() };
-        self.texts.embedded.push(Embedded { string: self.in_document(node.span), json, is_file });
+        self.texts.embedded.push(Embedded { string: self.in_document(node.span), json, encoding });
         self.push(all, within, self.info(role, TextForm::Whole));
     }
 
@@ -321,14 +350,4 @@ impl<'a> Object<'a> {
 
 fn letters(name: &[u8]) -> impl Iterator<Item = u8> {
     name.iter().copied().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
-}
-
-/// Spreadsheets export UTF-16, which begins with a byte order mark.
-fn decode_file(file: &[u8]) -> Cow<'_, str> {
-    let unit = match file {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8_lossy(file),
-    };
-    String::from_utf16_lossy(&file[2..].as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>()).into()
 }

@@ -11,7 +11,15 @@ pub(crate) fn message(message: &Object<'_>, texts: &mut Collector) {
         params.all("arguments").for_each(|arguments| texts.values(arguments, TextRole::ToolArguments));
     }
     for result in message.objects("result") {
-        result.objects("content").for_each(|part| texts.add(&part, &["text"], TextRole::ToolResult, TextForm::Whole));
+        for part in result.objects("content") {
+            texts.add(&part, &["text"], TextRole::ToolResult, TextForm::Whole);
+            for resource in part.objects("resource") {
+                texts.inline_file(&resource, "mime_type", "blob", TextRole::ToolResult);
+            }
+        }
+        for resource in result.objects("contents") {
+            texts.inline_file(&resource, "mime_type", "blob", TextRole::ToolResult);
+        }
         result.all("structured_content").for_each(|content| texts.values(content, TextRole::ToolResult));
     }
 }

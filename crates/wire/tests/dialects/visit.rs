@@ -5,6 +5,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by a panic")]
 
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use serde_json::{Value, json};
 use tidegate_wire::{Api, ApiTexts, ClientApi, Framing, InPath, ReadLimits, ReplaceError, TextForm, TextRole, Texts};
@@ -278,6 +280,83 @@ fn an_edited_request_is_routed_and_sent_with_its_edits() {
             assert!(edited.prompt_tokens_estimate() > call.prompt_tokens_estimate() + 200, "{api:?}");
             let body = String::from_utf8_lossy(edited.body());
             assert!(body.contains("masked") && !body.contains("U#1"), "{body}");
+        }
+    }
+}
+
+/// The texts of documents that have this file, one for each place where an API takes a file.
+fn with_file(media_type: &str, data: &str) -> Vec<Texts> {
+    let url = format!("data:{media_type};base64,{data}");
+    let message = |part: Value| json!({"messages": [{"role": "user", "content": [part]}]});
+    let blob = json!({"mimeType": media_type, "data": data});
+    let call = json!({"type": "function_call", "call_id": "1", "name": "f", "arguments": "{}"});
+    let output = json!({"type": "function_call_output", "call_id": "1", "output": [{"type": "input_file", "file_data": url}]});
+    let model_turn = json!({"role": "model", "parts": [{"functionCall": {"name": "f"}}]});
+    let result = json!({"parts": [{"functionResponse": {"name": "f", "parts": [{"inlineData": blob}]}}]});
+    let requests = [
+        (Api::Chat, message(json!({"type": "file", "file": {"file_data": url}}))),
+        (Api::Chat, message(json!({"type": "image_url", "image_url": {"url": url}}))),
+        (Api::Responses, json!({"input": [{"role": "user", "content": [{"type": "input_file", "file_data": url}]}]})),
+        (Api::Responses, json!({"input": [call, output]})),
+        (Api::Messages, message(json!({"type": "document", "source": {"type": "base64", "media_type": media_type, "data": data}}))),
+        (Api::Gemini, json!({"contents": [{"parts": [{"inlineData": blob}]}]})),
+        (Api::Gemini, json!({"contents": [model_turn, result]})),
+    ];
+    let mut all = Vec::new();
+    for (api, request) in requests {
+        all.push(api.read(request.to_string().into(), &ReadLimits::default()).unwrap().texts().unwrap());
+    }
+    let resource = json!({"mimeType": media_type, "blob": data});
+    for result in [json!({"content": [{"type": "resource", "resource": resource}]}), json!({"contents": [resource]})] {
+        all.push(Api::Mcp.response_texts(json!({"result": result}).to_string().into()).unwrap());
+    }
+    all
+}
+
+#[test]
+fn an_attached_text_file_is_listed_and_edited() {
+    let text = "a secret???>>>.";
+    let plain = STANDARD.encode(text);
+    let utf16: Vec<u8> = [0xfeff].into_iter().chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect();
+    for (media_type, data) in [
+        ("text/plain", plain.clone()),
+        ("application/json", plain.clone()),
+        ("application/x-yaml", plain.clone()),
+        ("application/octet-stream", plain.clone()),
+        ("text/plain", URL_SAFE_NO_PAD.encode(text)),
+        ("application/vnd.ms-excel", STANDARD.encode(utf16)),
+    ] {
+        for mut texts in with_file(media_type, &data) {
+            assert_eq!(texts.iter().map(|text| text.text).collect::<Vec<_>>(), [text], "{media_type}: {texts:?}");
+            assert_eq!(texts.with_literals().count(), 0, "a transcript has no files");
+            texts.replace(0, "masked").unwrap();
+            let edited = String::from_utf8(texts.finish().into()).unwrap();
+            let as_url = format!("\"data:{media_type};base64,bWFza2Vk\"");
+            assert!(edited.contains(media_type) && (edited.contains(&as_url) || edited.contains("\"bWFza2Vk\"")), "{edited}");
+        }
+    }
+}
+
+#[test]
+fn a_text_file_cannot_hide_in_line_breaks_or_without_a_data_url() {
+    for data in ["data:text/plain;charset=utf-8;base64,VS\r\nMx", "VSMx"] {
+        let request = json!({"messages": [{"role": "user", "content": [{"type": "file", "file": {"file_data": data}}]}]});
+        let texts = Api::Chat.read(request.to_string().into(), &ReadLimits::default()).unwrap().texts().unwrap();
+        assert_eq!(texts.iter().map(|text| text.text).collect::<Vec<_>>(), ["U#1"], "{data}");
+    }
+}
+
+#[test]
+fn a_binary_file_is_not_listed() {
+    let files: [(&str, &[u8]); 4] = [
+        ("image/png", b"not decoded"),
+        ("application/pdf", b"not decoded"),
+        ("application/octet-stream", b"%PDF-1.7 ann@example.org"),
+        ("application/vnd.openxmlformats-officedocument.wordprocessingml.document", b"PK\x03\x04\x14\x00"),
+    ];
+    for (media_type, file) in files {
+        for texts in with_file(media_type, &STANDARD.encode(file)) {
+            assert_eq!(texts.iter().len(), 0, "{media_type}: {texts:?}");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Guardrails in every API and every place of a request.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tidegate_provider_sim::Script;
 use tidegate_testkit::raw::RawUpstream;
@@ -160,6 +162,29 @@ async fn a_blocked_request_learns_where_the_value_is() {
     let messages = json!([{ "role": "user", "content": "Hi" }, { "role": "user", "content": format!("To:\n{MAIL}") }]);
     let text = edge.key("ann").post(CHAT, &with(chat("test/chat", ""), json!({ "messages": messages }))).await.text();
     assert!(text.contains("found `email` in line 2 of `messages[1].content`. Remove") && !text.contains("ann.lee"), "{text}");
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn an_attached_text_file_is_masked_or_blocked() {
+    let world = World::new();
+    let mut masking = guarded("mask");
+    let prices = json!({ "prompt": 1, "completion": 1 });
+    masking["endpoints"] =
+        json!([{ "model": "test/claude", "provider": "claude", "prices": prices, "context_length": 9_000, "inputs": ["file"] }]);
+    let request = |text: &str| {
+        let file = json!({ "filename": "a.txt", "file_data": format!("data:text/plain;base64,{}", STANDARD.encode(text)) });
+        with(chat("test/claude", ""), json!({ "messages": [{ "role": "user", "content": [{ "type": "file", "file": file }] }] }))
+    };
+    let edge = world.edge(masking.clone()).await;
+    assert_eq!(edge.key("ann").post(CHAT, &request(&format!("Owner: {MAIL}"))).await.status, 200);
+    assert!(world.sent("claude").contains("Owner: TG_EMAIL_"), "{}", world.sent("claude"));
+    edge.stop().await;
+
+    let edge = world.edge(with(masking, guarded("block"))).await;
+    let text = edge.key("ann").post(CHAT, &request(&format!("Owner:\n{MAIL}"))).await.text();
+    assert!(text.contains("in line 2 of `messages[0].content[0].file.file_data`"), "{text}");
+    assert_eq!(edge.key("ann").post(CHAT, &request("Nothing private")).await.status, 200);
     edge.stop().await;
 }
 

@@ -49,6 +49,9 @@ fn block(block: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Collect
     for source in block.objects("source") {
         if source.word("type") == "text" {
             texts.add(&source, &["data"], role, TextForm::Whole);
+        } else {
+            texts.inline_file(&source, "media_type", "data", role);
+            texts.file_urls(&source, &["url"], role);
         }
         content(&source, "content", role, texts);
     }

@@ -42,6 +42,12 @@ fn content(content: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Col
         } else {
             texts.add(&part, &["text"], role, form);
         }
+        files(&part, role, texts);
+        for result in part.objects("function_response") {
+            for part in result.objects("parts") {
+                files(&part, TextRole::ToolResult, texts);
+            }
+        }
         for call in part.objects("function_call") {
             texts.tool_call(&call);
             call.objects("partial_args")
@@ -50,6 +56,15 @@ fn content(content: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Col
         for (name, field, role) in VALUES {
             part.objects(name).for_each(|object| object.all(field).for_each(|value| texts.values(value, role)));
         }
+    }
+}
+
+fn files(part: &Object<'_>, role: TextRole, texts: &mut Collector) {
+    for file in part.objects("inline_data") {
+        texts.inline_file(&file, "mime_type", "data", role);
+    }
+    for file in part.objects("file_data") {
+        texts.file_urls(&file, &["file_uri"], role);
     }
 }
 

@@ -39,7 +39,10 @@ fn message(message: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Col
     }
     texts.block = 0;
     for content in message.all("content") {
-        texts.content(content, role, form, |part, texts| texts.add(part, &["text", "refusal"], role, form));
+        texts.content(content, role, form, |part, texts| {
+            texts.add(part, &["text", "refusal"], role, form);
+            files(part, role, texts);
+        });
     }
     texts.block = 1;
     texts.add(message, &["refusal"], role, form);
@@ -54,6 +57,17 @@ fn message(message: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Col
             texts.tool_call(&custom);
             texts.add(&custom, &["input"], TextRole::ToolArguments, form);
         }
+    }
+}
+
+/// Some clients send every attachment as an image, and some providers read it by its media type.
+fn files(part: &Object<'_>, role: TextRole, texts: &mut Collector) {
+    for file in part.objects("file") {
+        texts.file_urls(&file, &["file_data"], role);
+    }
+    texts.file_urls(part, &["image_url"], role);
+    for address in part.objects("image_url").chain(part.objects("video_url")) {
+        texts.file_urls(&address, &["url"], role);
     }
 }
 
