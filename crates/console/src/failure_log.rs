@@ -1,7 +1,7 @@
 //! Failed requests and detours of the last week, on this node's disk. Edges have them only in memory.
 //!
 //! Each console asks the edges for itself, so nothing of this is replicated, and a node has nothing from while it was down. The files are a
-//! cache: one that cannot be read is skipped.
+//! cache: one that cannot be read is skipped. Edges leave a provider's message out, unless the request's content is stored.
 
 mod detours;
 mod files;

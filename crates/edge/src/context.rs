@@ -117,7 +117,7 @@ impl RequestContext {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Retention {
     Anywhere,
-    /// The request is bound to a region, and control nodes may be in another.
+    /// Only in memory: the request's content is not stored, or it is bound to a region and control nodes may be in another.
     OnThisEdge,
     /// Zero data retention.
     Nowhere,

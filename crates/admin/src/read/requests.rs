@@ -339,7 +339,7 @@ pub struct RequestId {
 /// What was said about a failed request. Each text has at most 500 bytes, in which secrets and personal data are masked.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RequestError {
-    /// The message that the client got. Null if it is not kept: a provider has written it, and the request has zero data retention.
+    /// The message that the client got. Null if it is not kept: a provider has written it, so it may quote the prompt.
     pub message: Option<String>,
     /// What the provider said, or what happened to the connection, if the client was not told that.
     pub provider_message: Option<String>,

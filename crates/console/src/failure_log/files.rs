@@ -56,7 +56,7 @@ impl Files {
         }
     }
 
-    /// The files have messages of providers, so only this user can read them.
+    /// The files name API keys and can have messages of providers, so only this user can read them.
     fn create_directory(&self) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.0)
     }

@@ -97,7 +97,11 @@ impl ShadowRequest {
         {
             self.tally(|tally| tally.exhausted_budget = limit);
         }
-        sent.inspect_err(|error| tracing::debug!(?error, experiment = experiment.config.name, "shadow traffic was not sent")).ok()?;
+        if let Err(error) = sent {
+            // Only its type: the error may have a provider's message.
+            tracing::debug!(error = error.plain_fault(false).label(), experiment = experiment.config.name, "shadow traffic was not sent");
+            return None;
+        }
         let ended = ended.await.ok()?;
         self.tally(|tally| tally.spent += ended.outcome.cost);
         Some(ended)

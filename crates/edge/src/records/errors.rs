@@ -1,5 +1,5 @@
 //! The messages of the latest failed requests. A provider's message can have secrets and parts of the prompt, so it is masked and cut before
-//! it is kept.
+//! it is kept. It stays in memory unless the request's content is stored too.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};
@@ -24,7 +24,7 @@ pub(crate) struct KeptError {
 
 pub(crate) struct Messages {
     pub(crate) on_this_edge: RequestError,
-    /// The same, without what must not leave the region.
+    /// The same, without what must not reach a disk or leave the region.
     pub(crate) elsewhere: RequestError,
 }
 

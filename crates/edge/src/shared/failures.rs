@@ -70,7 +70,13 @@ impl Shared {
     #[cold]
     pub(crate) fn count_failure(&self, request: &Failed<'_>, error: &EdgeError, fault: &Fault) {
         let cause = self.cause_of(error, fault).filter(|cause| *cause != FailureCause::Timeout || !request.is_impatient);
-        let messages = Messages::of(fault.message(), error.provider_message(), request.retention);
+        // Consoles write what may leave this edge to their disks.
+        let stores_content = request.principal.is_some_and(|principal| self.archives(principal));
+        let retention = match request.retention {
+            Retention::Anywhere if !stores_content => Retention::OnThisEdge,
+            retention => retention,
+        };
+        let messages = Messages::of(fault.message(), error.provider_message(), retention);
         let now_ms = self.clock.unix_millis();
         self.records.errors.keep(KeptError { id: Arc::clone(request.id), failed_ms: now_ms, cause, messages });
         let Some(cause) = cause else { return };

@@ -267,7 +267,7 @@ test("the statement and its FOCUS file have the tags and the total of the usage"
   assert.ok(file.includes('"{""project"":""atlas"",""feature"":""search""}"'));
 });
 
-test("a failed request is found by its key's name, with its messages, after a restart", async () => {
+test("a failed request is found by its key's name, without the provider's message, after a restart", async () => {
   await script("?script=status=500");
   assert.ok((await send()).status >= 500);
   await script();
@@ -279,7 +279,8 @@ test("a failed request is found by its key's name, with its messages, after a re
   await serve();
   assert.equal((await search())[0].id, id);
   await page.goto(url(`/requests?q=${id}`));
-  assert.equal(await page.locator("dt:text('The provider said') + dd").innerText(), error.provider_message);
+  assert.equal(await page.locator("dt:text('The client got') + dd").innerText(), error.message);
+  assert.equal(await page.locator("dt:text('The provider said')").count(), 0);
   await page.getByRole("region", { name: "Endpoints that were considered" }).waitFor();
   await assertAccessible(page);
 });

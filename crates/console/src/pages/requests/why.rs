@@ -24,7 +24,7 @@ pub(super) fn failure(request: &RequestSummary, error: Option<&RequestError>, re
     let Some(error_type) = &request.error_type else { return Markup::default() };
     let message = rejection.or(error.and_then(|error| error.message.as_deref()));
     let absent = match error {
-        Some(_) => "Not kept: a provider wrote it, and the request's data policy does not allow that here.",
+        Some(_) => "Not kept: a provider wrote it, and it may quote the prompt.",
         None => "Not available: it is too old, or only for administrators and the key's owner.",
     };
     let facts = html! {

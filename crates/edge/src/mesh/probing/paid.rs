@@ -66,7 +66,7 @@ impl Paid {
             let target = Arc::clone(state.target(endpoint));
             if let Err(error) = request(&worker, state, Probe { endpoint, credential }, question, Arc::new(payer)).await {
                 // The day's money is spent, or the edge has no room for more than its clients.
-                tracing::debug!(?error, endpoint = %target.name, "a probe was not sent");
+                tracing::debug!(error = error.plain_fault(false).label(), endpoint = %target.name, "a probe was not sent");
                 worker.shared.metrics.paid_probe(&target.provider.info.slug, HELD_BACK);
             }
         };
