@@ -21,6 +21,7 @@ pub struct ModelSpec {
 #[derive(Debug)]
 pub struct Model {
     pub(crate) spec: ModelSpec,
+    pub(crate) differs_in_training: bool,
 }
 
 impl Model {

@@ -30,7 +30,7 @@ use fastrand::Rng;
 use smallvec::SmallVec;
 
 use self::candidate::{
-    Candidate, CandidateState, Rank, has_cache_to_lose, hashed_conversation, is_comparable, sticky_endpoint, strategy_of,
+    Candidate, CandidateState, Rank, has_cache_to_lose, hashed_conversation, is_comparable, rank_by_training, sticky_endpoint, strategy_of,
 };
 use self::classify::Disputed;
 use self::decide::{Ruling, Scene, decide};
@@ -168,10 +168,14 @@ impl Plan {
             }
             let output_at = |endpoint: &EndpointIndex| intent.needs.output_at(snapshot.endpoint(*endpoint));
             let highest_output = filtered.lowers_output.then(|| filtered.kept.iter().map(output_at).max()).flatten();
+            let first = candidates.len();
             for endpoint in filtered.kept {
                 let mut candidate = Candidate::new(snapshot, &intent, at, endpoint);
                 candidate.rank.nearly |= highest_output.is_some_and(|highest| output_at(&endpoint) < highest);
                 candidates.push(candidate);
+            }
+            if snapshot.differs_in_training(*model) {
+                rank_by_training(snapshot, &intent, &mut candidates[first..]);
             }
             excluded.extend(&filtered.excluded);
         }

@@ -23,7 +23,7 @@ pub struct Preferences {
     pub allow_fallbacks: Option<bool>,
     /// Whether an endpoint must support every parameter of the request. Absent: it need not.
     pub require_parameters: Option<bool>,
-    /// Whether providers that train on prompts may be used. Absent: they may.
+    /// Whether providers that train on prompts may be used. Absent: they go behind the others.
     pub data_collection: Option<DataCollection>,
     /// Whether only providers that keep nothing may be used.
     pub zdr: bool,

@@ -87,10 +87,15 @@ impl Snapshot {
         if !errors.is_empty() {
             return Err(errors);
         }
+        let mut models = Vec::with_capacity(spec.models.len());
+        for (spec, own) in spec.models.into_iter().zip(&of_model) {
+            let training = own.iter().filter(|index| endpoints[index.get()].data.trains).count();
+            models.push(Model { spec, differs_in_training: training > 0 && training < own.len() });
+        }
         Ok(Snapshot {
             revision: spec.revision,
             providers,
-            models: spec.models.into_iter().map(|spec| Model { spec }).collect(),
+            models,
             endpoints,
             by_name,
             of_model: of_model.into_iter().map(Vec::into_boxed_slice).collect(),
@@ -112,6 +117,11 @@ impl Snapshot {
     /// The endpoints of a model, in the order of the spec; none for an index of another snapshot.
     pub fn endpoints_of(&self, model: ModelIndex) -> &[EndpointIndex] {
         self.of_model.get(model.get()).map_or(&[], |endpoints| endpoints)
+    }
+
+    /// Whether some endpoints of a model may train on prompts, and others do not.
+    pub(crate) fn differs_in_training(&self, model: ModelIndex) -> bool {
+        self.models.get(model.get()).is_some_and(|model| model.differs_in_training)
     }
 
     /// One endpoint.

@@ -1,6 +1,6 @@
 //! The security events of the API for clients.
 
-use tidegate_routing::{Exclusion, Preferences};
+use tidegate_routing::{DataCollection, Exclusion, Preferences};
 use tidegate_runtime::api_key;
 use tidegate_runtime::client_address::ClientAddress;
 use tidegate_runtime::security::{Event, Kind, Source};
@@ -55,7 +55,7 @@ fn is_restricted(policy: &Preferences, reason: Exclusion) -> bool {
         Exclusion::Allowed => !policy.only.is_empty(),
         Exclusion::Ignored => !policy.ignore.is_empty(),
         Exclusion::NotListed => policy.allow_fallbacks == Some(false),
-        Exclusion::Training => policy.data_collection.is_some(),
+        Exclusion::Training => policy.data_collection == Some(DataCollection::Deny),
         Exclusion::Retention => policy.zdr,
         Exclusion::DataRegion => !policy.data_regions.is_empty(),
         Exclusion::Distillation => policy.enforce_distillable_text,

@@ -46,6 +46,7 @@ pub(super) fn summary(decision: &Decision, snapshot: &Snapshot) -> Summary {
                 _ if !attempts.is_empty() => attempts.join("; "),
                 Gate::Open if one.poor > 0 => "Avoided: too many of its responses are invalid".to_owned(),
                 Gate::Open if one.degraded => "Avoided: too many of its attempts fail".to_owned(),
+                Gate::Open if one.is_behind_for_training() => "Avoided: it may train on prompts".to_owned(),
                 Gate::Open if one.slow > 0 || one.halvings > 0 => format!("Avoided: it is slower, as measured by {}", measured_by(one)),
                 Gate::Open if one.far => "Avoided: another one is nearer, or preferred in this region".to_owned(),
                 other => gate(other).to_owned(),

@@ -2,7 +2,8 @@
 
 use crate::gate::Gate;
 use crate::health::prompt_class;
-use crate::preferences::{Partition, SortBy};
+use crate::preferences::{DataCollection, Partition, SortBy};
+use crate::record::Considered;
 use crate::{EndpointIndex, Intent, Mode, Placement, Settings, Snapshot, Strategy, Tier, TierChoice};
 
 /// An endpoint that can serve the request.
@@ -32,6 +33,8 @@ pub(super) struct Rank {
     model: u8,
     /// Position in `order`; present only if the client gave one.
     listed: Option<u16>,
+    /// See [`rank_by_training`].
+    may_train: bool,
     tier: u8,
     /// Whether some of the request would be left out or replaced.
     pub(super) nearly: bool,
@@ -72,7 +75,7 @@ impl Rank {
         let provider = snapshot.provider(endpoint.provider());
         let listed = (!order.is_empty()).then(|| {
             let at = order.iter().position(|slug| endpoint.matches(slug, provider));
-            at.and_then(|at| u16::try_from(at).ok()).unwrap_or(u16::MAX)
+            at.and_then(|at| u16::try_from(at).ok()).map_or(UNLISTED, |at| at.min(UNLISTED))
         });
         let tier = match (intent.eligible_tiers, endpoint.tier) {
             (TierChoice::Priority, Tier::Default | Tier::Flex) => 1,
@@ -84,6 +87,7 @@ impl Rank {
         Rank {
             model: if is_unpartitioned(intent) { 0 } else { model },
             listed,
+            may_train: false,
             tier,
             nearly,
             is_last_resort: intent.last_resort.contains(&index),
@@ -91,9 +95,12 @@ impl Rank {
         }
     }
 
-    /// Whether two [values](Self::value) differ at most in whether the throughput is provisioned.
+    /// Whether two [values](Self::value) differ only in what health outranks: provisioned throughput, or training on prompts.
     pub(super) fn is_alike(one: u32, other: u32) -> bool {
-        one | 1 == other | 1
+        let differences = one ^ other;
+        // If training decides between them, the lower bits do not.
+        let outranked = if differences & MAY_TRAIN == 0 { 1 } else { MAY_TRAIN | BELOW_ORDER };
+        differences & !outranked == 0
     }
 
     /// Whether they differ at most in that, and in whether all of the request is served. An unusable response is worse than a changed request.
@@ -105,19 +112,48 @@ impl Rank {
     /// client gave an explicit order.
     pub(super) fn value(self, pushed_to_the_end: bool) -> u32 {
         let model = u32::from(self.model) << 20;
+        let may_train = if self.may_train { MAY_TRAIN } else { 0 };
         let tier = u32::from(self.tier) << 2;
         let nearly = if self.nearly { NEARLY } else { 0 };
         let end = u32::from(pushed_to_the_end || self.is_last_resort);
         let on_demand = u32::from(!self.provisioned);
         match self.listed {
-            Some(listed) => model | u32::from(listed) << 4 | nearly | tier | end << 1 | on_demand,
-            None => end << 28 | model | nearly | tier | on_demand,
+            Some(listed) => model | may_train | u32::from(listed) << 4 | nearly | tier | end << 1 | on_demand,
+            None => end << 28 | model | may_train | nearly | tier | on_demand,
         }
     }
 }
 
-/// The bit of a rank's value.
+impl Considered {
+    /// Whether it ranks behind another endpoint of its model because it may train on prompts.
+    pub(crate) fn is_behind_for_training(&self) -> bool {
+        self.rank & MAY_TRAIN != 0
+    }
+}
+
+/// The bits of a rank's value.
 const NEARLY: u32 = 1 << 3;
+const BELOW_ORDER: u32 = 0b1111;
+const MAY_TRAIN: u32 = 1 << 19;
+/// The position of an endpoint that `order` does not name. It ends below [`MAY_TRAIN`] in a rank's value.
+const UNLISTED: u16 = 0x7fff;
+
+/// Puts those `candidates` of one model that may train on prompts behind the others. An order, a sort or `data_collection: allow` overrides that.
+pub(super) fn rank_by_training(snapshot: &Snapshot, intent: &Intent, candidates: &mut [Candidate]) {
+    let preferences = &intent.preferences;
+    let is_sorted = preferences.sort.and_then(|sort| sort.by).or(intent.variant_sort).is_some();
+    if is_sorted || intent.mode == Mode::Order || preferences.data_collection == Some(DataCollection::Allow) {
+        return;
+    }
+    let trains = |candidate: &Candidate| snapshot.endpoint(candidate.endpoint).data.trains;
+    if candidates.iter().all(trains) {
+        return;
+    }
+    for candidate in candidates {
+        let is_listed = candidate.rank.listed.is_some_and(|position| position != UNLISTED);
+        candidate.rank.may_train = trains(candidate) && !is_listed;
+    }
+}
 
 pub(super) fn is_unpartitioned(intent: &Intent) -> bool {
     intent.preferences.sort.is_some_and(|sort| sort.partition == Partition::None)

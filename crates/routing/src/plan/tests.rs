@@ -1,3 +1,4 @@
+mod training;
 mod tuning;
 
 use std::sync::Arc;

@@ -20,7 +20,8 @@ pub(super) struct WrittenPreferences {
     allow_fallbacks: Option<bool>,
     /// Use only endpoints that honor every parameter of the request.
     require_parameters: Option<bool>,
-    /// `deny` removes endpoints that train on prompts or retain them.
+    /// `deny` removes endpoints that train on prompts or retain them. `allow` treats them like the others. Default: those that may train are
+    /// tried after those that do not.
     data_collection: Option<DataCollectionName>,
     /// Use only endpoints with zero data retention (ZDR).
     zdr: Option<bool>,

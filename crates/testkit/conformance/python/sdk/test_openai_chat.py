@@ -150,7 +150,7 @@ def test_providers_that_keep_data_are_left_out_when_asked(client: openai.OpenAI,
     for preferences in ({"data_collection": "deny"}, {"zdr": True}):
         for _ in range(6):
             answer = client.chat.completions.create(model=model, messages=QUESTION, extra_body={"provider": preferences})
-            # What the simulated fleet declares: these two train on prompts.
+            # What the simulated fleet declares: these two retain prompts.
             assert answer.provider not in ("Kelpforge", "Driftwood")
 
 

@@ -89,7 +89,9 @@ async fn data_policies_filter_and_cannot_be_relaxed() {
     for provider in [json!({ "data_collection": "deny" }), json!({ "zdr": true })] {
         assert_eq!(shares(&mesh, ["clean"], 10, || asking(&provider)).await, [10], "{provider}");
     }
-    assert_ne!(served_by(&mesh, &asking(&json!({ "ignore": ["clean"] }))).await, "clean", "nothing was asked");
+    let [to_training, _, _] = shares(&mesh, ["trains", "keeps", "clean"], 10, || asking(&json!({}))).await;
+    assert_eq!(to_training, 0, "it is the cheapest, and goes last");
+    assert_eq!(served_by(&mesh, &asking(&json!({ "ignore": ["clean", "keeps"] }))).await, "trains", "nothing forbids it");
 
     let strict = Preferences { zdr: true, ..Preferences::default() };
     let mesh = build().with(|t| t.key.preferences = strict).start().await;

@@ -40,7 +40,8 @@ pub(super) struct Vendor {
     /// Goes down on a schedule, and breaks tool calls on another.
     tidal: bool,
     quantization: Quantization,
-    trains: bool,
+    /// None trains on prompts, because it would get no traffic beside the others.
+    retains: bool,
     /// Price relative to the model's list price, in percent.
     price_percent: u64,
 }
@@ -57,7 +58,7 @@ pub(super) static VENDORS: [Vendor; 5] = [
         flaky: 0.0,
         tidal: false,
         quantization: Quantization::Bf16,
-        trains: false,
+        retains: false,
         price_percent: 100,
     },
     Vendor {
@@ -71,7 +72,7 @@ pub(super) static VENDORS: [Vendor; 5] = [
         flaky: 0.02,
         tidal: true,
         quantization: Quantization::Fp8,
-        trains: true,
+        retains: true,
         price_percent: 50,
     },
     Vendor {
@@ -85,7 +86,7 @@ pub(super) static VENDORS: [Vendor; 5] = [
         flaky: 0.0,
         tidal: false,
         quantization: Quantization::Unknown,
-        trains: false,
+        retains: false,
         price_percent: 140,
     },
     Vendor {
@@ -99,7 +100,7 @@ pub(super) static VENDORS: [Vendor; 5] = [
         flaky: 0.01,
         tidal: false,
         quantization: Quantization::Unknown,
-        trains: false,
+        retains: false,
         price_percent: 90,
     },
     Vendor {
@@ -113,7 +114,7 @@ pub(super) static VENDORS: [Vendor; 5] = [
         flaky: 0.05,
         tidal: false,
         quantization: Quantization::Int4,
-        trains: true,
+        retains: true,
         price_percent: 60,
     },
 ];
@@ -233,7 +234,7 @@ impl Vendor {
             "inputs": if model.images { &["text", "file", "image"][..] } else { &["text", "file"] },
             "quantization": self.quantization,
             "region": "local",
-            "data_policy": { "trains": self.trains, "retains": self.trains },
+            "data_policy": { "trains": false, "retains": self.retains },
             "implicit_caching": true,
         });
         if let Some(parameters) = parameters {
