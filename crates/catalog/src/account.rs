@@ -105,6 +105,10 @@ impl Account<'_> {
         all.sort_by(|a, b| a.0.model.cmp(&b.0.model).then(price(&a.1).total_cmp(&price(&b.1))));
         all.dedup_by(|later, first| later.0.model == first.0.model);
         all.retain_mut(|(line, endpoint)| {
+            // OpenRouter may choose any host, so the terms of the cheapest do not hold.
+            if let Some(settings) = endpoint.as_object_mut() {
+                settings.remove("data_policy");
+            }
             openrouter_slug(&line.model).inspect(|slug| endpoint["upstream_model"] = (*slug).into()).is_some()
         });
         all

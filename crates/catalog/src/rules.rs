@@ -87,6 +87,11 @@ pub fn redirected(model: &str, provider: &str) -> Option<&'static str> {
     RULES.providers.get(provider)?.redirected.iter().find(|(endpoint, _)| is_meant(endpoint)).map(|(_, served)| served.as_str())
 }
 
+/// Whether a provider may train on prompts. It may, unless it is built in and its terms for paid use say otherwise.
+pub fn may_train(provider: &str) -> bool {
+    RULES.providers.get(provider).and_then(|table| table.trains).unwrap_or(true)
+}
+
 /// The model that a vendor's moving name, such as `mistral-small-latest`, stands for.
 pub fn moving_name(name: &str) -> Option<&'static str> {
     RULES.tables().find_map(|table| table.moving.get(name)).map(String::as_str)

@@ -10,6 +10,7 @@ use std::collections::{HashMap, HashSet};
 
 pub(crate) use files::Files;
 pub(crate) use secrets::{is_placeholder, placeholder};
+use tidegate_routing::DataPolicy;
 
 use crate::document::{Environment, Node, Place, Problem, Report, Source, read_structure, suggest};
 
@@ -72,6 +73,8 @@ pub(crate) struct Names {
     pub(crate) servers: Vec<String>,
     /// The slugs that those give to models in `server.models`.
     pub(crate) discovered: Vec<String>,
+    /// What endpoints inherit, by the slug of their provider.
+    pub(crate) data_policies: HashMap<String, DataPolicy>,
     pub(crate) guardrails: Vec<String>,
     pub(crate) classes: Vec<String>,
     pub(crate) webhooks: Vec<String>,

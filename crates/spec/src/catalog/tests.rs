@@ -179,3 +179,38 @@ fn a_catalog_file_changes_reviewed_and_generated_prices_until_the_binary_is_newe
     changes.header.updated = "2026-01-01".to_owned();
     assert_eq!(configured(&changes), ["2", "5"]);
 }
+
+#[test]
+fn openrouter_does_not_have_the_data_policy_of_the_cheapest_host() {
+    let mesh = mesh("", &["OPENROUTER_API_KEY", "OPENAI_API_KEY"]);
+    assert!(!endpoint(&mesh, "openai/gpt-5.5@openai").data.trains);
+    assert!(endpoint(&mesh, "openai/gpt-5.5@openrouter").data.trains);
+}
+
+#[test]
+fn an_own_endpoint_inherits_what_it_does_not_state_of_its_data_policy() {
+    let elsewhere = "base_url: 'https://llm.test/v1'";
+    let private = "base_url: 'https://10.0.0.1/v1', allow_private_addresses: true";
+    for (slug, provider, stated, trains, retains) in [
+        ("openai", "name: OpenAI".to_owned(), "{}", false, true),
+        ("openai", "name: OpenAI".to_owned(), "{retains: false}", false, false),
+        ("openai", "name: OpenAI".to_owned(), "{trains: true}", true, true),
+        ("deepseek", "name: DeepSeek".to_owned(), "{}", true, true),
+        ("second", "inherits: openai".to_owned(), "{}", false, true),
+        ("copy", format!("inherits: openai, {elsewhere}"), "{}", true, true),
+        ("unknown", private.to_owned(), "{}", true, true),
+        ("gpu", format!("server: {{}}, {elsewhere}"), "{}", false, false),
+        ("gpu", format!("server: {{}}, {elsewhere}"), "{retains: true}", false, true),
+        ("gpu", format!("inherits: vllm, {private}"), "{}", false, true),
+        ("hosted", format!("inherits: vllm, {elsewhere}"), "{}", true, true),
+    ] {
+        let text = format!(
+            "providers: {{ {slug}: {{ credentials: [env:KEY], {provider} }} }}
+models: {{ own/model: {{}} }}
+endpoints:
+  - {{ name: own, provider: {slug}, model: own/model, context_length: 9, prices: {{ prompt: 1, completion: 1 }}, data_policy: {stated} }}"
+        );
+        let data = endpoint(&mesh(&text, &["KEY"]), "own").data;
+        assert_eq!((data.trains, data.retains), (trains, retains), "{slug}: {provider}, {stated}");
+    }
+}

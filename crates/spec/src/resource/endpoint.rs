@@ -57,7 +57,7 @@ pub struct EndpointConfig {
     pub quantization: Quantization,
     /// Region of the endpoint, such as `eu` or `us-east-1`.
     pub region: Option<String>,
-    /// What the provider does with prompts. What is not stated is assumed to happen.
+    /// What the provider does with prompts. What is not stated is inherited from a built-in provider or a `server`, or else assumed to happen.
     #[serde(rename = "data_policy", default = "unknown_data_policy", with = "As::<WrittenDataPolicy>")]
     pub data: DataPolicy,
     /// Supported request parameters, by their OpenAI names. Default: all.
@@ -224,7 +224,14 @@ impl Validator<'_> {
             self.endpoint_region(region, &upstream_model, place.get("region"));
         }
         let name = if place.is_set("name") { raw.name.clone() } else { format!("{model}@{tag}") };
-        Some(EndpointConfig { name, provider, model, tag, upstream_model, has_discount: place.get("prices").is_set("discount"), ..raw })
+        let inherited = names.data_policies.get(&provider).copied().unwrap_or_else(unknown_data_policy);
+        let stated = place.get("data_policy");
+        let data = DataPolicy {
+            trains: if stated.is_set("trains") { raw.data.trains } else { inherited.trains },
+            retains: if stated.is_set("retains") { raw.data.retains } else { inherited.retains },
+        };
+        let has_discount = place.get("prices").is_set("discount");
+        Some(EndpointConfig { name, provider, model, tag, upstream_model, has_discount, data, ..raw })
     }
 
     fn endpoint_prices(&mut self, raw: &EndpointConfig, place: Place<'_>) {
@@ -305,10 +312,10 @@ impl Validator<'_> {
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "DataPolicy")]
 struct WrittenDataPolicy {
-    /// The provider trains models on prompts.
+    /// The provider trains models on prompts. Inherited from a built-in provider or a `server`.
     #[default(true)]
     trains: bool,
-    /// The provider retains prompts after the response. `zdr` requests require `false`.
+    /// The provider retains prompts after the response. `zdr` requests require `false`. Inherited from a `server`.
     #[default(true)]
     retains: bool,
 }

@@ -101,6 +101,18 @@ general_settings: {{master_key: {MASTER_KEY}}}
             )
 
 
+def test_another_host_does_not_get_the_data_policy_of_a_vendor(world):
+    result, _ = world.imported(
+        """model_list:
+  - {model_name: a, litellm_params: {model: anthropic/claude-sonnet-4-6, api_base: "https://reseller.example.com"}}
+  - {model_name: b, litellm_params: {model: azure/gpt-4o, api_base: "https://acme.openai.azure.com"}}
+"""
+    )
+    resold, at_cloud = result["endpoints"]
+    assert resold["data_policy"] == {"trains": True}
+    assert at_cloud["data_policy"] == {"trains": False}
+
+
 def test_prices_come_from_the_price_list_or_from_another_host(world):
     entry = {"mode": "chat", "input_cost_per_token": 7e-7, "output_cost_per_token": 9e-7, "max_input_tokens": 8000}
     image = {"mode": "image_generation", "input_cost_per_token": 5e-6, "output_cost_per_image_token": 4e-5}

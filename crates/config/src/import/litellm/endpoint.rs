@@ -122,6 +122,10 @@ impl<'a> Deployment<'_, 'a> {
             Source::PriceList(entry) => endpoint["prices"] = listed_prices(entry, output),
             Source::Nothing => {}
         }
+        // The endpoint would inherit the vendor's terms, which do not hold at another host.
+        if account.is_foreign && account.vendor != "openai" && !tidegate_catalog::may_train(account.vendor) {
+            endpoint["data_policy"] = json!({ "trains": true });
+        }
         self.price(&mut endpoint, output, account.reports_cost())?;
         endpoint["extra_body"] = self.extra_body(account)?.into();
         self.limit(&mut endpoint, known, output)?;

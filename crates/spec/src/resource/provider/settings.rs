@@ -7,6 +7,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 use smart_default::SmartDefault;
 use tidegate_cloud::IdentityConfig;
+use tidegate_routing::DataPolicy;
 use tidegate_runtime::proxy::Proxy;
 use tidegate_wire_core::{AuthScheme, Corrections, Dialect, ProviderInfo, RateLimitScheme};
 
@@ -147,6 +148,19 @@ impl ProviderConfig {
         Self { info, credentials, ..Self::default() }
     }
 
+    /// What its endpoints do with prompts, unless they state it.
+    pub(crate) fn data_policy(&self) -> DataPolicy {
+        if self.server.is_some() {
+            return DataPolicy { trains: false, retains: false };
+        }
+        let vendor = self.info.inherits.as_deref().unwrap_or(&self.info.slug);
+        let is_own_server = self.allow_private_addresses && SERVER_SOFTWARE.contains(&vendor);
+        // A copy with another address may be another company that has the same API.
+        let is_vendor = self.info.built_in().is_some() && (self.info.slug == vendor || self.base_url.is_none());
+        let is_private = is_own_server || (is_vendor && !tidegate_catalog::may_train(vendor));
+        DataPolicy { trains: !is_private, retains: true }
+    }
+
     /// Whether a model with this slug can appear by discovery.
     #[must_use]
     pub fn may_discover(&self, model: &str) -> bool {
@@ -154,6 +168,9 @@ impl ProviderConfig {
         self.server.as_ref().is_some_and(|server| is_own || server.models.iter().any(|(_, slug)| slug == model))
     }
 }
+
+/// The built-in providers that are inference servers, and no companies.
+const SERVER_SOFTWARE: [&str; 4] = ["llama.cpp", "ollama", "sglang", "vllm"];
 
 /// A server that is reached like a provider, and serves no models.
 #[derive(Debug, Clone)]
