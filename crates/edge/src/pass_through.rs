@@ -262,6 +262,7 @@ impl Admissible for Call<'_> {
             id,
             client: self.client,
             model,
+            data_regions: &account.restrictions.preferences.data_regions,
             headers: &self.head.fields,
             call: None,
             is_handshake: false,

@@ -33,6 +33,8 @@ use export::Queue;
 pub struct TelemetryConfig {
     /// Address of the collector, such as `http://127.0.0.1:4317`. `https` is possible.
     pub endpoint: String,
+    /// Where the collector keeps spans, if that is declared.
+    pub receiver_region: Option<String>,
     /// How spans get there.
     pub protocol: OtlpProtocol,
     /// Sent with every export. Their values are marked as sensitive.
@@ -72,6 +74,7 @@ impl TelemetryConfig {
     pub fn new(endpoint: impl Into<String>) -> Self {
         Self {
             endpoint: endpoint.into(),
+            receiver_region: None,
             protocol: OtlpProtocol::default(),
             headers: http::HeaderMap::new(),
             ca: None,
@@ -114,6 +117,7 @@ pub struct Telemetry {
 #[derive(Debug)]
 struct Exporting {
     queue: Queue,
+    receiver_region: Option<String>,
     sample_ratio: f64,
     always_on_error: bool,
 }
@@ -143,7 +147,12 @@ impl Telemetry {
         }
 
         Ok(Self {
-            exporting: Some(Arc::new(Exporting { queue, sample_ratio: config.sample_ratio, always_on_error: config.always_on_error })),
+            exporting: Some(Arc::new(Exporting {
+                queue,
+                receiver_region: config.receiver_region.clone(),
+                sample_ratio: config.sample_ratio,
+                always_on_error: config.always_on_error,
+            })),
         })
     }
 
@@ -151,6 +160,11 @@ impl Telemetry {
     #[inline]
     pub fn is_on(&self) -> bool {
         self.exporting.is_some()
+    }
+
+    /// See [`TelemetryConfig::receiver_region`].
+    pub fn receiver_region(&self) -> Option<&str> {
+        self.exporting.as_ref()?.receiver_region.as_deref()
     }
 
     /// The context of a new request: a child of the client's, or the root of a new trace. A client's decision to sample is kept.

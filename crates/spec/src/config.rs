@@ -76,6 +76,9 @@ pub fn validate(
         validator.without_shipped(&file, root);
     }
     let mut mesh = validator.mesh(&file, endpoints, root, whole.as_ref());
+    if let Some(region) = process.telemetry.as_ref().and_then(|telemetry| telemetry.receiver_region.as_deref()) {
+        validator.receiver_region(region, &mesh, root.get("telemetry").get("receiver_region"));
+    }
     if let Some(key) = mesh.keys.iter().find(|key| key.expires_at.is_none()).filter(|_| mesh.defaults.max_key_lifetime.is_some()) {
         let message = "this key never expires: `max_key_lifetime` cannot know when a key of a file was made";
         validator.warning(root.get("keys").get(&key.name), message, "give it an `expires_at`");

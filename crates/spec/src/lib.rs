@@ -17,6 +17,7 @@ mod mesh;
 mod permissive;
 pub mod process;
 pub mod replicated;
+pub mod residency;
 pub mod resource;
 pub mod schema;
 #[cfg(test)]

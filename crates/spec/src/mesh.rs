@@ -164,7 +164,7 @@ impl Validator<'_> {
             Some(reference) => self.pepper(reference, root.get("keys_pepper")),
             None => None,
         };
-        MeshConfig {
+        let mesh = MeshConfig {
             overrides: Vec::new(),
             faults: Vec::new(),
             unreachable: Vec::new(),
@@ -186,7 +186,9 @@ impl Validator<'_> {
             providers,
             models,
             endpoints,
-        }
+        };
+        self.service_regions(&mesh, root);
+        mesh
     }
 
     fn policies(&mut self, file: &File, services: Vec<ServiceConfig>, names: &Names, root: Place<'_>) -> Policies {

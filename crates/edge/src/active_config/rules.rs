@@ -12,6 +12,7 @@ use tidegate_guardrails::{Action, Builtin, Detector, Rule, Scanner};
 use tidegate_ledger::Money;
 use tidegate_quota::Scope;
 use tidegate_runtime::client_address::AddressRange;
+use tidegate_spec::residency::first_violated;
 
 use super::tags::CostTags;
 use crate::config::{CacheMode, GuardrailConfig, Rules};
@@ -165,6 +166,21 @@ impl Guardrails {
             Scanner::new(&all.map(|detector| Rule { guardrail: "".into(), detector, action: Action::Mask }).collect::<Vec<_>>()).ok()
         };
         guardrails.map_or(&BUILT_IN, |all| &all.masking).get_or_init(compile).as_ref()
+    }
+
+    /// Fails if a service is declared outside one of the `required` data regions. `jurisdictions` are those of the defaults.
+    pub(crate) fn check_regions(&self, required: &[String], jurisdictions: &[(String, Vec<String>)]) -> Result<(), String> {
+        for config in &self.configs {
+            if let Some(region) = config.external.as_ref().and_then(|check| check.service_region.as_deref())
+                && let Some(required) = first_violated(region, required, jurisdictions)
+            {
+                return Err(format!(
+                    "the service of the guardrail `{}` is in `{region}`, outside the data region `{required}`",
+                    config.name
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Whether a service may withhold or change a response. What it would do to a copy is not known.

@@ -111,6 +111,7 @@ impl Admissible for Outgoing<'_> {
             id,
             client: self.client.address,
             model,
+            data_regions: &self.account.restrictions.preferences.data_regions,
             headers: &self.client.head.fields,
             call: None,
             is_handshake: self.kind == Kind::Protocol,

@@ -61,6 +61,8 @@ pub(crate) struct Subject<'a> {
     pub(crate) id: &'a Arc<str>,
     pub(crate) client: ClientAddress,
     pub(crate) model: Option<&'a Arc<str>>,
+    /// Those of the account, and those that the request adds.
+    pub(crate) data_regions: &'a [String],
     /// These may name an end user.
     pub(crate) headers: &'a Fields,
     pub(crate) call: Option<&'a Call>,
@@ -102,6 +104,7 @@ async fn before_limits<R: Admissible>(request: &mut R) -> Result<Option<Scanned>
         request.charge_to(own);
     }
     let Some(mut guard) = Guard::of(&request.subject()) else { return Ok(None) };
+    guard.check_regions(request.subject().data_regions)?;
     let mut texts = request.texts().await?;
     guard.scan_request(&mut texts).await?;
     Ok(Some((guard, Box::new(texts))))

@@ -46,6 +46,16 @@ impl Guard {
         Some(Box::new(Self { worker, state, principal, id: Arc::clone(id), client, model, guardrails, redactor, reason: None }))
     }
 
+    /// Rejects a request that must stay in a region which a service is not in. `on_error` has no say: a client could otherwise switch a
+    /// guardrail off by naming a region.
+    pub(crate) fn check_regions(&self, required: &[String]) -> Result<(), EdgeError> {
+        self.guardrails.check_regions(required, &self.state.config.defaults.jurisdictions).map_err(|problem| EdgeError::Policy {
+            error_type: ErrorType::PermissionDenied,
+            reason: "guardrail_outside_region",
+            message: format!("This request cannot be checked: {problem}."),
+        })
+    }
+
     /// Applies the built-in rules to a request. Services come after this, so that they see placeholders.
     pub(crate) async fn scan_request(&mut self, texts: &mut Texts) -> Result<(), EdgeError> {
         self.check_token_ids(texts)?;

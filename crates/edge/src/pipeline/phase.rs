@@ -21,6 +21,7 @@ use smallvec::SmallVec;
 use tidegate_http::Head;
 use tidegate_routing::{ModelIndex, Plan, SortBy, Timestamp};
 use tidegate_runtime::telemetry::TraceEnd;
+use tidegate_spec::residency::first_violated;
 use tidegate_wire::{Call, RequestError, Task};
 
 use self::filter::ResponseFilter;
@@ -198,7 +199,10 @@ impl ModelRequest<'_> {
         let is_traced = whose_text.rules.as_ref().is_some_and(|rules| rules.trace_content)
             && retention != Retention::Nowhere
             && call.api().task() == Task::Converse
-            && shared.telemetry.wants(admission.trace.context, TraceEnd::Well);
+            && shared.telemetry.wants(admission.trace.context, TraceEnd::Well)
+            && shared.telemetry.receiver_region().is_none_or(|region| {
+                first_violated(region, &self.policy.preferences().data_regions, &self.state.config.defaults.jurisdictions).is_none()
+            });
         let traced_for = is_traced.then(|| Arc::clone(whose_text));
         let anthropic_beta = self.hints.anthropic_beta.take();
         let context = RequestContext {

@@ -266,6 +266,7 @@ impl Admissible for Turn<'_> {
             id,
             client: self.client.address,
             model: Some(&state.model(self.demand.model).slug),
+            data_regions: &account.restrictions.preferences.data_regions,
             headers: &self.client.head.fields,
             call: None,
             is_handshake: false,

@@ -46,6 +46,8 @@ impl Log {
 pub struct Telemetry {
     /// The collector, such as `http://127.0.0.1:4317`. If unset, no traces are sent.
     pub otlp_endpoint: Option<String>,
+    /// Where the receiver keeps traces, such as `eu` or `us-east-1`. It gets no content of a request whose `data_region` it is not within.
+    pub receiver_region: Option<String>,
     /// `grpc` or `http`.
     pub protocol: OtlpProtocol,
     /// Headers of every export, by name. Each value is `env:NAME` or `file:PATH`.
@@ -77,7 +79,11 @@ impl Validator<'_> {
         if raw.protocol == OtlpProtocol::Grpc && endpoint.parse::<http::Uri>().is_ok_and(|uri| uri.path().len() > 1) {
             self.warning(place.get("otlp_endpoint"), "an address with a path is usually one for HTTP", "set `protocol: http`");
         }
+        if raw.receiver_region.as_deref() == Some("") {
+            self.error(place.get("receiver_region"), "an empty region", "leave the key out when it is unknown");
+        }
         Some(TelemetryConfig {
+            receiver_region: raw.receiver_region.clone(),
             protocol: raw.protocol,
             headers: self.export_headers(&raw.headers, place.get("headers")),
             ca: raw.ca.clone(),

@@ -98,6 +98,8 @@ pub enum OnError {
 pub struct ExternalCheck {
     /// The service's slug.
     pub service: String,
+    /// Where the service processes texts, if it declares that.
+    pub service_region: Option<String>,
     /// For all calls about one request or response together.
     pub timeout: Duration,
     /// Texts pass unchecked while the service fails.
@@ -132,7 +134,8 @@ impl Validator<'_> {
 
     fn external(&mut self, raw: &GuardrailConfig, services: &[ServiceConfig], place: Place<'_>) -> Option<ExternalCheck> {
         let checking = || services.iter().filter(|service| service.kind != ServiceKind::Webhook);
-        let kind = checking().find(|service| Some(&service.provider.info.slug) == raw.service.as_ref()).map(|service| service.kind);
+        let service = checking().find(|service| Some(&service.provider.info.slug) == raw.service.as_ref());
+        let kind = service.map(|service| service.kind);
         if let (Some(slug), None) = (&raw.service, kind) {
             let known: Vec<String> = checking().map(|service| service.provider.info.slug.clone()).collect();
             self.reference(slug, &known, "provider with `service: guardrail` or `presidio` named", "providers", place.get("service"));
@@ -169,7 +172,13 @@ impl Validator<'_> {
         if timeout.is_zero() || timeout > Duration::from_secs(300) {
             self.error(place.get("timeout"), "the timeout is out of range", "use more than 0 and at most `5m`");
         }
-        Some(ExternalCheck { service: raw.service.clone()?, timeout, fails_open: raw.on_error == Some(OnError::FailOpen), parameters })
+        Some(ExternalCheck {
+            service: raw.service.clone()?,
+            service_region: service?.provider.service_region.clone(),
+            timeout,
+            fails_open: raw.on_error == Some(OnError::FailOpen),
+            parameters,
+        })
     }
 }
 

@@ -32,6 +32,8 @@ pub(crate) struct Owners {
     /// Names of counters that many keys have in common.
     names: CommonNames,
     rules: RuleCompiler,
+    /// The operator's own data regions.
+    jurisdictions: Vec<(String, Vec<String>)>,
     /// Whether any level above a key has `allowed_addresses`.
     pub(super) limits_addresses: bool,
     /// What the names in restrictions mean.
@@ -48,6 +50,7 @@ impl PartialEq for Owners {
             && self.workspaces == other.workspaces
             && self.issuers == other.issuers
             && self.rules == other.rules
+            && self.jurisdictions == other.jurisdictions
             && self.restrictions == other.restrictions
     }
 }
@@ -150,6 +153,7 @@ impl Owners {
         Self {
             limits_addresses: of_teams.chain(of_mappings).chain([&config.defaults.rules]).any(|rules| rules.allowed_addresses.is_some()),
             rules,
+            jurisdictions: config.defaults.jurisdictions.clone(),
             issuers: config.issuers.clone(),
             restrictions: Restrictions::with_names(&config.defaults.preferences, Arc::clone(&known)),
             known,
@@ -296,7 +300,7 @@ impl Account {
             }
         };
         let of_owner = owners.restrictions(own.membership, organisation, workspace);
-        Ok(Self {
+        let account = Self {
             restrictions: match mapped {
                 Some(mapped) => of_owner.with_policy(mapped).with_policy(&own.policy.own),
                 None => own.policy.narrow(&of_owner),
@@ -317,7 +321,11 @@ impl Account {
             rejection: None,
             grant_ends,
             owners: Arc::clone(owners),
-        })
+        };
+        if let Some(guardrails) = account.rules.as_ref().and_then(|rules| rules.guardrails.as_ref()) {
+            guardrails.check_regions(&account.restrictions.preferences.data_regions, &owners.jurisdictions)?;
+        }
+        Ok(account)
     }
 
     /// The account of nobody, without limits.
@@ -452,6 +460,23 @@ mod tests {
             let error = Account::of_config(&wrong, &owners).expect_err(why);
             assert!(error.contains(why), "{error}");
         }
+    }
+
+    #[test]
+    fn a_key_whose_guardrail_service_is_outside_its_data_region_has_no_account() {
+        let text = "providers: { checker: { service: guardrail, base_url: 'https://checker.test', service_region: us-east-1 } }
+guardrails: { topics: { action: block, service: checker, on_error: fail_open } }
+defaults: { rules: { guardrails: [topics] } }";
+        let environment = tidegate_spec::Environment::default();
+        let (config, _) = tidegate_spec::parse("test.yaml", text, &environment, tidegate_spec::Secrets::Optional, |_| Ok(()));
+        let owners = Arc::new(Owners::of_config(&config.expect("a good file").mesh, 0));
+        let account_in = |region: &str| {
+            let mut key = key();
+            key.preferences.data_regions.push(region.to_owned());
+            Account::of_config(&key, &owners)
+        };
+        assert!(account_in("us").is_ok());
+        assert!(account_in("eu").expect_err("it is outside").contains("outside the data region `eu`"));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! It works when nothing else does: it calls no other process. It is a probe, so it names API keys and their owners only to a client with a role.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use tidegate_admin::api::{
@@ -12,7 +13,9 @@ use tidegate_admin::{Client, FeatureLevelView, Json, OverrideView, Permission, R
 use tidegate_journal::progress::Destination;
 use tidegate_journal::usage::Import;
 use tidegate_routing::Timestamp;
+use tidegate_spec::MeshConfig;
 use tidegate_spec::fault::FaultEffect;
+use tidegate_spec::residency::{Resident, first_violated};
 
 use super::EdgeSource;
 use crate::active_config::auth::faults;
@@ -49,10 +52,11 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     };
     let rejected_keys = described(FaultEffect::RejectsKeys, "API keys get 403");
     let without_effect = described(FaultEffect::RestrictsNothing, "a restriction has no effect");
+    let residency = if may_read { residency_notes(&shared, &state.config) } else { Vec::new() };
     Json(EdgeStatus {
         failing: failing.collect(),
         problems: fault.into_iter().chain(problems.reported().into_values()).chain(rejected_keys).collect(),
-        notes: problems.new_models(&shared.state.load()).into_iter().chain(without_effect).collect(),
+        notes: [problems.new_models(&state), residency, without_effect.collect()].concat(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         region: shared.region.to_string(),
         revision: state.snapshot.revision(),
@@ -87,6 +91,32 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         }),
         overrides: state.config.overrides.iter().map(OverrideView::from).collect(),
     })
+}
+
+/// Names each service and trace receiver that gets prompts which must stay in a region, and that is not known to be there.
+fn residency_notes(shared: &Shared, config: &MeshConfig) -> Vec<String> {
+    let mut of_services = BTreeMap::new();
+    let mut of_receiver = None;
+    for Resident { name, data_regions, checks, traces_content } in config.residents() {
+        let prompts = || format!("prompts of the {name}, which must stay in `{}`", data_regions.join("` and `"));
+        for (_, check) in checks.into_iter().filter(|(_, check)| check.service_region.is_none()) {
+            let service = &check.service;
+            let note = || format!("The guardrail service `{service}` gets {}. Declare its `service_region`.", prompts());
+            of_services.entry(service).or_insert_with(note);
+        }
+        if !traces_content || !shared.telemetry.is_on() || of_receiver.is_some() {
+            continue;
+        }
+        of_receiver = match shared.telemetry.receiver_region() {
+            None => Some(format!("The trace receiver gets {}. Declare `telemetry.receiver_region`.", prompts())),
+            // Control nodes do not know the files of edges, so they cannot reject this.
+            Some(region) if first_violated(region, &data_regions, &config.defaults.jurisdictions).is_some() => {
+                Some(format!("The trace receiver is in `{region}`, so `trace_content` has no effect for {}.", prompts()))
+            }
+            Some(_) => None,
+        };
+    }
+    of_services.into_values().chain(of_receiver).collect()
 }
 
 fn only_in_redis(shared: &Shared) -> Option<&'static str> {

@@ -41,6 +41,7 @@ impl Admissible for ModelRequest<'_> {
             id: &arrived.id,
             client: arrived.client,
             model,
+            data_regions: &self.policy.preferences().data_regions,
             headers: &self.head.fields,
             call: Some(call),
             is_handshake: false,

@@ -122,6 +122,7 @@ fn destination(raw: &ProviderConfig) -> Destination {
         reachable_from: _,
         preferred_in: _,
         organisation: _,
+        service_region: _,
         catalog: _,
         http: _,
         connect_timeout: _,

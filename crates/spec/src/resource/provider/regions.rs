@@ -1,6 +1,6 @@
-//! Checks the regions of the mesh that reach a provider, and those that prefer it.
+//! Checks the regions of the mesh that reach a provider, those that prefer it, and the region of a service.
 
-use super::ProviderConfig;
+use super::{ProviderConfig, ServiceKind};
 use crate::document::Place;
 use crate::validator::Validator;
 
@@ -12,6 +12,12 @@ impl Validator<'_> {
             } else if regions.is_empty() && place.is_set(key) {
                 self.error(place.get(key), "no region is named", format!("list regions of your mesh, such as `[eu]`, or remove `{key}`"));
             }
+        }
+        if raw.service_region.is_some() && !matches!(raw.service, Some(ServiceKind::Guardrail | ServiceKind::Presidio)) {
+            let help = "it is for `service: guardrail` and `presidio`; models and MCP servers have the `region` of their endpoint";
+            self.error(place.get("service_region"), "`service_region` has no effect for this provider", help);
+        } else if raw.service_region.as_deref() == Some("") {
+            self.error(place.get("service_region"), "an empty region", "leave the key out when it is unknown");
         }
         for (index, region) in raw.preferred_in.iter().enumerate() {
             if !raw.reachable_from.is_empty() && !raw.reachable_from.contains(region) {

@@ -55,6 +55,9 @@ pub struct ProviderConfig {
     pub server: Option<ServerConfig>,
     /// Makes it a service at `base_url` that serves no models. Credentials are then optional.
     pub service: Option<ServiceKind>,
+    /// For `service: guardrail` and `presidio`: where it processes texts, such as `eu` or `us-east-1`. It must be within the `data_region` of
+    /// every request that it checks.
+    pub service_region: Option<String>,
     /// For `service: pass-through`: who may call which paths below `base_url`. A change needs `secret-admin`, except that of a price.
     pub pass_through: Option<PassThrough>,
     /// For `service: mcp`: exchange each client's token for one that the server accepts (RFC 8693). The provider's credential is then the

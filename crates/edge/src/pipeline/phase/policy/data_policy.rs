@@ -1,7 +1,7 @@
 //! Checks request fields that would make a provider store or move data against the effective policy. Routing enforces the rest of that
 //! policy.
 
-use tidegate_routing::residency::is_within;
+use tidegate_spec::residency::first_violated;
 use tidegate_wire::RequestError;
 
 use crate::error::EdgeError;
@@ -31,12 +31,7 @@ pub(super) fn check(ModelRequest { policy, call, state, filter, deferral, .. }: 
         && let Some(asked) = call.setting("inference_geo")
     {
         let asked: String = tidegate_json::from_str(asked).unwrap_or_default();
-        let jurisdictions = &state.config.defaults.jurisdictions;
-        let is_inside = |region: &str| {
-            let mut parts = jurisdictions.iter().filter(|(name, _)| name.eq_ignore_ascii_case(region)).flat_map(|(_, parts)| parts);
-            is_within(&asked, region) || parts.any(|part| is_within(&asked, part))
-        };
-        if let Some(region) = preferences.data_regions.iter().find(|region| !is_inside(region)) {
+        if let Some(region) = first_violated(&asked, &preferences.data_regions, &state.config.defaults.jurisdictions) {
             let message =
                 format!("`{asked:.64}` is not within the data region `{region}` that applies to this request. Leave `inference_geo` out");
             return Err(RequestError::invalid("inference_geo", message).into());
