@@ -27,6 +27,8 @@ pub enum FaultEffect {
     RejectsKeys,
     /// It matches nothing, or allows everything.
     RestrictsNothing,
+    /// It names a built-in provider that is not configured. An edge's environment may add that.
+    LacksProvider,
     /// It works, but edges below feature level 8 do not resolve its name.
     NeedsLevel8,
 }
@@ -76,7 +78,7 @@ pub fn add_to_report(faults: &[Fault], report: &mut Report) {
         let steps = problem.path.split(['.', '[', ']']).filter(|step| !step.is_empty());
         let place = steps.fold(resource, |place, step| step.parse().map_or_else(|_| place.get(step), |index| place.item(index)));
         let found = problem.help.iter().fold(place.problem(&problem.message), |found, help| found.help(help));
-        report.problems.push(crate::document::Problem { is_unknown_name: *effect == FaultEffect::RestrictsNothing, ..found.fault() });
+        report.problems.push(crate::document::Problem { is_unknown_name: *effect != FaultEffect::RejectsKeys, ..found.fault() });
     }
     report.tidy();
 }

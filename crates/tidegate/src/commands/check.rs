@@ -11,8 +11,9 @@ use tidegate_config::{Config, Environment, Report, Secrets, server};
 use tidegate_edge::config::{EndpointConfig, MeshConfig, ServiceKind};
 use tidegate_ledger::UnixMillis;
 use tidegate_pattern::matches_pattern;
+use tidegate_spec::Scope;
 use tidegate_spec::document::Finding;
-use tidegate_spec::{Scope, fault};
+use tidegate_spec::fault::{self, FaultEffect};
 use tidegate_wire::ModelName;
 
 use super::{BAD_CONFIG, show_problems};
@@ -33,7 +34,10 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
         crate::config_file::load(&args.file, &Environment::of_process(), secrets)
     };
     if let Some(config) = &config {
-        fault::add_to_report(&tidegate_edge::auth::audit(&config.mesh).faults, &mut report);
+        let mut faults = tidegate_edge::auth::audit(&config.mesh).faults;
+        // The variables that add providers may be set only where the edge runs.
+        faults.retain(|fault| fault.effect != FaultEffect::LacksProvider || secrets == Secrets::Required);
+        fault::add_to_report(&faults, &mut report);
     }
     // What a server's file refers to may have been made in the console.
     report.deny_faults(if is_for_server && secrets == Secrets::Optional { Scope::Part } else { Scope::Whole });

@@ -16,6 +16,7 @@ use tidegate_routing::Preferences;
 use tidegate_spec::document::suggest::nearest;
 use tidegate_spec::fault::{Audit, Fault, FaultEffect};
 use tidegate_spec::replicated::key_policy;
+use tidegate_wire::ProviderCatalog;
 
 use super::account::{Account, Membership, Own, Owners};
 use super::policy::Policy;
@@ -195,7 +196,9 @@ impl<'a> Search<'a> {
         let only = preferences.only.iter().map(|list| ("only", list));
         for (field, list) in only.chain([("ignore", &preferences.ignore), ("order", &preferences.order)]) {
             for (index, entry) in list.iter().enumerate() {
-                if !self.known.is_provider_or_tag(entry) {
+                // Ignoring a built-in provider guards against its being added later.
+                let is_precaution = field == "ignore" && is_built_in(entry);
+                if !is_precaution && !self.known.is_provider_or_tag(entry) {
                     self.no_provider(&format!("{path}.{field}[{index}]"), entry);
                 }
             }
@@ -213,8 +216,13 @@ impl<'a> Search<'a> {
     }
 
     fn no_provider(&mut self, path: &str, entry: &str) {
-        let help = advice(nearest(entry, self.known.provider_slugs()), "remove it, or add it under `providers`");
-        self.unmatched(path, format!("no provider `{entry}`"), help);
+        if is_built_in(entry) {
+            let help = vec!["add it under `providers`, or remove it here".to_owned()];
+            return self.push(path, format!("the provider `{entry}` is not configured"), help, FaultEffect::LacksProvider);
+        }
+        let built_in = ProviderCatalog::shipped().iter().map(|provider| provider.slug.as_str());
+        let near = nearest(entry, self.known.provider_slugs()).or_else(|| nearest(entry, built_in));
+        self.unmatched(path, format!("no provider `{entry}`"), advice(near, "remove it, or add it under `providers`"));
     }
 
     fn unmatched(&mut self, path: &str, message: String, help: String) {
@@ -234,6 +242,12 @@ impl<'a> Search<'a> {
         let resource = Some(ResourceId { kind: self.kind.to_string(), name: self.name.to_owned() });
         self.found.push(Fault { problem: Problem { resource, path: path.to_owned(), message, help }, effect });
     }
+}
+
+/// Whether a name or tag is that of a provider which Tidegate knows.
+fn is_built_in(entry: &str) -> bool {
+    let slug = entry.split('/').next().unwrap_or(entry);
+    ProviderCatalog::shipped().iter().any(|provider| [&provider.slug, &provider.name].iter().any(|name| name.eq_ignore_ascii_case(slug)))
 }
 
 fn advice(nearest: Option<&str>, otherwise: &str) -> String {

@@ -45,13 +45,13 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         failing.map(|one| Failing { message: format!("{} {}", one.sentence, one.extent()), unavailable_models: one.unavailable_models });
     let fault = shared.health.uptime.fault().map(|fault| format!("{} {}", fault.sentence(&shared.region), fault.evidence));
     let faults = faults::of_served(&state.config, &state.owners, &shared.access.keys.load());
-    let described = |effect, what: &'static str| {
-        let found = faults.iter().filter(move |fault| fault.effect == effect);
+    let described = |effects: &'static [FaultEffect], what: &'static str| {
+        let found = faults.iter().filter(move |fault| effects.contains(&fault.effect));
         let most = if may_read { MOST_FAULTS } else { 1 };
         found.take(most).map(move |fault| if may_read { format!("{what}: {}", fault.problem) } else { format!("{what}: {NEEDS_TOKEN}") })
     };
-    let rejected_keys = described(FaultEffect::RejectsKeys, "API keys get 403");
-    let without_effect = described(FaultEffect::RestrictsNothing, "a restriction has no effect");
+    let rejected_keys = described(&[FaultEffect::RejectsKeys], "API keys get 403");
+    let without_effect = described(&[FaultEffect::RestrictsNothing, FaultEffect::LacksProvider], "a restriction has no effect");
     let residency = if may_read { residency_notes(&shared, &state.config) } else { Vec::new() };
     Json(EdgeStatus {
         failing: failing.collect(),

@@ -126,7 +126,7 @@ impl MeshOutline {
         let mut faults = introduced(&self.faults, new.faults.clone());
         faults.retain(|fault| match fault.effect {
             FaultEffect::RejectsKeys => true,
-            FaultEffect::RestrictsNothing => fault.problem.resource.as_ref().is_none_or(is_written),
+            FaultEffect::RestrictsNothing | FaultEffect::LacksProvider => fault.problem.resource.as_ref().is_none_or(is_written),
             FaultEffect::NeedsLevel8 => false,
         });
         faults

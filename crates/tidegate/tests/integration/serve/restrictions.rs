@@ -24,6 +24,8 @@ fn a_policy_that_matches_nothing_is_rejected_with_the_nearest_name() {
         (json!({ "allowed_models": ["opnai/*"] }), "allowed_models[0]"),
         (json!({ "preferences": { "ignore": ["open-ai"] } }), "did you mean `openai`"),
         (json!({ "limits": [{ "spend_per_day": 1, "provider": "opnai" }] }), "no provider `opnai`"),
+        (json!({ "preferences": { "ignore": ["deep-seek"] } }), "did you mean `deepseek`"),
+        (json!({ "preferences": { "only": ["deepseek"] } }), "`deepseek` is not configured"),
         (json!({ "limits": null }), "`limits` has no value"),
         (json!({ "rules": { "mcp_tools": ["wiki/*"] } }), "no MCP server `wiki`"),
         (json!({ "rules": { "guardrails": ["secrets"] } }), "secrets"),
@@ -32,7 +34,8 @@ fn a_policy_that_matches_nothing_is_rejected_with_the_nearest_name() {
         assert!(error.contains(expected), "{policy}: {error}");
     }
 
-    let key = machine.create_key(with_policy(&machine, &json!({ "allowed_models": ["gpt-5.4-mini"] })));
+    let key = machine
+        .create_key(with_policy(&machine, &json!({ "allowed_models": ["gpt-5.4-mini"], "preferences": { "ignore": ["deepseek"] } })));
     server.chat(&key, "Hello").expect(200);
     server
         .call(&key, "/v1/chat/completions", &json!({ "model": "openai/gpt-5.4", "messages": [{ "role": "user", "content": "Hi" }] }))
