@@ -157,7 +157,6 @@ impl Validator<'_> {
                 self.warning(root.get("keys").get(name).get("store_content"), "this key cannot open voice sessions", help);
             }
         }
-        self.owners_of_bindings(file, root.get("role_bindings"));
         let mut organisations = self.organisations(&file.organisations, &names, root.get("organisations"));
         self.owners_of_providers(&providers, &mut organisations, root.get("providers"));
         let keys_pepper = match &file.keys_pepper {
@@ -221,25 +220,6 @@ impl Validator<'_> {
                     let names: Vec<&str> = organisations.iter().map(|organisation| organisation.name.as_str()).collect();
                     let help = suggest::advice(owner, &names).unwrap_or_else(|| "declare it under `organisations`".to_owned());
                     self.fault(place.get("organisation"), format!("no organisation `{owner}`"), help);
-                }
-            }
-        }
-    }
-
-    /// In one file of several, the owner may be declared elsewhere.
-    fn owners_of_bindings(&mut self, file: &File, section: Place<'_>) {
-        if self.is_part {
-            return;
-        }
-        let organisations: Vec<&str> = file.organisations.0.iter().map(|(name, _)| name.as_str()).collect();
-        let workspaces: Vec<&str> = file.workspaces.0.iter().map(|(name, _)| name.as_str()).collect();
-        for (name, binding) in &file.role_bindings.0 {
-            for (field, owner, known) in
-                [("organisation", &binding.organisation, &organisations), ("workspace", &binding.workspace, &workspaces)]
-            {
-                if let Some(owner) = owner.as_deref().filter(|owner| !known.contains(owner)) {
-                    let help = suggest::advice(owner, known).unwrap_or_else(|| format!("declare it under `{field}s`"));
-                    self.fault(section.get(name).get(field), format!("no {field} `{owner}`"), help);
                 }
             }
         }

@@ -73,6 +73,8 @@ fn a_file_and_its_resources_compile_to_the_same_mesh() {
             credential.secret = None;
             credential.secret_ref = tidegate_spec::value::SecretRef::None;
         }
+        // A file has a path where the agreed state has a resource.
+        mesh.faults.iter_mut().for_each(|fault| (fault.resource, fault.path) = Default::default());
         mesh.endpoints.sort_by(|a, b| a.name.cmp(&b.name));
         mesh.presets.sort_by(|a, b| a.slug.cmp(&b.slug));
     }

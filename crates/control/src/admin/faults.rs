@@ -1,6 +1,6 @@
 //! Rejects a write that introduces a restriction which does not do what it says. Stored faults stay, so that an unchanged file still applies.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -21,6 +21,16 @@ pub(super) struct LastAudit(Mutex<Option<(Vec<u64>, Arc<Audit>)>>);
 impl Admin {
     /// A name that no longer matches because the change removes a model is not rejected: vendors retire models.
     pub(super) async fn reject_new_faults(&self, state: &Arc<State>, changes: &Changes) -> Result<()> {
+        self.reject_faults_in(state, changes, changes.keys().cloned().collect()).await
+    }
+
+    /// For a rollback, which brings back what was stored, with its faults.
+    pub(super) async fn reject_lockouts(&self, state: &Arc<State>, changes: &Changes) -> Result<()> {
+        self.reject_faults_in(state, changes, BTreeSet::new()).await
+    }
+
+    /// Rejects every new fault of the `written` resources, and of the others those that would stop API keys.
+    async fn reject_faults_in(&self, state: &Arc<State>, changes: &Changes, written: BTreeSet<Id>) -> Result<()> {
         if changes.is_empty() {
             return Ok(());
         }
@@ -32,7 +42,7 @@ impl Admin {
         let faults = in_background(move || {
             let Some(after) = audit(&with(state.newest(), &changes)) else { return Vec::new() };
             let before = last.of(&state, audit);
-            let is_written = |fault: &Fault| fault.problem.resource.as_ref().is_some_and(|id| changes.contains_key(&Id::from(id)));
+            let is_written = |fault: &Fault| fault.problem.resource.as_ref().is_some_and(|id| written.contains(&Id::from(id)));
             let mut faults = introduced(before.as_ref().map_or(&[], |before| &before.faults), after.faults.clone());
             faults.retain(|fault| fault.effect == FaultEffect::RejectsKeys || is_written(fault));
             if faults.is_empty() && changes.keys().any(applies_to_keys) {
@@ -79,7 +89,7 @@ impl LastAudit {
 
 /// Whether the account of a key is put together from this resource.
 fn applies_to_keys(id: &Id) -> bool {
-    matches!(id.kind(), Some(Kind::Guardrail | Kind::Organisation | Kind::Workspace | Kind::Defaults))
+    matches!(id.kind(), Some(Kind::Guardrail | Kind::Provider | Kind::Organisation | Kind::Workspace | Kind::Defaults))
 }
 
 /// Of keys with the same policy and owner, only the first is named.

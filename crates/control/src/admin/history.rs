@@ -205,6 +205,7 @@ async fn try_rollback(admin: &Admin, context: &WriteContext, request: &RollbackR
         admin.validate(&state, &edges, &wanted, &Secrets::new(), true).await?;
         completed = true;
     }
+    admin.reject_lockouts(&state, &wanted).await?;
     let review = Review { inspect: &admin.parts.inspect, state: &state, changes: &wanted, secrets: &Secrets::new() };
     plan.needs = review.needed_roles();
     let rejecting_edges = edges.rejecting;

@@ -163,7 +163,7 @@ fn the_file_is_applied_at_each_change_and_leaves_what_others_made() {
     assert!(machine.fail("serve --config tidegate.yaml").contains("tidegate.yaml:1"));
     machine.write("tidegate.yaml", &format!("{provider}organisations: {{ of-file: {{}} }}"));
     let server = machine.serve("--config tidegate.yaml");
-    let key = machine.create_key("");
+    let key = machine.create_key("--organisation none");
     server.chat(&key, "Hello").expect(200);
     machine.write("other.yaml", "organisations: { of-apply: {} }");
     machine.run("apply -f other.yaml --yes");

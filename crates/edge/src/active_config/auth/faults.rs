@@ -197,7 +197,7 @@ impl<'a> Search<'a> {
         for (field, list) in only.chain([("ignore", &preferences.ignore), ("order", &preferences.order)]) {
             for (index, entry) in list.iter().enumerate() {
                 // Ignoring a built-in provider guards against its being added later.
-                let is_precaution = field == "ignore" && is_built_in(entry);
+                let is_precaution = field == "ignore" && self.is_unconfigured(entry);
                 if !is_precaution && !self.known.is_provider_or_tag(entry) {
                     self.no_provider(&format!("{path}.{field}[{index}]"), entry);
                 }
@@ -216,13 +216,20 @@ impl<'a> Search<'a> {
     }
 
     fn no_provider(&mut self, path: &str, entry: &str) {
-        if is_built_in(entry) {
+        if self.is_unconfigured(entry) {
             let help = vec!["add it under `providers`, or remove it here".to_owned()];
             return self.push(path, format!("the provider `{entry}` is not configured"), help, FaultEffect::LacksProvider);
         }
         let built_in = ProviderCatalog::shipped().iter().map(|provider| provider.slug.as_str());
         let near = nearest(entry, self.known.provider_slugs()).or_else(|| nearest(entry, built_in));
         self.unmatched(path, format!("no provider `{entry}`"), advice(near, "remove it, or add it under `providers`"));
+    }
+
+    /// Whether a name or tag is that of a built-in provider which this configuration lacks.
+    fn is_unconfigured(&self, entry: &str) -> bool {
+        let name = entry.split('/').next().unwrap_or(entry);
+        let mut built_in = ProviderCatalog::shipped().iter().flat_map(|provider| [&provider.slug, &provider.name]);
+        self.known.provider_slug(name).is_none() && built_in.any(|known| known.eq_ignore_ascii_case(name))
     }
 
     fn unmatched(&mut self, path: &str, message: String, help: String) {
@@ -242,12 +249,6 @@ impl<'a> Search<'a> {
         let resource = Some(ResourceId { kind: self.kind.to_string(), name: self.name.to_owned() });
         self.found.push(Fault { problem: Problem { resource, path: path.to_owned(), message, help }, effect });
     }
-}
-
-/// Whether a name or tag is that of a provider which Tidegate knows.
-fn is_built_in(entry: &str) -> bool {
-    let slug = entry.split('/').next().unwrap_or(entry);
-    ProviderCatalog::shipped().iter().any(|provider| [&provider.slug, &provider.name].iter().any(|name| name.eq_ignore_ascii_case(slug)))
 }
 
 fn advice(nearest: Option<&str>, otherwise: &str) -> String {

@@ -26,6 +26,7 @@ fn a_policy_that_matches_nothing_is_rejected_with_the_nearest_name() {
         (json!({ "limits": [{ "spend_per_day": 1, "provider": "opnai" }] }), "no provider `opnai`"),
         (json!({ "preferences": { "ignore": ["deep-seek"] } }), "did you mean `deepseek`"),
         (json!({ "preferences": { "only": ["deepseek"] } }), "`deepseek` is not configured"),
+        (json!({ "preferences": { "ignore": ["openai/turbbo"] } }), "no provider `openai/turbbo`"),
         (json!({ "limits": null }), "`limits` has no value"),
         (json!({ "rules": { "mcp_tools": ["wiki/*"] } }), "no MCP server `wiki`"),
         (json!({ "rules": { "guardrails": ["secrets"] } }), "secrets"),
@@ -38,7 +39,7 @@ fn a_policy_that_matches_nothing_is_rejected_with_the_nearest_name() {
         .create_key(with_policy(&machine, &json!({ "allowed_models": ["gpt-5.4-mini"], "preferences": { "ignore": ["deepseek"] } })));
     server.chat(&key, "Hello").expect(200);
     server
-        .call(&key, "/v1/chat/completions", &json!({ "model": "openai/gpt-5.4", "messages": [{ "role": "user", "content": "Hi" }] }))
+        .call(&key, "/chat/completions", &json!({ "model": "openai/gpt-5.4", "messages": [{ "role": "user", "content": "Hi" }] }))
         .expect(403);
     for (field, name) in [("model", "gpt-5.4-mini"), ("provider", "OpenAI"), ("model", MODEL)] {
         let key = machine.create_key(with_policy(&machine, &json!({ "limits": [{ "requests_per_day": 1, field: name }] })));
@@ -52,6 +53,7 @@ fn a_change_that_would_lock_keys_out_is_rejected() {
     let machine = Machine::new();
     let server = machine.serve("");
     machine.add_provider();
+    let before: Value = serde_json::from_str(&machine.run("status --json")).unwrap();
     let guardrails = json!({ "secrets": { "action": "block", "detect": ["api_key"] } });
     let acme = |limits: Value| json!({ "organisations": { "acme": { "limits": limits } }, "guardrails": guardrails });
     machine.run(apply(&machine, &acme(json!([{ "spend_per_month": 5 }]))));
@@ -62,8 +64,10 @@ fn a_change_that_would_lock_keys_out_is_rejected() {
         assert!(error.contains("acme"), "{error}");
     }
     let without_guardrail = format!("{} --prune", apply(&machine, &json!({ "organisations": { "acme": {} } })));
-    let error = machine.fail(&without_guardrail);
-    assert!(error.contains("this API key would stop working"), "{error}");
+    for command in [&without_guardrail, &format!("rollback --to {} --yes --reason test", before[0]["status"]["revision"])] {
+        let error = machine.fail(command);
+        assert!(error.contains("this API key would stop working"), "{error}");
+    }
     server.chat(&key, "Hello").expect(200);
 
     machine.run(&format!("keys revoke {} --reason test", &key[8..18]));
@@ -78,14 +82,14 @@ fn a_name_that_matches_nothing_any_more_is_reported_and_stops_nothing() {
     machine.write("credential", "sk-other\n");
     machine.run(&format!("providers add anthropic --credential-file credential --base-url {}", machine.base_url()));
     let key = machine.create_key(with_policy(&machine, &json!({ "allowed_models": ["anthropic/*", MODEL] })));
-    assert!(!machine.run("status").contains("no effect"));
+    assert!(!machine.run("status").contains("has a fault"));
 
     machine.run("providers remove anthropic");
     let status = machine.run("status");
     assert!(status.contains("`anthropic/*` matches no model"), "{status}");
     server.chat(&key, "Hello").expect(200);
     let of_stranger = super::curl(&[&format!("{}/status", server.url("operations"))]).expect(200).text;
-    assert!(of_stranger.contains("no effect") && !of_stranger.contains("anthropic/*"), "{of_stranger}");
+    assert!(of_stranger.contains("has a fault") && !of_stranger.contains("anthropic/*"), "{of_stranger}");
 }
 
 #[test]

@@ -17,7 +17,7 @@ fn a_server_moves_into_a_mesh_with_its_keys_usage_and_credentials() {
     mesh.start_server("server.yaml");
     let key = |name: &str, more: &[&str]| mesh.at_server(&[&["keys", "create", "--name", name], more].concat()).trim().to_owned();
     let open = key("open", &["--organisation", "acme", "--policy", "policy.json"]);
-    let exhausted = [key("budget", &["--policy", "small.json"]), key("credits", &["--organisation", "prepaid"])];
+    let exhausted = [key("budget", &["--organisation", "none", "--policy", "small.json"]), key("credits", &["--organisation", "prepaid"])];
     let revoked = key("revoked", &[]);
     mesh.at_server(&["keys", "revoke", &revoked[8..18]]);
 
