@@ -13,6 +13,8 @@ pub struct Account<'a> {
     pub slug: &'a str,
     /// The built-in provider that it is or inherits from.
     pub vendor: &'a str,
+    /// It is one organization's own account at the vendor.
+    pub is_of_customer: bool,
     pub region: Option<&'a str>,
     pub global_profiles: bool,
     pub deployments: Vec<Deployment<'a>>,
@@ -53,7 +55,7 @@ impl Account<'_> {
             ("google-vertex", Some(region)) => models.filter_map(|lines| self.at_vertex(lines, region)).collect(),
             ("amazon-bedrock" | "amazon-bedrock-mantle" | "google-vertex", None) => Vec::new(),
             // A second provider that inherits from a vendor usually has another address, and other models.
-            _ if self.slug != self.vendor => Vec::new(),
+            _ if self.slug != self.vendor && !self.is_of_customer => Vec::new(),
             ("openrouter", _) => self.at_openrouter(listings),
             _ => lines.iter().map(|line| self.entry(line, None, None)).collect(),
         }

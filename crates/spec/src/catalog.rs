@@ -128,6 +128,7 @@ fn account<'a>(file: &'a File, slug: &'a str) -> Account<'a> {
     Account {
         slug,
         vendor: raw.inherits.as_deref().unwrap_or(slug),
+        is_of_customer: raw.organisation.is_some(),
         region: raw.region.as_deref(),
         global_profiles: raw.global_profiles,
         deployments: deployments

@@ -95,16 +95,19 @@ fn a_name_that_matches_nothing_any_more_is_reported_and_stops_nothing() {
 #[test]
 fn a_customers_credential_needs_its_organization() {
     let machine = Machine::new();
-    let _server = machine.serve("");
+    let server = machine.serve("");
+    machine.add_provider();
     machine.write("credential", "sk-of-acme\n");
     let file = |owner: Option<&str>| {
         let credentials = json!([{ "secret": "file:credential", "own_key": true }]);
-        let provider = json!({ "inherits": "openai", "credentials": credentials, "organisation": owner });
-        json!({ "catalog": "shipped", "providers": { "acme-openai": provider }, "organisations": { "acme": {} } })
+        let provider = json!({ "inherits": "openai", "base_url": machine.base_url(), "credentials": credentials, "organisation": owner });
+        json!({ "catalog": "shipped", "providers": { "acme-openai": provider }, "organisations": { "acme": { "preferences": { "only": ["acme-openai"] } } } })
     };
     assert!(machine.fail(apply(&machine, &file(None))).contains("would serve every organization"));
     assert!(machine.fail(apply(&machine, &file(Some("acmee")))).contains("did you mean `acme`"));
     machine.run(apply(&machine, &file(Some("acme"))));
+    machine.provider.set_keys(vec!["sk-of-acme".to_owned()]);
+    assert_eq!(server.chat(&machine.create_key(""), "Hello").expect(200).json()["usage"]["is_byok"], true);
 }
 
 #[test]
