@@ -18,14 +18,14 @@ pub(super) struct Provider<'a> {
     datacenters: &'a [String],
 }
 
-/// Lists the configured providers. It shows names and policies, and no accounts.
+/// Lists the providers of models. It shows names and policies, and no accounts.
 pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let providers = reading
         .state
         .config
         .providers
         .iter()
-        .filter(|provider| reading.may_see(provider.organisation.as_deref()))
+        .filter(|provider| provider.service.is_none() && reading.may_see(provider.organisation.as_deref()))
         .map(|provider| &provider.info)
         .map(|info| Provider {
             name: &info.name,

@@ -165,6 +165,7 @@ async fn an_mcp_server_serves_only_those_to_whom_it_is_granted() {
         let response = gateway.key(key).with_header("content-type", "application/json").post("/mcp", &call).await.text();
         assert_eq!(response.contains("mcp_server_not_found"), !is_granted, "{key}: {response}");
     }
+    assert!(!gateway.key("eve").get("/v1/providers").await.text().contains("wiki"));
     gateway.stop().await;
 }
 
