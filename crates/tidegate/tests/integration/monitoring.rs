@@ -151,7 +151,8 @@ fn everything_happens(folder: &Path, port: u16, near: &(u16, String), far: &(u16
     // A key above its limit, and one that is revoked.
     let policy = folder.join("policy.json");
     std::fs::write(&policy, r#"{"limits":[{"requests_per_minute":1}]}"#).unwrap();
-    let key = command(folder, port, &["keys", "create", "--name", "narrow", "--policy", &policy.display().to_string()]);
+    let key =
+        command(folder, port, &["keys", "create", "--name", "narrow", "--organisation", "none", "--policy", &policy.display().to_string()]);
     let narrow = (near.0, key.clone());
     until_within("the key to be refused for its limit", KNOWN, || complete_with(&narrow, "").starts_with("HTTP/1.1 429"));
     command(folder, port, &["keys", "revoke", &key[8..18], "--wait"]);

@@ -34,7 +34,7 @@ async fn the_demo_shows_three_regions_and_keeps_serving_without_its_leader() {
     // Every edge gets the changes of the new leader.
     let edges: Vec<TestClient> =
         demo.ready["edges"].as_array().unwrap().iter().map(|edge| TestClient::new(address(&edge["http"]))).collect();
-    let key = machine.run("keys create --name after --timeout 60");
+    let key = machine.run("keys create --name after --organisation acme --timeout 60");
     let chat = json!({ "model": "tidal/harbor", "messages": [{ "role": "user", "content": "Hello" }], "max_tokens": 5 });
     for edge in edges.into_iter().map(|edge| edge.with_key(&key)) {
         until("the new key to arrive", async || edge.get("/v1/key").await.status == 200).await;

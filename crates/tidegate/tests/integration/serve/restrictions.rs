@@ -42,7 +42,7 @@ fn a_policy_that_matches_nothing_is_rejected_with_the_nearest_name() {
         .call(&key, "/chat/completions", &json!({ "model": "openai/gpt-5.4", "messages": [{ "role": "user", "content": "Hi" }] }))
         .expect(403);
     for (field, name) in [("model", "gpt-5.4-mini"), ("provider", "OpenAI"), ("model", MODEL)] {
-        let key = machine.create_key(with_policy(&machine, &json!({ "limits": [{ "requests_per_day": 1, field: name }] })));
+        let key = machine.create_key(with_policy(&machine, &json!({ "limits": [{ "requests_per_minute": 1, "burst": 1, field: name }] })));
         server.chat(&key, "Hello").expect(200);
         server.chat(&key, "Hello").expect(429);
     }

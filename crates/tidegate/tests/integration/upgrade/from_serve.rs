@@ -18,7 +18,7 @@ fn a_server_moves_into_a_mesh_with_its_keys_usage_and_credentials() {
     let key = |name: &str, more: &[&str]| mesh.at_server(&[&["keys", "create", "--name", name], more].concat()).trim().to_owned();
     let open = key("open", &["--organisation", "acme", "--policy", "policy.json"]);
     let exhausted = [key("budget", &["--organisation", "none", "--policy", "small.json"]), key("credits", &["--organisation", "prepaid"])];
-    let revoked = key("revoked", &[]);
+    let revoked = key("revoked", &["--organisation", "none"]);
     mesh.at_server(&["keys", "revoke", &revoked[8..18]]);
 
     assert_eq!(mesh.chat(SERVER, &open), 200);
