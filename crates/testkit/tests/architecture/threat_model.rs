@@ -7,7 +7,7 @@ use super::{TestResult, root, rust_files};
 
 /// How each claim begins, in the order of the table, and the tests that prove it.
 const PROOFS: [(&str, &[&str]); 19] = [
-    ("Call models", &["clients_without_a_good_key_are_told_what_is_wrong_with_it"]),
+    ("Call or list models", &["clients_without_a_good_key_are_told_what_is_wrong_with_it", "a_sign_of_life_needs_no_key"]),
     ("Read another key's usage", &["one_key_does_not_see_anothers_generations", "a_key_describes_itself_without_showing_itself"]),
     ("loosen the key's routing policy", &["a_request_narrows_a_policy_and_never_widens_it"]),
     ("choose an upstream address", &["a_request_cannot_choose_an_upstream_address", "redirects_of_a_provider_are_not_followed"]),
