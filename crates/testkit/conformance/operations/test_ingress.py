@@ -74,7 +74,7 @@ def test_every_link_leads_through_nginx(server, world, start_proxy, strips):
     oidc = {"oidc": {"issuer": f"{world.url}/login", "client_id": "tidegate"}}
     roles = {"staff": {"role": "viewer", "groups": ["staff"]}}
     behind_nginx(server, start_proxy, strips, issuers={"company": login}, console=oidc, role_bindings=roles)
-    client = client_at(server, OFFICE, server.new_key())
+    client = client_at(server, OFFICE, server.new_key("--organisation", "none"))
     assert client.post(f"{PUBLIC}/llm/v1/chat/completions", json=CHAT | {"stream": True}).text.endswith("[DONE]\n\n")
 
     unknown = client.post(f"{PUBLIC}/llm/v1/chat/completions", json=CHAT | {"model": "acme/none"}).text
@@ -172,7 +172,7 @@ def test_haproxy_names_the_client_by_the_proxy_protocol(server, start_proxy):
 def test_events_are_one_stream_without_addresses_if_so_configured(server):
     log = {"security_file": "security.log", "client_addresses": False}
     server.start("--config", server.write("server.yaml", settings(server, log=log)))
-    key = server.new_key()
+    key = server.new_key("--organisation", "none")
     served = server.chat(key, "acme/alpha").json()["id"]
     limited = server.run("keys", "create", "--name", "limited", "--organisation", "acme")
     denied = until(lambda: next((one for one in [server.chat(limited, "acme/alpha")] if one.status_code == 403), None))

@@ -99,7 +99,7 @@ def test_every_outage_is_on_every_surface_and_nothing_else_is(server, world):
     file = server.write("server.yaml", server.with_webhook(resources))
     world.faults["new"] = 503
     server.start("--config", file)
-    keys = dict.fromkeys([*resources["models"], *OWN], server.new_key())
+    keys = dict.fromkeys([*resources["models"], *OWN], server.new_key("--organisation", "none"))
     keys |= {f"acme/{name}": server.new_key("--organisation", name) for name in resources["organisations"]}
     until(lambda: server.chat(keys["acme/sound"], "known/qwen3-32b").status_code == 200)
     world.faults["known"] = 503
