@@ -289,7 +289,7 @@ fn read(path: &Path, output: &mut Output) -> Option<ResourceFile> {
     report.deny_faults(tidegate_spec::Scope::Part);
     // A secret that is missing here may be in the control plane already. If it is not, the control node says so.
     show_problems(&report, output);
-    declared.filter(|_| !report.has_errors())
+    if report.has_errors() { None } else { declared }
 }
 
 /// `None` if the file refers to names that the control plane does not have either. They have been shown.

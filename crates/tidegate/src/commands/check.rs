@@ -42,7 +42,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
     // What a server's file refers to may have been made in the console.
     report.deny_faults(if is_for_server && secrets == Secrets::Optional { Scope::Part } else { Scope::Whole });
     let is_good = !report.has_errors();
-    let config = config.filter(|_| is_good);
+    let config = if is_good { config } else { None };
     let probes = config.as_ref().filter(|_| args.probe).map(|config| probe::all(&config.mesh)).transpose()?.unwrap_or_default();
     if args.json {
         let result = CheckResult { probes: &probes, good: is_good, ..CheckResult::of(config.as_ref(), &report) };
@@ -55,7 +55,9 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
         }
         if let Some(config) = &config {
             output.good(args.file.display(), format_args!("{reader}{}", Counts::of(config)));
-            outdated(config).iter().chain(&ungranted(&config.mesh)).for_each(|warning| output.line(format_args!("warning: {warning}")));
+            for warning in [outdated(config), ungranted(&config.mesh)].concat() {
+                output.line(format_args!("warning: {warning}"));
+            }
             let unknown = not_looked_up(config);
             if !unknown.is_empty() {
                 let more = if unknown.len() > SHOWN { ", …" } else { "" };
@@ -84,7 +86,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
 fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::Result<ExitCode> {
     let (control, mut report) = crate::config_file::load_control(&args.file, &Environment::of_process(), secrets);
     report.deny_faults(Scope::Whole);
-    let control = control.filter(|_| !report.has_errors());
+    let control = if report.has_errors() { None } else { control };
     if args.json {
         let mut response = CheckResult::of(None, &report);
         response.good = control.is_some();
