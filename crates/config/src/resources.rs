@@ -120,7 +120,15 @@ pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environ
             | Kind::RoleBinding => {
                 section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, canonical(&entry.node)));
             }
-            Kind::Defaults | Kind::Routing | Kind::Credential | Kind::Person | Kind::Key | Kind::Override | Kind::TopUps => {}
+            Kind::Defaults
+            | Kind::Routing
+            | Kind::Credential
+            | Kind::Person
+            | Kind::Key
+            | Kind::Override
+            | Kind::TopUps
+            | Kind::DirectoryEntry
+            | Kind::FinalRecord => {}
         }
     }
     declared.add_supplied(supplied);

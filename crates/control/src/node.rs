@@ -288,6 +288,7 @@ impl Node {
             admin_address: config.admin_address.clone(),
             sync_address: config.sync_address.clone(),
             build,
+            ..MemberMeta::default()
         };
         leader::introduce(proposer.clone(), published.clone(), member, &tasks);
         tasks.spawn("audit-archive", archive::run(config.audit_archive, published.clone(), tasks.shutdown().clone()));

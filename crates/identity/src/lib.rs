@@ -8,12 +8,14 @@
 
 mod claims;
 mod client;
+mod directory;
 mod discovery;
 mod person;
 mod token;
 
 pub use claims::{Claims, Undecided};
 pub use client::{Authorization, Client, Pkce, SecretIn};
+pub use directory::DirectoryName;
 pub use discovery::{Metadata, is_confidential};
 pub use jsonwebtoken::Algorithm;
 pub use person::PersonId;

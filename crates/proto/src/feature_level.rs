@@ -52,10 +52,17 @@ impl fmt::Display for FeatureLevel {
 impl Command {
     /// The level that a binary must support to read all of this command. It is at least [`FeatureLevel::OLDEST`].
     pub fn required_level(&self) -> FeatureLevel {
-        match &self.body {
-            Some(Body::SetFeatureLevel(set)) => FeatureLevel(set.level).max(FeatureLevel::OLDEST),
-            _ => FeatureLevel::OLDEST,
-        }
+        let needs_v8 = match &self.body {
+            Some(Body::SetFeatureLevel(set)) if set.level > FeatureLevel::OLDEST.0 => return FeatureLevel(set.level),
+            Some(Body::SetFeatureLevel(set)) => !set.record_key.is_empty(),
+            Some(Body::RecordSignIn(sign_in)) => !sign_in.roles.is_empty() || !sign_in.refresh_token.is_empty(),
+            Some(Body::RecordToken(token)) => !token.sub.is_empty() || token.issued_at != 0 || !token.claims.is_empty(),
+            Some(Body::Expire(expire)) => !expire.records.is_empty(),
+            Some(Body::PutMember(put)) => put.member.as_ref().is_some_and(|member| !member.data_directory.is_empty()),
+            Some(Body::ReturnRecords(_) | Body::RecordErasures(_) | Body::TakeRefreshTokens(_) | Body::RecordRefreshes(_)) => true,
+            _ => false,
+        };
+        if needs_v8 { FeatureLevel::V8 } else { FeatureLevel::OLDEST }
     }
 }
 

@@ -26,7 +26,8 @@ mod tests {
 
     #[test]
     fn a_token_names_only_somebody_who_has_neither_signed_in_nor_been_erased() {
-        let token = RecordToken { person: "idp#1".into(), token_id: "jwt:a:1".into(), name: "ann@example.org".into() };
+        let token =
+            RecordToken { person: "idp#1".into(), token_id: "jwt:a:1".into(), name: "ann@example.org".into(), ..RecordToken::default() };
         for (known, expected) in [
             (Person::default(), Some("ann@example.org")),
             (token.added_to(&Person::default()).unwrap(), None),

@@ -49,6 +49,10 @@ pub enum Kind {
     Override,
     /// The sum of an organization's top-ups, under its name.
     TopUps,
+    /// What a SCIM directory says about a user; body is `DirectoryEntry`.
+    DirectoryEntry,
+    /// A decision that no restore may undo; body is `FinalRecord`.
+    FinalRecord,
 }
 
 /// A kind that this build does not know. It is kept and passed on, but not understood.
@@ -58,7 +62,7 @@ pub struct UnknownKind(pub String);
 
 impl Kind {
     /// Every kind, in order.
-    pub const ALL: [Kind; 19] = [
+    pub const ALL: [Kind; 21] = [
         Kind::Defaults,
         Kind::Routing,
         Kind::Provider,
@@ -78,6 +82,8 @@ impl Kind {
         Kind::Key,
         Kind::Override,
         Kind::TopUps,
+        Kind::DirectoryEntry,
+        Kind::FinalRecord,
     ];
 
     /// The name on the wire, on disk and in the admin API.
@@ -102,12 +108,14 @@ impl Kind {
             Kind::Key => "key",
             Kind::Override => "override",
             Kind::TopUps => "top_ups",
+            Kind::DirectoryEntry => "directory_entry",
+            Kind::FinalRecord => "final_record",
         }
     }
 
     /// Whether it is part of the configuration: files declare it, history keeps it, and a rollback restores it.
     pub fn is_configuration(self) -> bool {
-        !matches!(self, Kind::Credential | Kind::Person | Kind::Key | Kind::Override | Kind::TopUps)
+        !self.is_client() && !matches!(self, Kind::Credential | Kind::Override | Kind::TopUps)
     }
 
     /// Whether there is only one, named `mesh`.
@@ -115,9 +123,14 @@ impl Kind {
         matches!(self, Kind::Defaults | Kind::Routing)
     }
 
-    /// Whether it is a key or a person. There are many of those, and they change without a new configuration.
+    /// Whether it is a key or a person, or about one. There are many of those, and they change without a new configuration.
     pub fn is_client(self) -> bool {
-        matches!(self, Kind::Key | Kind::Person)
+        matches!(self, Kind::Key | Kind::Person) || self.is_internal()
+    }
+
+    /// Whether it is only a resource so that edges get it. The admin API does not list it.
+    pub fn is_internal(self) -> bool {
+        matches!(self, Kind::DirectoryEntry | Kind::FinalRecord)
     }
 }
 

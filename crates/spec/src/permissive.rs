@@ -147,7 +147,9 @@ fn restricts(kind: Kind) -> bool {
         | Kind::Pool
         | Kind::Person
         | Kind::Override
-        | Kind::TopUps => false,
+        | Kind::TopUps
+        | Kind::DirectoryEntry
+        | Kind::FinalRecord => false,
     }
 }
 

@@ -112,7 +112,7 @@ pub fn compile_resources<'r>(
             Ok(Kind::Credential) => credentials.extend(prost::Message::decode(resource.body.clone()).ok()),
             Ok(Kind::TopUps) => top_ups.extend([(id.name.as_str(), TopUps::read(&resource.body))]),
             // Kinds that only a newer version knows are skipped.
-            Ok(Kind::Person | Kind::Key) | Err(_) => {}
+            Ok(Kind::Person | Kind::Key | Kind::DirectoryEntry | Kind::FinalRecord) | Err(_) => {}
             Ok(kind) => assembly.add(kind, id, &resource.body),
         }
     }
@@ -271,7 +271,9 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
         | Kind::RoleBinding
         | Kind::Person
         | Kind::Override
-        | Kind::TopUps => SharedLimits::default(),
+        | Kind::TopUps
+        | Kind::DirectoryEntry
+        | Kind::FinalRecord => SharedLimits::default(),
     }
 }
 

@@ -22,7 +22,7 @@ pub use defaults::Defaults;
 pub use endpoint::{EndpointConfig, Prior};
 pub use experiment::ExperimentConfig;
 pub use guardrail::{ExternalCheck, GuardrailConfig, OnError, Scan};
-pub use issuer::{ClaimMapping, IssuerConfig, KeySource, LoginClient};
+pub use issuer::{Authority, ClaimMapping, IssuerConfig, KeySource, LoginClient, ScimConfig};
 pub use key::{KeyConfig, KeyPolicy, NO_ORGANISATION};
 pub use model::{DefaultParameters, ModelClass, ModelConfig};
 pub use owner::{OrganisationConfig, WorkspaceConfig};
@@ -57,6 +57,8 @@ pub fn section_of(kind: Kind) -> &'static str {
         Kind::Credential => "credentials",
         Kind::Override => "overrides",
         Kind::TopUps => "top_ups",
+        Kind::DirectoryEntry => "directory_entries",
+        Kind::FinalRecord => "final_records",
     }
 }
 

@@ -217,6 +217,13 @@ impl Sync for SyncService {
         Ok(Response::new(TokenReported {}))
     }
 
+    async fn give_back(
+        &self,
+        _: Request<tidegate_proto::v1::ReturnRecords>,
+    ) -> Result<Response<tidegate_proto::v1::RecordsReturned>, Status> {
+        Err(Status::unimplemented("return"))
+    }
+
     async fn manage(&self, request: Request<ManageRequest>) -> Result<Response<ManageReply>, Status> {
         let through = match request.extensions().get::<Peer>().and_then(|peer| peer.name.as_ref()) {
             Some(name) if name.role() != Role::Edge => return Err(Status::permission_denied(format!("{name} is not an edge"))),

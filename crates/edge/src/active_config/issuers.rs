@@ -160,7 +160,7 @@ impl Issuers {
     fn note_holder(&self, principal: &Arc<Principal>, id: &PersonId, claims: &Claims) {
         let name = Some(claims.display_name()).filter(|name| name.contains('@')).unwrap_or_default();
         let person = principal.person.as_ref().map_or(id, |person| &person.id).to_string();
-        let token = RecordToken { person, token_id: principal.public_id.to_string(), name };
+        let token = RecordToken { person, token_id: principal.public_id.to_string(), name, ..RecordToken::default() };
         let is_news = principal.person.as_ref().is_none_or(|person| token.added_to(&person.record).is_some());
         let mut unreported = self.unreported.lock();
         if is_news && unreported.len() < MOST_UNREPORTED && self.listed.insert_new(&(token.token_id.clone(), token.name.clone()), ()) {

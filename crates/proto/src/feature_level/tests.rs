@@ -8,8 +8,9 @@ use protox::prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kin
 use super::*;
 
 /// The messages that are written to a log, a snapshot, an edge's disk or Redis, besides those named `…Section`.
-const STORED: [&str; 17] = [
+const STORED: [&str; 18] = [
     "Command",
+    "DirectoryEntry",
     "RaftEntry",
     "RaftHello",
     "RaftVote",

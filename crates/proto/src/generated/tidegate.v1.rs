@@ -2127,6 +2127,88 @@ pub struct Person {
     /// The ids under which usage has their tokens, oldest first. Renaming an entry of `issuers` adds one.
     #[prost(string, repeated, tag = "10")]
     pub token_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Unix seconds at which the issuer last confirmed `claims`, to within a day. 0 below feature level 8.
+    #[prost(uint64, tag = "11")]
+    pub confirmed_at: u64,
+    /// Unix seconds at which the issuer refused their refresh token; 0 once it has confirmed them again.
+    #[prost(uint64, tag = "12")]
+    pub suspended_at: u64,
+    /// Why they have each of `workspaces`. Empty for a sign-in below feature level 8.
+    #[prost(message, repeated, tag = "13")]
+    pub roles: ::prost::alloc::vec::Vec<WorkspaceRole>,
+    /// The `sub` of their tokens, if that is not their subject and they have never signed in.
+    #[prost(string, tag = "14")]
+    pub sub: ::prost::alloc::string::String,
+}
+/// A role in a workspace, which lasts while the claim matches the pattern. Both are empty for a role that names the person.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WorkspaceRole {
+    #[prost(string, tag = "1")]
+    pub workspace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub claim: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub pattern: ::prost::alloc::string::String,
+}
+/// What a SCIM directory says about the user with one identifier. `tidegate_identity::DirectoryName` makes the name of the resource.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DirectoryEntry {
+    /// The user's SCIM ID.
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub active: bool,
+    /// When they were last deactivated or deleted, by the leader's clock. Console sessions from before stay ended.
+    #[prost(uint64, tag = "3")]
+    pub deactivated_ms: u64,
+    /// Unix seconds at which the identifier went from one user to another. Older claims describe the former user.
+    #[prost(uint64, tag = "4")]
+    pub replaced_at: u64,
+    /// The directory has put the user into a group at some time.
+    #[prost(bool, tag = "5")]
+    pub has_groups: bool,
+    /// The display name and the external ID of each of their groups, sorted.
+    #[prost(string, repeated, tag = "6")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The newest decision on one fact that no restore may undo. Edges and data directories keep these, and return them to a restored cluster.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinalRecord {
+    #[prost(enumeration = "FinalFact", tag = "1")]
+    pub fact: i32,
+    /// The name of the resource that it is about; for a payment, `ORGANISATION/ID`.
+    #[prost(string, tag = "2")]
+    pub target: ::prost::alloc::string::String,
+    /// See `FinalFact`.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub value: ::prost::bytes::Bytes,
+    /// The leader's clock. The later of two records of the same fact and target stands.
+    #[prost(uint64, tag = "4")]
+    pub time_ms: u64,
+    /// Keyed BLAKE3 of the other fields. Only control nodes and backups have the key, so no edge can make a record.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub signature: ::prost::bytes::Bytes,
+}
+/// A person's refresh token at the console's identity provider. Edges never get it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RefreshToken {
+    #[prost(string, tag = "1")]
+    pub person: ::prost::alloc::string::String,
+    /// Sealed with the console's session key.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub sealed: ::prost::bytes::Bytes,
+    /// When it is to be used next, by the leader's clock.
+    #[prost(uint64, tag = "3")]
+    pub due_ms: u64,
+    /// Drawn by the node that uses it now; 0 if none does.
+    #[prost(fixed64, tag = "4")]
+    pub holder: u64,
+}
+/// Section of a snapshot of the state. Left out while it is empty.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RefreshTokensSection {
+    #[prost(message, repeated, tag = "1")]
+    pub tokens: ::prost::alloc::vec::Vec<RefreshToken>,
 }
 /// Raises a workspace's budget per user for one person, for a while.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2262,6 +2344,70 @@ pub struct ClusterIdentity {
     #[prost(fixed64, tag = "2")]
     pub uid: u64,
 }
+/// The value of a fact about a `Key`, `Person` or `DirectoryEntry` is that message with only the fields of the fact.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum FinalFact {
+    Unspecified = 0,
+    /// No value.
+    KeyRevoked = 1,
+    KeyDisabled = 2,
+    KeySecrets = 3,
+    KeyExpiry = 4,
+    PersonDisabled = 5,
+    PersonErased = 6,
+    PersonSuspended = 7,
+    PersonGrants = 8,
+    DirectoryActive = 9,
+    /// The issuer's `disabled_subjects`, as JSON.
+    DisabledSubjects = 10,
+    /// A `CreditEntry`.
+    Payment = 11,
+    /// A `UsageErasure`.
+    EndUserErased = 12,
+}
+impl FinalFact {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "FINAL_FACT_UNSPECIFIED",
+            Self::KeyRevoked => "FINAL_FACT_KEY_REVOKED",
+            Self::KeyDisabled => "FINAL_FACT_KEY_DISABLED",
+            Self::KeySecrets => "FINAL_FACT_KEY_SECRETS",
+            Self::KeyExpiry => "FINAL_FACT_KEY_EXPIRY",
+            Self::PersonDisabled => "FINAL_FACT_PERSON_DISABLED",
+            Self::PersonErased => "FINAL_FACT_PERSON_ERASED",
+            Self::PersonSuspended => "FINAL_FACT_PERSON_SUSPENDED",
+            Self::PersonGrants => "FINAL_FACT_PERSON_GRANTS",
+            Self::DirectoryActive => "FINAL_FACT_DIRECTORY_ACTIVE",
+            Self::DisabledSubjects => "FINAL_FACT_DISABLED_SUBJECTS",
+            Self::Payment => "FINAL_FACT_PAYMENT",
+            Self::EndUserErased => "FINAL_FACT_END_USER_ERASED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FINAL_FACT_UNSPECIFIED" => Some(Self::Unspecified),
+            "FINAL_FACT_KEY_REVOKED" => Some(Self::KeyRevoked),
+            "FINAL_FACT_KEY_DISABLED" => Some(Self::KeyDisabled),
+            "FINAL_FACT_KEY_SECRETS" => Some(Self::KeySecrets),
+            "FINAL_FACT_KEY_EXPIRY" => Some(Self::KeyExpiry),
+            "FINAL_FACT_PERSON_DISABLED" => Some(Self::PersonDisabled),
+            "FINAL_FACT_PERSON_ERASED" => Some(Self::PersonErased),
+            "FINAL_FACT_PERSON_SUSPENDED" => Some(Self::PersonSuspended),
+            "FINAL_FACT_PERSON_GRANTS" => Some(Self::PersonGrants),
+            "FINAL_FACT_DIRECTORY_ACTIVE" => Some(Self::DirectoryActive),
+            "FINAL_FACT_DISABLED_SUBJECTS" => Some(Self::DisabledSubjects),
+            "FINAL_FACT_PAYMENT" => Some(Self::Payment),
+            "FINAL_FACT_END_USER_ERASED" => Some(Self::EndUserErased),
+            _ => None,
+        }
+    }
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum KeyRole {
@@ -2324,6 +2470,1512 @@ impl OverrideAction {
         }
     }
 }
+/// What stands in the journal of an edge, one after the other. Entries are only ever appended.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JournalEntry {
+    #[prost(oneof = "journal_entry::Entry", tags = "1, 2, 3, 4")]
+    pub entry: ::core::option::Option<journal_entry::Entry>,
+}
+/// Nested message and enum types in `JournalEntry`.
+pub mod journal_entry {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Entry {
+        #[prost(message, tag = "1")]
+        Begun(super::Begun),
+        #[prost(message, tag = "2")]
+        Delivered(super::Delivered),
+        #[prost(message, tag = "3")]
+        Ended(super::GenerationRecord),
+        #[prost(message, tag = "4")]
+        Holding(super::Holding),
+    }
+}
+/// A request reserved something and is about to be sent to a provider.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Begun {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Milliseconds of Unix time.
+    #[prost(uint64, tag = "2")]
+    pub created_ms: u64,
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub organisation: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub workspace: ::prost::alloc::string::String,
+    /// First model asked for.
+    #[prost(string, tag = "6")]
+    pub model: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(bool, tag = "8")]
+    pub streamed: bool,
+    /// What settles the reservation after a crash, as the edge's quota code reads it; empty when nothing was reserved.
+    #[prost(bytes = "bytes", tag = "9")]
+    pub reservation: ::prost::bytes::Bytes,
+    #[prost(string, tag = "10")]
+    pub app_title: ::prost::alloc::string::String,
+    #[prost(string, tag = "11")]
+    pub http_referer: ::prost::alloc::string::String,
+    /// As in `GenerationRecord`.
+    #[prost(string, tag = "12")]
+    pub api: ::prost::alloc::string::String,
+    #[prost(string, tag = "13")]
+    pub tags: ::prost::alloc::string::String,
+}
+/// An attempt of an open request reserved something of limits that apply to it alone: of its provider, or of its model.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Holding {
+    /// Of the request.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// As in `Delivered`.
+    #[prost(string, tag = "2")]
+    pub provider_name: ::prost::alloc::string::String,
+    /// As in `Begun`.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub reservation: ::prost::bytes::Bytes,
+}
+/// What an open request has delivered so far: the last one of an id counts.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Delivered {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub model: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub provider_name: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub endpoint: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "5")]
+    pub usage: ::core::option::Option<Usage>,
+    #[prost(message, optional, tag = "6")]
+    pub charge: ::core::option::Option<Charge>,
+    #[prost(message, optional, tag = "7")]
+    pub fee: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "8")]
+    pub charged: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "9")]
+    pub upstream_cost: ::core::option::Option<Amount>,
+    #[prost(bool, tag = "10")]
+    pub own_key: bool,
+}
+/// One accounted model call.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GenerationRecord {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub upstream_id: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "4")]
+    pub session_id: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "5")]
+    pub created_ms: u64,
+    #[prost(string, tag = "6")]
+    pub model: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub provider_name: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub endpoint: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "9")]
+    pub router: ::core::option::Option<::prost::alloc::string::String>,
+    /// Name of the kind of call.
+    #[prost(string, tag = "10")]
+    pub api_type: ::prost::alloc::string::String,
+    #[prost(bool, tag = "11")]
+    pub streamed: bool,
+    /// `completed`, `failed`, `cancelled` or `cut`.
+    #[prost(string, tag = "12")]
+    pub ending: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "13")]
+    pub first_token_us: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "14")]
+    pub generation_us: ::core::option::Option<u64>,
+    #[prost(string, optional, tag = "15")]
+    pub finish_reason: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "16")]
+    pub native_finish_reason: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "17")]
+    pub usage: ::core::option::Option<Usage>,
+    #[prost(bool, tag = "18")]
+    pub usage_estimated: bool,
+    #[prost(message, optional, tag = "19")]
+    pub charge: ::core::option::Option<Charge>,
+    #[prost(message, optional, tag = "20")]
+    pub fee: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "21")]
+    pub charged: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "22")]
+    pub upstream_cost: ::core::option::Option<Amount>,
+    #[prost(bool, tag = "23")]
+    pub own_key: bool,
+    #[prost(string, optional, tag = "24")]
+    pub service_tier: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "25")]
+    pub data_region: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "26")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "27")]
+    pub origin: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "28")]
+    pub http_referer: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "29")]
+    pub app_title: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "30")]
+    pub user_agent: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "31")]
+    pub external_user: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "32")]
+    pub preset_id: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "33")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "34")]
+    pub organisation: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "35")]
+    pub workspace: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "36")]
+    pub error_type: ::prost::alloc::string::String,
+    #[prost(bool, tag = "37")]
+    pub recovered: bool,
+    #[prost(message, repeated, tag = "38")]
+    pub attempts: ::prost::alloc::vec::Vec<AttemptRecord>,
+    /// What settles the reservation, as in `Begun`; empty when nothing was reserved.
+    #[prost(bytes = "bytes", tag = "39")]
+    pub reservation: ::prost::bytes::Bytes,
+    /// The same for what the attempt that served reserved by itself.
+    #[prost(bytes = "bytes", tag = "40")]
+    pub attempt_reservation: ::prost::bytes::Bytes,
+    /// In which the client asked, such as `chat` or `responses`; empty in records of versions that did not note it.
+    #[prost(string, tag = "41")]
+    pub api: ::prost::alloc::string::String,
+    /// The line items of `charge`.
+    #[prost(message, repeated, tag = "42")]
+    pub line_items: ::prost::alloc::vec::Vec<LineItem>,
+    /// What the provider bills and the price table lacks.
+    #[prost(string, repeated, tag = "43")]
+    pub unpriced: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The cost that the provider reported is far from the cost by the price table.
+    #[prost(bool, tag = "44")]
+    pub cost_mismatch: bool,
+    /// Cost tags, in the form of `tidegate_ledger::tags`.
+    #[prost(string, tag = "45")]
+    pub tags: ::prost::alloc::string::String,
+    /// The IP address of the client, 4 or 16 bytes; empty if it is unknown or not recorded.
+    #[prost(bytes = "bytes", tag = "46")]
+    pub client_address: ::prost::bytes::Bytes,
+}
+/// One line of a generation's invoice.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LineItem {
+    #[prost(string, tag = "1")]
+    pub unit: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub quantity: u64,
+    /// Pico-dollars per unit.
+    #[prost(uint64, optional, tag = "3")]
+    pub rate: ::core::option::Option<u64>,
+    /// Only without a rate; otherwise it is quantity times rate.
+    #[prost(message, optional, tag = "4")]
+    pub amount: ::core::option::Option<Amount>,
+    /// The additional model call that used it.
+    #[prost(string, optional, tag = "5")]
+    pub source: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttemptRecord {
+    #[prost(uint32, tag = "1")]
+    pub number: u32,
+    #[prost(string, tag = "2")]
+    pub provider_name: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub model: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub endpoint: ::prost::alloc::string::String,
+    #[prost(uint32, optional, tag = "5")]
+    pub status: ::core::option::Option<u32>,
+    #[prost(string, tag = "6")]
+    pub outcome: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "7")]
+    pub latency_us: u64,
+    #[prost(string, optional, tag = "8")]
+    pub service_tier: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "9")]
+    pub upstream_id: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "10")]
+    pub own_key: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Usage {
+    #[prost(uint64, tag = "1")]
+    pub prompt_tokens: u64,
+    #[prost(uint64, tag = "2")]
+    pub cached_tokens: u64,
+    #[prost(uint64, tag = "3")]
+    pub cache_write_tokens: u64,
+    #[prost(uint64, tag = "4")]
+    pub cache_write_1h_tokens: u64,
+    #[prost(uint64, tag = "5")]
+    pub completion_tokens: u64,
+    #[prost(uint64, tag = "6")]
+    pub reasoning_tokens: u64,
+    #[prost(uint64, tag = "7")]
+    pub image_count: u64,
+    #[prost(uint64, tag = "8")]
+    pub audio_tokens: u64,
+    /// Searches, each at the price of a request.
+    #[prost(uint64, tag = "9")]
+    pub search_units: u64,
+}
+/// An exact amount of US dollars: `dollars` + `picodollars` / 10^12, both of the same sign.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Amount {
+    #[prost(sint64, tag = "1")]
+    pub dollars: i64,
+    #[prost(sint64, tag = "2")]
+    pub picodollars: i64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Charge {
+    #[prost(message, optional, tag = "1")]
+    pub total: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "2")]
+    pub prompt: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "3")]
+    pub completion: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "4")]
+    pub request: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "5")]
+    pub cache_discount: ::core::option::Option<Amount>,
+}
+/// Where a reader of a journal stands: everything before it was read.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JournalPosition {
+    /// Number of the segment file.
+    #[prost(uint64, tag = "1")]
+    pub segment: u64,
+    /// Bytes into it.
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
+}
+/// First frame of a file of sums: what the rows after it hold.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RollupHead {
+    /// Grows when a reader of the old form would misread the new one.
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, optional, tag = "2")]
+    pub position: ::core::option::Option<JournalPosition>,
+    #[prost(uint64, tag = "3")]
+    pub written_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub rows: u64,
+    /// Requests that had begun before the position and had not ended.
+    #[prost(message, repeated, tag = "5")]
+    pub open: ::prost::alloc::vec::Vec<Begun>,
+    #[prost(message, repeated, tag = "6")]
+    pub delivered: ::prost::alloc::vec::Vec<Delivered>,
+    /// Records before the position of which the counting store may not have heard.
+    #[prost(message, repeated, tag = "7")]
+    pub unsettled: ::prost::alloc::vec::Vec<GenerationRecord>,
+    /// What attempts of the open requests have reserved, in the order in which they did.
+    #[prost(message, repeated, tag = "8")]
+    pub holding: ::prost::alloc::vec::Vec<Holding>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RollupRow {
+    #[prost(enumeration = "RollupPeriod", tag = "1")]
+    pub period: i32,
+    /// Number of the hour or day since the epoch.
+    #[prost(uint32, tag = "2")]
+    pub number: u32,
+    #[prost(string, tag = "3")]
+    pub model: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub provider: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub endpoint: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub organisation: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub workspace: ::prost::alloc::string::String,
+    #[prost(string, tag = "9")]
+    pub app: ::prost::alloc::string::String,
+    #[prost(string, tag = "10")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "11")]
+    pub requests: u64,
+    #[prost(uint64, tag = "12")]
+    pub failed: u64,
+    #[prost(uint64, tag = "13")]
+    pub cancelled: u64,
+    #[prost(uint64, tag = "14")]
+    pub cut: u64,
+    #[prost(uint64, tag = "15")]
+    pub own_key: u64,
+    #[prost(uint64, tag = "16")]
+    pub prompt_tokens: u64,
+    #[prost(uint64, tag = "17")]
+    pub completion_tokens: u64,
+    #[prost(uint64, tag = "18")]
+    pub reasoning_tokens: u64,
+    #[prost(uint64, tag = "19")]
+    pub cached_tokens: u64,
+    #[prost(uint64, tag = "20")]
+    pub cache_write_tokens: u64,
+    #[prost(message, optional, tag = "21")]
+    pub cost: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "22")]
+    pub upstream: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "23")]
+    pub fee: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "24")]
+    pub charged: ::core::option::Option<Amount>,
+    #[prost(message, optional, tag = "25")]
+    pub own_key_cost: ::core::option::Option<Amount>,
+    #[prost(uint64, tag = "26")]
+    pub saved_by_retry: u64,
+    #[prost(message, optional, tag = "27")]
+    pub cache_savings: ::core::option::Option<Amount>,
+    /// Streams per bucket of `tidegate_ledger::FIRST_TOKEN_BOUNDS_MS`, without the zeros at the end.
+    #[prost(uint64, repeated, tag = "28")]
+    pub first_token: ::prost::alloc::vec::Vec<u64>,
+    #[prost(string, tag = "29")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "30")]
+    pub client_errors: u64,
+    #[prost(uint64, tag = "31")]
+    pub unavailable: u64,
+    #[prost(string, tag = "32")]
+    pub tags: ::prost::alloc::string::String,
+    /// Only in the totals of line items.
+    #[prost(string, tag = "33")]
+    pub item: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "34")]
+    pub quantity: u64,
+    /// The part of `charged` whose usage is an estimate.
+    #[prost(message, optional, tag = "35")]
+    pub estimated: ::core::option::Option<Amount>,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RollupPeriod {
+    Total = 0,
+    Hour = 1,
+    Day = 2,
+}
+impl RollupPeriod {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Total => "ROLLUP_PERIOD_TOTAL",
+            Self::Hour => "ROLLUP_PERIOD_HOUR",
+            Self::Day => "ROLLUP_PERIOD_DAY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ROLLUP_PERIOD_TOTAL" => Some(Self::Total),
+            "ROLLUP_PERIOD_HOUR" => Some(Self::Hour),
+            "ROLLUP_PERIOD_DAY" => Some(Self::Day),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageEmpty {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageBatch {
+    /// 16 random bytes that name the process which made the batch.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub source: ::prost::bytes::Bytes,
+    /// Counts up from 1 for each source.
+    #[prost(uint64, tag = "2")]
+    pub sequence: u64,
+    /// `UsageRows`, compressed with zstd. Empty in a batch that only updates `edge`.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub rows: ::prost::bytes::Bytes,
+    /// Absent where the batch says nothing about the progress of an edge.
+    #[prost(message, optional, tag = "4")]
+    pub edge: ::core::option::Option<UsageEdge>,
+    /// In a control node's log: when that node stored it, Unix milliseconds.
+    #[prost(uint64, tag = "5")]
+    pub stored_ms: u64,
+}
+/// How far an edge has reported.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageEdge {
+    #[prost(string, tag = "1")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Every request that ended before this time is in this batch or an earlier one; Unix milliseconds.
+    #[prost(uint64, tag = "3")]
+    pub until_ms: u64,
+    /// The process has stopped, and this is its last batch.
+    #[prost(bool, tag = "4")]
+    pub stopped: bool,
+    /// The region's Redis has not counted all of its usage yet.
+    #[prost(bool, tag = "5")]
+    pub unsettled: bool,
+    /// The region's Redis has usage from before the upgrade that control nodes may lack.
+    #[prost(bool, tag = "6")]
+    pub importing: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageRows {
+    /// Hourly rows, which also count in their day and since the beginning, and daily rows of end users.
+    #[prost(message, repeated, tag = "1")]
+    pub added: ::prost::alloc::vec::Vec<RollupRow>,
+    /// The totals that an edge had before it began to report. Each row counts in its own period only.
+    #[prost(message, repeated, tag = "2")]
+    pub earlier: ::prost::alloc::vec::Vec<RollupRow>,
+    /// The totals in a region's Redis from before its edges began to report. An import may send them again: the largest counts of a row are kept.
+    #[prost(message, repeated, tag = "3")]
+    pub imported: ::prost::alloc::vec::Vec<RollupRow>,
+    #[prost(message, repeated, tag = "4")]
+    pub revoked_keys: ::prost::alloc::vec::Vec<UsageKeyName>,
+    #[prost(message, repeated, tag = "5")]
+    pub erasures: ::prost::alloc::vec::Vec<UsageErasure>,
+    /// Daily rows of line items.
+    #[prost(message, repeated, tag = "6")]
+    pub line_items: ::prost::alloc::vec::Vec<RollupRow>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageKeyName {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+/// Deletes the totals of an end user up to a day, also those that arrive later.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageErasure {
+    /// BLAKE3 of the end user's name.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub user_digest: ::prost::bytes::Bytes,
+    /// Absent for all organisations.
+    #[prost(string, optional, tag = "2")]
+    pub organisation: ::core::option::Option<::prost::alloc::string::String>,
+    /// Days since 1970, inclusive.
+    #[prost(uint32, tag = "3")]
+    pub last_day: u32,
+}
+/// A set of sequence numbers.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageSequences {
+    /// The first and the last number of each run, ascending.
+    #[prost(uint64, repeated, tag = "1")]
+    pub bounds: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageSource {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub id: ::prost::bytes::Bytes,
+    /// The batches that are in the totals.
+    #[prost(message, optional, tag = "2")]
+    pub stored: ::core::option::Option<UsageSequences>,
+    /// Those of them that are no longer in the log.
+    #[prost(message, optional, tag = "3")]
+    pub trimmed: ::core::option::Option<UsageSequences>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageSources {
+    #[prost(message, repeated, tag = "1")]
+    pub sources: ::prost::alloc::vec::Vec<UsageSource>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageBatches {
+    #[prost(message, repeated, tag = "1")]
+    pub batches: ::prost::alloc::vec::Vec<UsageBatch>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageUpload {
+    /// The cluster that the edge follows.
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub batches: ::prost::alloc::vec::Vec<UsageBatch>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageSourcesRequest {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageLookup {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// The caller's source and region.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub source: ::prost::bytes::Bytes,
+    #[prost(string, tag = "3")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "4")]
+    pub questions: ::prost::alloc::vec::Vec<UsageQuestion>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageQuestion {
+    #[prost(enumeration = "RollupPeriod", tag = "1")]
+    pub period: i32,
+    /// As in `tidegate_ledger::Filter`.
+    #[prost(uint32, tag = "2")]
+    pub from: u32,
+    #[prost(uint32, tag = "3")]
+    pub until: u32,
+    #[prost(string, optional, tag = "4")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub organisation: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub workspace: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "7")]
+    pub region: ::core::option::Option<::prost::alloc::string::String>,
+    /// Names of the facets to group by.
+    #[prost(string, repeated, tag = "8")]
+    pub by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only for days, and only where edges report end users.
+    #[prost(string, optional, tag = "9")]
+    pub user: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AlertClaim {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub alert: ::prost::alloc::string::String,
+    /// The same claimant gets the same response when it asks again.
+    #[prost(string, tag = "3")]
+    pub claimant: ::prost::alloc::string::String,
+    /// When the claim may be forgotten, in milliseconds of Unix time.
+    #[prost(uint64, tag = "4")]
+    pub expires_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AlertClaimed {
+    #[prost(bool, tag = "1")]
+    pub is_granted: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageFound {
+    /// One for each question.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<UsageResult>,
+    /// The caller's own batches that the results include.
+    #[prost(message, optional, tag = "2")]
+    pub included: ::core::option::Option<UsageSequences>,
+    /// An edge of the caller's region is late with its reports, or has usage that Redis has yet to count.
+    #[prost(bool, tag = "3")]
+    pub region_in_flux: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageResult {
+    #[prost(message, repeated, tag = "1")]
+    pub rows: ::prost::alloc::vec::Vec<RollupRow>,
+}
+/// A position in a control node's log.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageLogPosition {
+    /// Drawn anew each time the store is opened or replaced.
+    #[prost(fixed64, tag = "1")]
+    pub epoch: u64,
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageTailRequest {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub node_id: u64,
+    /// The caller has everything up to here on disk.
+    #[prost(message, optional, tag = "3")]
+    pub after: ::core::option::Option<UsageLogPosition>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageTail {
+    /// The first of `batches` follows this position. Where it differs from the request's, the log does not reach back that far.
+    #[prost(message, optional, tag = "1")]
+    pub after: ::core::option::Option<UsageLogPosition>,
+    #[prost(message, repeated, tag = "2")]
+    pub batches: ::prost::alloc::vec::Vec<UsageBatch>,
+    /// More batches follow.
+    #[prost(bool, tag = "3")]
+    pub more: bool,
+    /// See `UsageStoreHead`.
+    #[prost(bool, tag = "4")]
+    pub seeded: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageFetch {
+    #[prost(fixed64, tag = "1")]
+    pub epoch: u64,
+    #[prost(uint64, repeated, tag = "2")]
+    pub indices: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageChunk {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub data: ::prost::bytes::Bytes,
+}
+/// The first record of a control node's store.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageStoreHead {
+    /// Grows when a reader of the old format would misread the new one.
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    /// The store has had all of the cluster's usage at some time. That of a new node has not.
+    #[prost(bool, tag = "2")]
+    pub seeded: bool,
+    /// The log has the batches after `trimmed` up to `last`. The totals on disk include those up to `flushed`.
+    #[prost(uint64, tag = "3")]
+    pub trimmed: u64,
+    #[prost(uint64, tag = "4")]
+    pub flushed: u64,
+    #[prost(uint64, tag = "5")]
+    pub last: u64,
+    /// Earlier rows have expired.
+    #[prost(uint32, tag = "6")]
+    pub first_hour: u32,
+    #[prost(uint32, tag = "7")]
+    pub first_day: u32,
+    /// Of all keys and values, and of the log alone.
+    #[prost(uint64, tag = "8")]
+    pub bytes: u64,
+    #[prost(uint64, tag = "9")]
+    pub log_bytes: u64,
+}
+/// One frame of an edge's outbox.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageOutboxEntry {
+    /// Counts up from 1.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// The records of the journal up to here are in this entry or an earlier one.
+    #[prost(message, optional, tag = "2")]
+    pub position: ::core::option::Option<JournalPosition>,
+    #[prost(message, repeated, tag = "3")]
+    pub batches: ::prost::alloc::vec::Vec<UsageBatch>,
+}
+/// Generated client implementations.
+pub mod usage_store_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The usage totals of the mesh, which every control node stores outside the Raft log.
+    ///
+    /// Usage travels in numbered batches that never change. A node adds a batch to its totals once, whichever way and how often it arrives, so nodes
+    /// that have the same batches have the same totals.
+    #[derive(Debug, Clone)]
+    pub struct UsageStoreClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl UsageStoreClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> UsageStoreClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> UsageStoreClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            UsageStoreClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// From edges, on a connection of their own. Returns once two control nodes have the batches on disk, or the only one has.
+        pub async fn report(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UsageUpload>,
+        ) -> std::result::Result<tonic::Response<super::UsageEmpty>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.UsageStore/Report",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Report"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From edges: which batches of these sources are stored.
+        pub async fn stored(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UsageSourcesRequest>,
+        ) -> std::result::Result<tonic::Response<super::UsageSources>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.UsageStore/Stored",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Stored"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From edges: totals for `GET /key` and for the counters of budgets.
+        pub async fn lookup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UsageLookup>,
+        ) -> std::result::Result<tonic::Response<super::UsageFound>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.UsageStore/Lookup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Lookup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From edges: which of them sends a budget alert. The first to ask does.
+        pub async fn claim(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AlertClaim>,
+        ) -> std::result::Result<tonic::Response<super::AlertClaimed>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.UsageStore/Claim",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Claim"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From control nodes: the batches after a position of this node's log, without their rows. Waits a moment while there are none.
+        pub async fn tail(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UsageTailRequest>,
+        ) -> std::result::Result<tonic::Response<super::UsageTail>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.UsageStore/Tail",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Tail"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From control nodes: batches of the log. The response may end early.
+        pub async fn fetch(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UsageFetch>,
+        ) -> std::result::Result<tonic::Response<super::UsageBatches>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.UsageStore/Fetch",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Fetch"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From control nodes: every source, to find out whether the log alone brings the caller up to date.
+        pub async fn inventory(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UsageEmpty>,
+        ) -> std::result::Result<tonic::Response<super::UsageSources>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.UsageStore/Inventory",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Inventory"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From control nodes: the whole store, as in a backup.
+        pub async fn copy(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UsageEmpty>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::UsageChunk>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.UsageStore/Copy",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Copy"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod usage_store_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with UsageStoreServer.
+    #[async_trait]
+    pub trait UsageStore: std::marker::Send + std::marker::Sync + 'static {
+        /// From edges, on a connection of their own. Returns once two control nodes have the batches on disk, or the only one has.
+        async fn report(
+            &self,
+            request: tonic::Request<super::UsageUpload>,
+        ) -> std::result::Result<tonic::Response<super::UsageEmpty>, tonic::Status>;
+        /// From edges: which batches of these sources are stored.
+        async fn stored(
+            &self,
+            request: tonic::Request<super::UsageSourcesRequest>,
+        ) -> std::result::Result<tonic::Response<super::UsageSources>, tonic::Status>;
+        /// From edges: totals for `GET /key` and for the counters of budgets.
+        async fn lookup(
+            &self,
+            request: tonic::Request<super::UsageLookup>,
+        ) -> std::result::Result<tonic::Response<super::UsageFound>, tonic::Status>;
+        /// From edges: which of them sends a budget alert. The first to ask does.
+        async fn claim(
+            &self,
+            request: tonic::Request<super::AlertClaim>,
+        ) -> std::result::Result<tonic::Response<super::AlertClaimed>, tonic::Status>;
+        /// From control nodes: the batches after a position of this node's log, without their rows. Waits a moment while there are none.
+        async fn tail(
+            &self,
+            request: tonic::Request<super::UsageTailRequest>,
+        ) -> std::result::Result<tonic::Response<super::UsageTail>, tonic::Status>;
+        /// From control nodes: batches of the log. The response may end early.
+        async fn fetch(
+            &self,
+            request: tonic::Request<super::UsageFetch>,
+        ) -> std::result::Result<tonic::Response<super::UsageBatches>, tonic::Status>;
+        /// From control nodes: every source, to find out whether the log alone brings the caller up to date.
+        async fn inventory(
+            &self,
+            request: tonic::Request<super::UsageEmpty>,
+        ) -> std::result::Result<tonic::Response<super::UsageSources>, tonic::Status>;
+        /// Server streaming response type for the Copy method.
+        type CopyStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::UsageChunk, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// From control nodes: the whole store, as in a backup.
+        async fn copy(
+            &self,
+            request: tonic::Request<super::UsageEmpty>,
+        ) -> std::result::Result<tonic::Response<Self::CopyStream>, tonic::Status>;
+    }
+    /// The usage totals of the mesh, which every control node stores outside the Raft log.
+    ///
+    /// Usage travels in numbered batches that never change. A node adds a batch to its totals once, whichever way and how often it arrives, so nodes
+    /// that have the same batches have the same totals.
+    #[derive(Debug)]
+    pub struct UsageStoreServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> UsageStoreServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for UsageStoreServer<T>
+    where
+        T: UsageStore,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/tidegate.v1.UsageStore/Report" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportSvc<T: UsageStore>(pub Arc<T>);
+                    impl<T: UsageStore> tonic::server::UnaryService<super::UsageUpload>
+                    for ReportSvc<T> {
+                        type Response = super::UsageEmpty;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UsageUpload>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as UsageStore>::report(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.UsageStore/Stored" => {
+                    #[allow(non_camel_case_types)]
+                    struct StoredSvc<T: UsageStore>(pub Arc<T>);
+                    impl<
+                        T: UsageStore,
+                    > tonic::server::UnaryService<super::UsageSourcesRequest>
+                    for StoredSvc<T> {
+                        type Response = super::UsageSources;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UsageSourcesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as UsageStore>::stored(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StoredSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.UsageStore/Lookup" => {
+                    #[allow(non_camel_case_types)]
+                    struct LookupSvc<T: UsageStore>(pub Arc<T>);
+                    impl<T: UsageStore> tonic::server::UnaryService<super::UsageLookup>
+                    for LookupSvc<T> {
+                        type Response = super::UsageFound;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UsageLookup>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as UsageStore>::lookup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LookupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.UsageStore/Claim" => {
+                    #[allow(non_camel_case_types)]
+                    struct ClaimSvc<T: UsageStore>(pub Arc<T>);
+                    impl<T: UsageStore> tonic::server::UnaryService<super::AlertClaim>
+                    for ClaimSvc<T> {
+                        type Response = super::AlertClaimed;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AlertClaim>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as UsageStore>::claim(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ClaimSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.UsageStore/Tail" => {
+                    #[allow(non_camel_case_types)]
+                    struct TailSvc<T: UsageStore>(pub Arc<T>);
+                    impl<
+                        T: UsageStore,
+                    > tonic::server::UnaryService<super::UsageTailRequest>
+                    for TailSvc<T> {
+                        type Response = super::UsageTail;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UsageTailRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as UsageStore>::tail(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TailSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.UsageStore/Fetch" => {
+                    #[allow(non_camel_case_types)]
+                    struct FetchSvc<T: UsageStore>(pub Arc<T>);
+                    impl<T: UsageStore> tonic::server::UnaryService<super::UsageFetch>
+                    for FetchSvc<T> {
+                        type Response = super::UsageBatches;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UsageFetch>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as UsageStore>::fetch(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FetchSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.UsageStore/Inventory" => {
+                    #[allow(non_camel_case_types)]
+                    struct InventorySvc<T: UsageStore>(pub Arc<T>);
+                    impl<T: UsageStore> tonic::server::UnaryService<super::UsageEmpty>
+                    for InventorySvc<T> {
+                        type Response = super::UsageSources;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UsageEmpty>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as UsageStore>::inventory(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InventorySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.UsageStore/Copy" => {
+                    #[allow(non_camel_case_types)]
+                    struct CopySvc<T: UsageStore>(pub Arc<T>);
+                    impl<
+                        T: UsageStore,
+                    > tonic::server::ServerStreamingService<super::UsageEmpty>
+                    for CopySvc<T> {
+                        type Response = super::UsageChunk;
+                        type ResponseStream = T::CopyStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UsageEmpty>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as UsageStore>::copy(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CopySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for UsageStoreServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "tidegate.v1.UsageStore";
+    impl<T> tonic::server::NamedService for UsageStoreServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// What an entry of the log asks of the agreed state. Applying one is a pure function of the state and the command: time is the leader's
 /// stamp, identities are indices of the log, randomness (a key's secret) was drawn before it was proposed.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2351,7 +4003,7 @@ pub struct Command {
     pub traceparent: ::prost::alloc::string::String,
     #[prost(
         oneof = "command::Body",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41"
     )]
     pub body: ::core::option::Option<command::Body>,
 }
@@ -2416,6 +4068,14 @@ pub mod command {
         AddEdgeRegion(super::AddEdgeRegion),
         #[prost(message, tag = "37")]
         TopUp(super::TopUp),
+        #[prost(message, tag = "38")]
+        ReturnRecords(super::ReturnRecords),
+        #[prost(message, tag = "39")]
+        RecordErasures(super::RecordErasures),
+        #[prost(message, tag = "40")]
+        TakeRefreshTokens(super::TakeRefreshTokens),
+        #[prost(message, tag = "41")]
+        RecordRefreshes(super::RecordRefreshes),
     }
 }
 /// Makes declared things so, all at once or not at all. Keys, credentials and overrides have commands of their own.
@@ -2515,7 +4175,7 @@ pub struct RevokeKeys {
     pub kill_streams: bool,
 }
 /// Stores a sign-in to the console. See `Person`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecordSignIn {
     #[prost(string, tag = "1")]
     pub person: ::prost::alloc::string::String,
@@ -2533,6 +4193,54 @@ pub struct RecordSignIn {
     pub other_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "7")]
     pub has_issuer: bool,
+    #[prost(message, repeated, tag = "8")]
+    pub roles: ::prost::alloc::vec::Vec<WorkspaceRole>,
+    /// As in `RefreshToken`; empty if the identity provider gave none.
+    #[prost(bytes = "bytes", tag = "9")]
+    pub refresh_token: ::prost::bytes::Bytes,
+}
+/// Lets one node use the refresh tokens of these people, as far as they are due.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeRefreshTokens {
+    #[prost(string, repeated, tag = "1")]
+    pub people: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// As in `RefreshToken`.
+    #[prost(fixed64, tag = "2")]
+    pub holder: u64,
+}
+/// What the identity provider responded. A result is ignored unless `holder` still has its token.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordRefreshes {
+    #[prost(fixed64, tag = "1")]
+    pub holder: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub results: ::prost::alloc::vec::Vec<RefreshResult>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RefreshResult {
+    #[prost(string, tag = "1")]
+    pub person: ::prost::alloc::string::String,
+    /// It responded `invalid_grant`.
+    #[prost(bool, tag = "2")]
+    pub is_refused: bool,
+    /// The token to use from now on; empty if it stays.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub refresh_token: ::prost::bytes::Bytes,
+    /// Their present claims and roles. Absent if they could not be read.
+    #[prost(message, optional, tag = "4")]
+    pub sign_in: ::core::option::Option<RecordSignIn>,
+}
+/// Applies the records that a restore has lost. Those that are not signed by this cluster or a predecessor, or are superseded, are ignored.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReturnRecords {
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<FinalRecord>,
+}
+/// Makes the erasure of an end user final.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordErasures {
+    #[prost(message, repeated, tag = "1")]
+    pub erasures: ::prost::alloc::vec::Vec<UsageErasure>,
 }
 /// Says who has used a token at an edge.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2545,6 +4253,14 @@ pub struct RecordToken {
     /// Their e-mail address, if the token has one.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
+    /// As in `Person`.
+    #[prost(string, tag = "4")]
+    pub sub: ::prost::alloc::string::String,
+    /// If the token confirms a person who has signed in: when it was issued, in Unix seconds, and their claims as it changes them.
+    #[prost(uint64, tag = "5")]
+    pub issued_at: u64,
+    #[prost(bytes = "bytes", tag = "6")]
+    pub claims: ::prost::bytes::Bytes,
 }
 /// Replaces a person's grant of that workspace and dimension. One of nothing removes it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2643,6 +4359,9 @@ pub struct Expire {
     pub overrides: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "2")]
     pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The names of the oldest final records, when there are too many.
+    #[prost(string, repeated, tag = "3")]
+    pub records: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Next stage of the rollout that runs; rejected when another one runs or it is not in the stage `from`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2686,13 +4405,16 @@ pub struct Note {
     pub action: ::prost::alloc::string::String,
 }
 /// Raises the cluster's feature level to 3 or higher. A binary that does not support the level stops at this entry.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetFeatureLevel {
     #[prost(uint32, tag = "1")]
     pub level: u32,
     /// Random. It becomes the cluster's UID unless the cluster has one.
     #[prost(fixed64, tag = "2")]
     pub cluster_uid: u64,
+    /// Random. It becomes the key that signs final records, unless the cluster has one.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub record_key: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberMeta {
@@ -2710,6 +4432,9 @@ pub struct MemberMeta {
     pub sync_address: ::prost::alloc::string::String,
     #[prost(string, tag = "6")]
     pub build: ::prost::alloc::string::String,
+    /// Absolute. A restore on the same machine looks there for final records.
+    #[prost(string, tag = "7")]
+    pub data_directory: ::prost::alloc::string::String,
 }
 /// The answer to a command.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3008,6 +4733,9 @@ pub struct FeatureLevelSection {
     pub cluster_uid: u64,
     #[prost(message, optional, tag = "3")]
     pub cluster: ::core::option::Option<ClusterRecord>,
+    /// See `SetFeatureLevel`. A successor keeps it.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub record_key: ::prost::bytes::Bytes,
 }
 /// What a cluster knows of its own past.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3822,6 +5550,8 @@ pub mod relay_server {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TokenReported {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordsReturned {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FreshnessRequest {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FreshnessReply {
@@ -4632,6 +6362,30 @@ pub mod sync_client {
                 .insert(GrpcMethod::new("tidegate.v1.Sync", "ReportToken"));
             self.inner.unary(req, path, codec).await
         }
+        /// From an edge of a replaced cluster, before it follows the successor. Returns when this node has applied them.
+        pub async fn give_back(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReturnRecords>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecordsReturned>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.Sync/GiveBack",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("tidegate.v1.Sync", "GiveBack"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4688,6 +6442,11 @@ pub mod sync_server {
             &self,
             request: tonic::Request<super::RecordToken>,
         ) -> std::result::Result<tonic::Response<super::TokenReported>, tonic::Status>;
+        /// From an edge of a replaced cluster, before it follows the successor. Returns when this node has applied them.
+        async fn give_back(
+            &self,
+            request: tonic::Request<super::ReturnRecords>,
+        ) -> std::result::Result<tonic::Response<super::RecordsReturned>, tonic::Status>;
     }
     /// How edges follow the agreed state: one stream per edge, towards any control node, voter or learner.
     ///
@@ -5071,6 +6830,49 @@ pub mod sync_server {
                     };
                     Box::pin(fut)
                 }
+                "/tidegate.v1.Sync/GiveBack" => {
+                    #[allow(non_camel_case_types)]
+                    struct GiveBackSvc<T: Sync>(pub Arc<T>);
+                    impl<T: Sync> tonic::server::UnaryService<super::ReturnRecords>
+                    for GiveBackSvc<T> {
+                        type Response = super::RecordsReturned;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReturnRecords>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Sync>::give_back(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GiveBackSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -5170,426 +6972,6 @@ pub struct TriedResource {
     pub id: ::core::option::Option<ResourceId>,
     #[prost(uint64, tag = "2")]
     pub revision: u64,
-}
-/// What stands in the journal of an edge, one after the other. Entries are only ever appended.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct JournalEntry {
-    #[prost(oneof = "journal_entry::Entry", tags = "1, 2, 3, 4")]
-    pub entry: ::core::option::Option<journal_entry::Entry>,
-}
-/// Nested message and enum types in `JournalEntry`.
-pub mod journal_entry {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Entry {
-        #[prost(message, tag = "1")]
-        Begun(super::Begun),
-        #[prost(message, tag = "2")]
-        Delivered(super::Delivered),
-        #[prost(message, tag = "3")]
-        Ended(super::GenerationRecord),
-        #[prost(message, tag = "4")]
-        Holding(super::Holding),
-    }
-}
-/// A request reserved something and is about to be sent to a provider.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Begun {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// Milliseconds of Unix time.
-    #[prost(uint64, tag = "2")]
-    pub created_ms: u64,
-    #[prost(string, tag = "3")]
-    pub key: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub organisation: ::prost::alloc::string::String,
-    #[prost(string, tag = "5")]
-    pub workspace: ::prost::alloc::string::String,
-    /// First model asked for.
-    #[prost(string, tag = "6")]
-    pub model: ::prost::alloc::string::String,
-    #[prost(string, tag = "7")]
-    pub region: ::prost::alloc::string::String,
-    #[prost(bool, tag = "8")]
-    pub streamed: bool,
-    /// What settles the reservation after a crash, as the edge's quota code reads it; empty when nothing was reserved.
-    #[prost(bytes = "bytes", tag = "9")]
-    pub reservation: ::prost::bytes::Bytes,
-    #[prost(string, tag = "10")]
-    pub app_title: ::prost::alloc::string::String,
-    #[prost(string, tag = "11")]
-    pub http_referer: ::prost::alloc::string::String,
-    /// As in `GenerationRecord`.
-    #[prost(string, tag = "12")]
-    pub api: ::prost::alloc::string::String,
-    #[prost(string, tag = "13")]
-    pub tags: ::prost::alloc::string::String,
-}
-/// An attempt of an open request reserved something of limits that apply to it alone: of its provider, or of its model.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Holding {
-    /// Of the request.
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// As in `Delivered`.
-    #[prost(string, tag = "2")]
-    pub provider_name: ::prost::alloc::string::String,
-    /// As in `Begun`.
-    #[prost(bytes = "bytes", tag = "3")]
-    pub reservation: ::prost::bytes::Bytes,
-}
-/// What an open request has delivered so far: the last one of an id counts.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Delivered {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub model: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub provider_name: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub endpoint: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "5")]
-    pub usage: ::core::option::Option<Usage>,
-    #[prost(message, optional, tag = "6")]
-    pub charge: ::core::option::Option<Charge>,
-    #[prost(message, optional, tag = "7")]
-    pub fee: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "8")]
-    pub charged: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "9")]
-    pub upstream_cost: ::core::option::Option<Amount>,
-    #[prost(bool, tag = "10")]
-    pub own_key: bool,
-}
-/// One accounted model call.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GenerationRecord {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "2")]
-    pub upstream_id: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "3")]
-    pub request_id: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "4")]
-    pub session_id: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(uint64, tag = "5")]
-    pub created_ms: u64,
-    #[prost(string, tag = "6")]
-    pub model: ::prost::alloc::string::String,
-    #[prost(string, tag = "7")]
-    pub provider_name: ::prost::alloc::string::String,
-    #[prost(string, tag = "8")]
-    pub endpoint: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "9")]
-    pub router: ::core::option::Option<::prost::alloc::string::String>,
-    /// Name of the kind of call.
-    #[prost(string, tag = "10")]
-    pub api_type: ::prost::alloc::string::String,
-    #[prost(bool, tag = "11")]
-    pub streamed: bool,
-    /// `completed`, `failed`, `cancelled` or `cut`.
-    #[prost(string, tag = "12")]
-    pub ending: ::prost::alloc::string::String,
-    #[prost(uint64, optional, tag = "13")]
-    pub first_token_us: ::core::option::Option<u64>,
-    #[prost(uint64, optional, tag = "14")]
-    pub generation_us: ::core::option::Option<u64>,
-    #[prost(string, optional, tag = "15")]
-    pub finish_reason: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "16")]
-    pub native_finish_reason: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "17")]
-    pub usage: ::core::option::Option<Usage>,
-    #[prost(bool, tag = "18")]
-    pub usage_estimated: bool,
-    #[prost(message, optional, tag = "19")]
-    pub charge: ::core::option::Option<Charge>,
-    #[prost(message, optional, tag = "20")]
-    pub fee: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "21")]
-    pub charged: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "22")]
-    pub upstream_cost: ::core::option::Option<Amount>,
-    #[prost(bool, tag = "23")]
-    pub own_key: bool,
-    #[prost(string, optional, tag = "24")]
-    pub service_tier: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "25")]
-    pub data_region: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "26")]
-    pub region: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "27")]
-    pub origin: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "28")]
-    pub http_referer: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "29")]
-    pub app_title: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "30")]
-    pub user_agent: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "31")]
-    pub external_user: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "32")]
-    pub preset_id: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "33")]
-    pub key: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "34")]
-    pub organisation: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "35")]
-    pub workspace: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "36")]
-    pub error_type: ::prost::alloc::string::String,
-    #[prost(bool, tag = "37")]
-    pub recovered: bool,
-    #[prost(message, repeated, tag = "38")]
-    pub attempts: ::prost::alloc::vec::Vec<AttemptRecord>,
-    /// What settles the reservation, as in `Begun`; empty when nothing was reserved.
-    #[prost(bytes = "bytes", tag = "39")]
-    pub reservation: ::prost::bytes::Bytes,
-    /// The same for what the attempt that served reserved by itself.
-    #[prost(bytes = "bytes", tag = "40")]
-    pub attempt_reservation: ::prost::bytes::Bytes,
-    /// In which the client asked, such as `chat` or `responses`; empty in records of versions that did not note it.
-    #[prost(string, tag = "41")]
-    pub api: ::prost::alloc::string::String,
-    /// The line items of `charge`.
-    #[prost(message, repeated, tag = "42")]
-    pub line_items: ::prost::alloc::vec::Vec<LineItem>,
-    /// What the provider bills and the price table lacks.
-    #[prost(string, repeated, tag = "43")]
-    pub unpriced: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The cost that the provider reported is far from the cost by the price table.
-    #[prost(bool, tag = "44")]
-    pub cost_mismatch: bool,
-    /// Cost tags, in the form of `tidegate_ledger::tags`.
-    #[prost(string, tag = "45")]
-    pub tags: ::prost::alloc::string::String,
-    /// The IP address of the client, 4 or 16 bytes; empty if it is unknown or not recorded.
-    #[prost(bytes = "bytes", tag = "46")]
-    pub client_address: ::prost::bytes::Bytes,
-}
-/// One line of a generation's invoice.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LineItem {
-    #[prost(string, tag = "1")]
-    pub unit: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
-    pub quantity: u64,
-    /// Pico-dollars per unit.
-    #[prost(uint64, optional, tag = "3")]
-    pub rate: ::core::option::Option<u64>,
-    /// Only without a rate; otherwise it is quantity times rate.
-    #[prost(message, optional, tag = "4")]
-    pub amount: ::core::option::Option<Amount>,
-    /// The additional model call that used it.
-    #[prost(string, optional, tag = "5")]
-    pub source: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AttemptRecord {
-    #[prost(uint32, tag = "1")]
-    pub number: u32,
-    #[prost(string, tag = "2")]
-    pub provider_name: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub model: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub endpoint: ::prost::alloc::string::String,
-    #[prost(uint32, optional, tag = "5")]
-    pub status: ::core::option::Option<u32>,
-    #[prost(string, tag = "6")]
-    pub outcome: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "7")]
-    pub latency_us: u64,
-    #[prost(string, optional, tag = "8")]
-    pub service_tier: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "9")]
-    pub upstream_id: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(bool, tag = "10")]
-    pub own_key: bool,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Usage {
-    #[prost(uint64, tag = "1")]
-    pub prompt_tokens: u64,
-    #[prost(uint64, tag = "2")]
-    pub cached_tokens: u64,
-    #[prost(uint64, tag = "3")]
-    pub cache_write_tokens: u64,
-    #[prost(uint64, tag = "4")]
-    pub cache_write_1h_tokens: u64,
-    #[prost(uint64, tag = "5")]
-    pub completion_tokens: u64,
-    #[prost(uint64, tag = "6")]
-    pub reasoning_tokens: u64,
-    #[prost(uint64, tag = "7")]
-    pub image_count: u64,
-    #[prost(uint64, tag = "8")]
-    pub audio_tokens: u64,
-    /// Searches, each at the price of a request.
-    #[prost(uint64, tag = "9")]
-    pub search_units: u64,
-}
-/// An exact amount of US dollars: `dollars` + `picodollars` / 10^12, both of the same sign.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Amount {
-    #[prost(sint64, tag = "1")]
-    pub dollars: i64,
-    #[prost(sint64, tag = "2")]
-    pub picodollars: i64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Charge {
-    #[prost(message, optional, tag = "1")]
-    pub total: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "2")]
-    pub prompt: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "3")]
-    pub completion: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "4")]
-    pub request: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "5")]
-    pub cache_discount: ::core::option::Option<Amount>,
-}
-/// Where a reader of a journal stands: everything before it was read.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JournalPosition {
-    /// Number of the segment file.
-    #[prost(uint64, tag = "1")]
-    pub segment: u64,
-    /// Bytes into it.
-    #[prost(uint64, tag = "2")]
-    pub offset: u64,
-}
-/// First frame of a file of sums: what the rows after it hold.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RollupHead {
-    /// Grows when a reader of the old form would misread the new one.
-    #[prost(uint32, tag = "1")]
-    pub format: u32,
-    #[prost(message, optional, tag = "2")]
-    pub position: ::core::option::Option<JournalPosition>,
-    #[prost(uint64, tag = "3")]
-    pub written_ms: u64,
-    #[prost(uint64, tag = "4")]
-    pub rows: u64,
-    /// Requests that had begun before the position and had not ended.
-    #[prost(message, repeated, tag = "5")]
-    pub open: ::prost::alloc::vec::Vec<Begun>,
-    #[prost(message, repeated, tag = "6")]
-    pub delivered: ::prost::alloc::vec::Vec<Delivered>,
-    /// Records before the position of which the counting store may not have heard.
-    #[prost(message, repeated, tag = "7")]
-    pub unsettled: ::prost::alloc::vec::Vec<GenerationRecord>,
-    /// What attempts of the open requests have reserved, in the order in which they did.
-    #[prost(message, repeated, tag = "8")]
-    pub holding: ::prost::alloc::vec::Vec<Holding>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RollupRow {
-    #[prost(enumeration = "RollupPeriod", tag = "1")]
-    pub period: i32,
-    /// Number of the hour or day since the epoch.
-    #[prost(uint32, tag = "2")]
-    pub number: u32,
-    #[prost(string, tag = "3")]
-    pub model: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub provider: ::prost::alloc::string::String,
-    #[prost(string, tag = "5")]
-    pub endpoint: ::prost::alloc::string::String,
-    #[prost(string, tag = "6")]
-    pub key: ::prost::alloc::string::String,
-    #[prost(string, tag = "7")]
-    pub organisation: ::prost::alloc::string::String,
-    #[prost(string, tag = "8")]
-    pub workspace: ::prost::alloc::string::String,
-    #[prost(string, tag = "9")]
-    pub app: ::prost::alloc::string::String,
-    #[prost(string, tag = "10")]
-    pub region: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "11")]
-    pub requests: u64,
-    #[prost(uint64, tag = "12")]
-    pub failed: u64,
-    #[prost(uint64, tag = "13")]
-    pub cancelled: u64,
-    #[prost(uint64, tag = "14")]
-    pub cut: u64,
-    #[prost(uint64, tag = "15")]
-    pub own_key: u64,
-    #[prost(uint64, tag = "16")]
-    pub prompt_tokens: u64,
-    #[prost(uint64, tag = "17")]
-    pub completion_tokens: u64,
-    #[prost(uint64, tag = "18")]
-    pub reasoning_tokens: u64,
-    #[prost(uint64, tag = "19")]
-    pub cached_tokens: u64,
-    #[prost(uint64, tag = "20")]
-    pub cache_write_tokens: u64,
-    #[prost(message, optional, tag = "21")]
-    pub cost: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "22")]
-    pub upstream: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "23")]
-    pub fee: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "24")]
-    pub charged: ::core::option::Option<Amount>,
-    #[prost(message, optional, tag = "25")]
-    pub own_key_cost: ::core::option::Option<Amount>,
-    #[prost(uint64, tag = "26")]
-    pub saved_by_retry: u64,
-    #[prost(message, optional, tag = "27")]
-    pub cache_savings: ::core::option::Option<Amount>,
-    /// Streams per bucket of `tidegate_ledger::FIRST_TOKEN_BOUNDS_MS`, without the zeros at the end.
-    #[prost(uint64, repeated, tag = "28")]
-    pub first_token: ::prost::alloc::vec::Vec<u64>,
-    #[prost(string, tag = "29")]
-    pub user: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "30")]
-    pub client_errors: u64,
-    #[prost(uint64, tag = "31")]
-    pub unavailable: u64,
-    #[prost(string, tag = "32")]
-    pub tags: ::prost::alloc::string::String,
-    /// Only in the totals of line items.
-    #[prost(string, tag = "33")]
-    pub item: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "34")]
-    pub quantity: u64,
-    /// The part of `charged` whose usage is an estimate.
-    #[prost(message, optional, tag = "35")]
-    pub estimated: ::core::option::Option<Amount>,
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum RollupPeriod {
-    Total = 0,
-    Hour = 1,
-    Day = 2,
-}
-impl RollupPeriod {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Total => "ROLLUP_PERIOD_TOTAL",
-            Self::Hour => "ROLLUP_PERIOD_HOUR",
-            Self::Day => "ROLLUP_PERIOD_DAY",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "ROLLUP_PERIOD_TOTAL" => Some(Self::Total),
-            "ROLLUP_PERIOD_HOUR" => Some(Self::Hour),
-            "ROLLUP_PERIOD_DAY" => Some(Self::Day),
-            _ => None,
-        }
-    }
 }
 /// Who speaks to whom. A receiver that is somebody else rejects: addresses are given to other nodes over time.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7332,1092 +8714,6 @@ pub mod raft_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "tidegate.v1.Raft";
     impl<T> tonic::server::NamedService for RaftServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageEmpty {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageBatch {
-    /// 16 random bytes that name the process which made the batch.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub source: ::prost::bytes::Bytes,
-    /// Counts up from 1 for each source.
-    #[prost(uint64, tag = "2")]
-    pub sequence: u64,
-    /// `UsageRows`, compressed with zstd. Empty in a batch that only updates `edge`.
-    #[prost(bytes = "bytes", tag = "3")]
-    pub rows: ::prost::bytes::Bytes,
-    /// Absent where the batch says nothing about the progress of an edge.
-    #[prost(message, optional, tag = "4")]
-    pub edge: ::core::option::Option<UsageEdge>,
-    /// In a control node's log: when that node stored it, Unix milliseconds.
-    #[prost(uint64, tag = "5")]
-    pub stored_ms: u64,
-}
-/// How far an edge has reported.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageEdge {
-    #[prost(string, tag = "1")]
-    pub region: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub name: ::prost::alloc::string::String,
-    /// Every request that ended before this time is in this batch or an earlier one; Unix milliseconds.
-    #[prost(uint64, tag = "3")]
-    pub until_ms: u64,
-    /// The process has stopped, and this is its last batch.
-    #[prost(bool, tag = "4")]
-    pub stopped: bool,
-    /// The region's Redis has not counted all of its usage yet.
-    #[prost(bool, tag = "5")]
-    pub unsettled: bool,
-    /// The region's Redis has usage from before the upgrade that control nodes may lack.
-    #[prost(bool, tag = "6")]
-    pub importing: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct UsageRows {
-    /// Hourly rows, which also count in their day and since the beginning, and daily rows of end users.
-    #[prost(message, repeated, tag = "1")]
-    pub added: ::prost::alloc::vec::Vec<RollupRow>,
-    /// The totals that an edge had before it began to report. Each row counts in its own period only.
-    #[prost(message, repeated, tag = "2")]
-    pub earlier: ::prost::alloc::vec::Vec<RollupRow>,
-    /// The totals in a region's Redis from before its edges began to report. An import may send them again: the largest counts of a row are kept.
-    #[prost(message, repeated, tag = "3")]
-    pub imported: ::prost::alloc::vec::Vec<RollupRow>,
-    #[prost(message, repeated, tag = "4")]
-    pub revoked_keys: ::prost::alloc::vec::Vec<UsageKeyName>,
-    #[prost(message, repeated, tag = "5")]
-    pub erasures: ::prost::alloc::vec::Vec<UsageErasure>,
-    /// Daily rows of line items.
-    #[prost(message, repeated, tag = "6")]
-    pub line_items: ::prost::alloc::vec::Vec<RollupRow>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageKeyName {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub name: ::prost::alloc::string::String,
-}
-/// Deletes the totals of an end user up to a day, also those that arrive later.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageErasure {
-    /// BLAKE3 of the end user's name.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub user_digest: ::prost::bytes::Bytes,
-    /// Absent for all organisations.
-    #[prost(string, optional, tag = "2")]
-    pub organisation: ::core::option::Option<::prost::alloc::string::String>,
-    /// Days since 1970, inclusive.
-    #[prost(uint32, tag = "3")]
-    pub last_day: u32,
-}
-/// A set of sequence numbers.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageSequences {
-    /// The first and the last number of each run, ascending.
-    #[prost(uint64, repeated, tag = "1")]
-    pub bounds: ::prost::alloc::vec::Vec<u64>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageSource {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub id: ::prost::bytes::Bytes,
-    /// The batches that are in the totals.
-    #[prost(message, optional, tag = "2")]
-    pub stored: ::core::option::Option<UsageSequences>,
-    /// Those of them that are no longer in the log.
-    #[prost(message, optional, tag = "3")]
-    pub trimmed: ::core::option::Option<UsageSequences>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct UsageSources {
-    #[prost(message, repeated, tag = "1")]
-    pub sources: ::prost::alloc::vec::Vec<UsageSource>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct UsageBatches {
-    #[prost(message, repeated, tag = "1")]
-    pub batches: ::prost::alloc::vec::Vec<UsageBatch>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct UsageUpload {
-    /// The cluster that the edge follows.
-    #[prost(string, tag = "1")]
-    pub cluster_id: ::prost::alloc::string::String,
-    #[prost(message, repeated, tag = "2")]
-    pub batches: ::prost::alloc::vec::Vec<UsageBatch>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageSourcesRequest {
-    #[prost(string, tag = "1")]
-    pub cluster_id: ::prost::alloc::string::String,
-    #[prost(bytes = "bytes", repeated, tag = "2")]
-    pub ids: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct UsageLookup {
-    #[prost(string, tag = "1")]
-    pub cluster_id: ::prost::alloc::string::String,
-    /// The caller's source and region.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub source: ::prost::bytes::Bytes,
-    #[prost(string, tag = "3")]
-    pub region: ::prost::alloc::string::String,
-    #[prost(message, repeated, tag = "4")]
-    pub questions: ::prost::alloc::vec::Vec<UsageQuestion>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageQuestion {
-    #[prost(enumeration = "RollupPeriod", tag = "1")]
-    pub period: i32,
-    /// As in `tidegate_ledger::Filter`.
-    #[prost(uint32, tag = "2")]
-    pub from: u32,
-    #[prost(uint32, tag = "3")]
-    pub until: u32,
-    #[prost(string, optional, tag = "4")]
-    pub key: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub organisation: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "6")]
-    pub workspace: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "7")]
-    pub region: ::core::option::Option<::prost::alloc::string::String>,
-    /// Names of the facets to group by.
-    #[prost(string, repeated, tag = "8")]
-    pub by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Only for days, and only where edges report end users.
-    #[prost(string, optional, tag = "9")]
-    pub user: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AlertClaim {
-    #[prost(string, tag = "1")]
-    pub cluster_id: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub alert: ::prost::alloc::string::String,
-    /// The same claimant gets the same response when it asks again.
-    #[prost(string, tag = "3")]
-    pub claimant: ::prost::alloc::string::String,
-    /// When the claim may be forgotten, in milliseconds of Unix time.
-    #[prost(uint64, tag = "4")]
-    pub expires_ms: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AlertClaimed {
-    #[prost(bool, tag = "1")]
-    pub is_granted: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct UsageFound {
-    /// One for each question.
-    #[prost(message, repeated, tag = "1")]
-    pub results: ::prost::alloc::vec::Vec<UsageResult>,
-    /// The caller's own batches that the results include.
-    #[prost(message, optional, tag = "2")]
-    pub included: ::core::option::Option<UsageSequences>,
-    /// An edge of the caller's region is late with its reports, or has usage that Redis has yet to count.
-    #[prost(bool, tag = "3")]
-    pub region_in_flux: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct UsageResult {
-    #[prost(message, repeated, tag = "1")]
-    pub rows: ::prost::alloc::vec::Vec<RollupRow>,
-}
-/// A position in a control node's log.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageLogPosition {
-    /// Drawn anew each time the store is opened or replaced.
-    #[prost(fixed64, tag = "1")]
-    pub epoch: u64,
-    #[prost(uint64, tag = "2")]
-    pub index: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageTailRequest {
-    #[prost(string, tag = "1")]
-    pub cluster_id: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
-    pub node_id: u64,
-    /// The caller has everything up to here on disk.
-    #[prost(message, optional, tag = "3")]
-    pub after: ::core::option::Option<UsageLogPosition>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct UsageTail {
-    /// The first of `batches` follows this position. Where it differs from the request's, the log does not reach back that far.
-    #[prost(message, optional, tag = "1")]
-    pub after: ::core::option::Option<UsageLogPosition>,
-    #[prost(message, repeated, tag = "2")]
-    pub batches: ::prost::alloc::vec::Vec<UsageBatch>,
-    /// More batches follow.
-    #[prost(bool, tag = "3")]
-    pub more: bool,
-    /// See `UsageStoreHead`.
-    #[prost(bool, tag = "4")]
-    pub seeded: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageFetch {
-    #[prost(fixed64, tag = "1")]
-    pub epoch: u64,
-    #[prost(uint64, repeated, tag = "2")]
-    pub indices: ::prost::alloc::vec::Vec<u64>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageChunk {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub data: ::prost::bytes::Bytes,
-}
-/// The first record of a control node's store.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UsageStoreHead {
-    /// Grows when a reader of the old format would misread the new one.
-    #[prost(uint32, tag = "1")]
-    pub format: u32,
-    /// The store has had all of the cluster's usage at some time. That of a new node has not.
-    #[prost(bool, tag = "2")]
-    pub seeded: bool,
-    /// The log has the batches after `trimmed` up to `last`. The totals on disk include those up to `flushed`.
-    #[prost(uint64, tag = "3")]
-    pub trimmed: u64,
-    #[prost(uint64, tag = "4")]
-    pub flushed: u64,
-    #[prost(uint64, tag = "5")]
-    pub last: u64,
-    /// Earlier rows have expired.
-    #[prost(uint32, tag = "6")]
-    pub first_hour: u32,
-    #[prost(uint32, tag = "7")]
-    pub first_day: u32,
-    /// Of all keys and values, and of the log alone.
-    #[prost(uint64, tag = "8")]
-    pub bytes: u64,
-    #[prost(uint64, tag = "9")]
-    pub log_bytes: u64,
-}
-/// One frame of an edge's outbox.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct UsageOutboxEntry {
-    /// Counts up from 1.
-    #[prost(uint64, tag = "1")]
-    pub number: u64,
-    /// The records of the journal up to here are in this entry or an earlier one.
-    #[prost(message, optional, tag = "2")]
-    pub position: ::core::option::Option<JournalPosition>,
-    #[prost(message, repeated, tag = "3")]
-    pub batches: ::prost::alloc::vec::Vec<UsageBatch>,
-}
-/// Generated client implementations.
-pub mod usage_store_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// The usage totals of the mesh, which every control node stores outside the Raft log.
-    ///
-    /// Usage travels in numbered batches that never change. A node adds a batch to its totals once, whichever way and how often it arrives, so nodes
-    /// that have the same batches have the same totals.
-    #[derive(Debug, Clone)]
-    pub struct UsageStoreClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl UsageStoreClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> UsageStoreClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> UsageStoreClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            UsageStoreClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// From edges, on a connection of their own. Returns once two control nodes have the batches on disk, or the only one has.
-        pub async fn report(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UsageUpload>,
-        ) -> std::result::Result<tonic::Response<super::UsageEmpty>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidegate.v1.UsageStore/Report",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Report"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// From edges: which batches of these sources are stored.
-        pub async fn stored(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UsageSourcesRequest>,
-        ) -> std::result::Result<tonic::Response<super::UsageSources>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidegate.v1.UsageStore/Stored",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Stored"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// From edges: totals for `GET /key` and for the counters of budgets.
-        pub async fn lookup(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UsageLookup>,
-        ) -> std::result::Result<tonic::Response<super::UsageFound>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidegate.v1.UsageStore/Lookup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Lookup"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// From edges: which of them sends a budget alert. The first to ask does.
-        pub async fn claim(
-            &mut self,
-            request: impl tonic::IntoRequest<super::AlertClaim>,
-        ) -> std::result::Result<tonic::Response<super::AlertClaimed>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidegate.v1.UsageStore/Claim",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Claim"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// From control nodes: the batches after a position of this node's log, without their rows. Waits a moment while there are none.
-        pub async fn tail(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UsageTailRequest>,
-        ) -> std::result::Result<tonic::Response<super::UsageTail>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidegate.v1.UsageStore/Tail",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Tail"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// From control nodes: batches of the log. The response may end early.
-        pub async fn fetch(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UsageFetch>,
-        ) -> std::result::Result<tonic::Response<super::UsageBatches>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidegate.v1.UsageStore/Fetch",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Fetch"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// From control nodes: every source, to find out whether the log alone brings the caller up to date.
-        pub async fn inventory(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UsageEmpty>,
-        ) -> std::result::Result<tonic::Response<super::UsageSources>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidegate.v1.UsageStore/Inventory",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Inventory"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// From control nodes: the whole store, as in a backup.
-        pub async fn copy(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UsageEmpty>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::UsageChunk>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidegate.v1.UsageStore/Copy",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidegate.v1.UsageStore", "Copy"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod usage_store_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with UsageStoreServer.
-    #[async_trait]
-    pub trait UsageStore: std::marker::Send + std::marker::Sync + 'static {
-        /// From edges, on a connection of their own. Returns once two control nodes have the batches on disk, or the only one has.
-        async fn report(
-            &self,
-            request: tonic::Request<super::UsageUpload>,
-        ) -> std::result::Result<tonic::Response<super::UsageEmpty>, tonic::Status>;
-        /// From edges: which batches of these sources are stored.
-        async fn stored(
-            &self,
-            request: tonic::Request<super::UsageSourcesRequest>,
-        ) -> std::result::Result<tonic::Response<super::UsageSources>, tonic::Status>;
-        /// From edges: totals for `GET /key` and for the counters of budgets.
-        async fn lookup(
-            &self,
-            request: tonic::Request<super::UsageLookup>,
-        ) -> std::result::Result<tonic::Response<super::UsageFound>, tonic::Status>;
-        /// From edges: which of them sends a budget alert. The first to ask does.
-        async fn claim(
-            &self,
-            request: tonic::Request<super::AlertClaim>,
-        ) -> std::result::Result<tonic::Response<super::AlertClaimed>, tonic::Status>;
-        /// From control nodes: the batches after a position of this node's log, without their rows. Waits a moment while there are none.
-        async fn tail(
-            &self,
-            request: tonic::Request<super::UsageTailRequest>,
-        ) -> std::result::Result<tonic::Response<super::UsageTail>, tonic::Status>;
-        /// From control nodes: batches of the log. The response may end early.
-        async fn fetch(
-            &self,
-            request: tonic::Request<super::UsageFetch>,
-        ) -> std::result::Result<tonic::Response<super::UsageBatches>, tonic::Status>;
-        /// From control nodes: every source, to find out whether the log alone brings the caller up to date.
-        async fn inventory(
-            &self,
-            request: tonic::Request<super::UsageEmpty>,
-        ) -> std::result::Result<tonic::Response<super::UsageSources>, tonic::Status>;
-        /// Server streaming response type for the Copy method.
-        type CopyStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::UsageChunk, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// From control nodes: the whole store, as in a backup.
-        async fn copy(
-            &self,
-            request: tonic::Request<super::UsageEmpty>,
-        ) -> std::result::Result<tonic::Response<Self::CopyStream>, tonic::Status>;
-    }
-    /// The usage totals of the mesh, which every control node stores outside the Raft log.
-    ///
-    /// Usage travels in numbered batches that never change. A node adds a batch to its totals once, whichever way and how often it arrives, so nodes
-    /// that have the same batches have the same totals.
-    #[derive(Debug)]
-    pub struct UsageStoreServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> UsageStoreServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for UsageStoreServer<T>
-    where
-        T: UsageStore,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/tidegate.v1.UsageStore/Report" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReportSvc<T: UsageStore>(pub Arc<T>);
-                    impl<T: UsageStore> tonic::server::UnaryService<super::UsageUpload>
-                    for ReportSvc<T> {
-                        type Response = super::UsageEmpty;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UsageUpload>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as UsageStore>::report(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReportSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tidegate.v1.UsageStore/Stored" => {
-                    #[allow(non_camel_case_types)]
-                    struct StoredSvc<T: UsageStore>(pub Arc<T>);
-                    impl<
-                        T: UsageStore,
-                    > tonic::server::UnaryService<super::UsageSourcesRequest>
-                    for StoredSvc<T> {
-                        type Response = super::UsageSources;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UsageSourcesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as UsageStore>::stored(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = StoredSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tidegate.v1.UsageStore/Lookup" => {
-                    #[allow(non_camel_case_types)]
-                    struct LookupSvc<T: UsageStore>(pub Arc<T>);
-                    impl<T: UsageStore> tonic::server::UnaryService<super::UsageLookup>
-                    for LookupSvc<T> {
-                        type Response = super::UsageFound;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UsageLookup>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as UsageStore>::lookup(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = LookupSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tidegate.v1.UsageStore/Claim" => {
-                    #[allow(non_camel_case_types)]
-                    struct ClaimSvc<T: UsageStore>(pub Arc<T>);
-                    impl<T: UsageStore> tonic::server::UnaryService<super::AlertClaim>
-                    for ClaimSvc<T> {
-                        type Response = super::AlertClaimed;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AlertClaim>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as UsageStore>::claim(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ClaimSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tidegate.v1.UsageStore/Tail" => {
-                    #[allow(non_camel_case_types)]
-                    struct TailSvc<T: UsageStore>(pub Arc<T>);
-                    impl<
-                        T: UsageStore,
-                    > tonic::server::UnaryService<super::UsageTailRequest>
-                    for TailSvc<T> {
-                        type Response = super::UsageTail;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UsageTailRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as UsageStore>::tail(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = TailSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tidegate.v1.UsageStore/Fetch" => {
-                    #[allow(non_camel_case_types)]
-                    struct FetchSvc<T: UsageStore>(pub Arc<T>);
-                    impl<T: UsageStore> tonic::server::UnaryService<super::UsageFetch>
-                    for FetchSvc<T> {
-                        type Response = super::UsageBatches;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UsageFetch>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as UsageStore>::fetch(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = FetchSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tidegate.v1.UsageStore/Inventory" => {
-                    #[allow(non_camel_case_types)]
-                    struct InventorySvc<T: UsageStore>(pub Arc<T>);
-                    impl<T: UsageStore> tonic::server::UnaryService<super::UsageEmpty>
-                    for InventorySvc<T> {
-                        type Response = super::UsageSources;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UsageEmpty>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as UsageStore>::inventory(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = InventorySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tidegate.v1.UsageStore/Copy" => {
-                    #[allow(non_camel_case_types)]
-                    struct CopySvc<T: UsageStore>(pub Arc<T>);
-                    impl<
-                        T: UsageStore,
-                    > tonic::server::ServerStreamingService<super::UsageEmpty>
-                    for CopySvc<T> {
-                        type Response = super::UsageChunk;
-                        type ResponseStream = T::CopyStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UsageEmpty>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as UsageStore>::copy(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CopySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for UsageStoreServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "tidegate.v1.UsageStore";
-    impl<T> tonic::server::NamedService for UsageStoreServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -10,7 +10,7 @@ use super::WorkspaceConfig;
 use super::key::KeyPolicy;
 use crate::document::Place;
 use crate::validator::{Names, Validator};
-use crate::value::{As, Convert, Named};
+use crate::value::{As, Convert, Digest, Named};
 
 /// An identity provider or Kubernetes cluster whose JWTs are accepted in place of API keys.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -33,6 +33,8 @@ pub struct IssuerConfig {
     /// `tidegate people disable`, which a rollback does not undo.
     #[serde(default)]
     pub disabled_subjects: Vec<String>,
+    /// Lets the identity provider's directory deactivate people and set their groups, at `/scim/v2` of the client API.
+    pub scim: Option<ScimConfig>,
     /// Lets people sign in with `tidegate login`.
     pub login: Option<LoginClient>,
     /// What the holders of tokens may do. The first mapping that matches applies, and a token without one is rejected.
@@ -61,6 +63,33 @@ impl IssuerConfig {
     pub fn disables(&self, subject: &str) -> bool {
         self.disabled_subjects.iter().any(|disabled| disabled == subject)
     }
+}
+
+/// A directory that calls the gateway by SCIM 2.0.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "Scim")]
+pub struct ScimConfig {
+    /// The digest of the directory's bearer token. `tidegate key new` makes a token and its digest.
+    #[serde(with = "As::<Digest>")]
+    pub token_digest: [u8; 32],
+    /// Who says which groups a person is in.
+    #[serde(default)]
+    pub authority: Authority,
+    /// The claim that mappings test for groups, which the directory's groups replace.
+    #[serde(default = "default_groups_claim")]
+    pub groups_claim: String,
+}
+
+/// Who says which groups a person is in.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Authority {
+    /// The directory, once it has put the person into a group.
+    #[default]
+    Directory,
+    /// The person's tokens and sign-ins. The directory only deactivates people.
+    Token,
 }
 
 /// An OAuth client of the issuer that allows the device authorization grant, or redirects to a loopback address.
@@ -187,6 +216,10 @@ impl Validator<'_> {
 
 fn default_subject_claim() -> String {
     "sub".to_owned()
+}
+
+fn default_groups_claim() -> String {
+    "groups".to_owned()
 }
 
 fn default_scopes() -> Vec<String> {

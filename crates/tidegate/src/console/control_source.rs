@@ -301,7 +301,19 @@ impl Source for ControlSource {
             let person = person.to_string();
             let other_ids = other_ids.iter().map(PersonId::to_string).collect();
             self.admin
-                .record_sign_in(actor, RecordSignIn { person, name, claims: claims.into(), workspaces, keys, other_ids, has_issuer })
+                .record_sign_in(
+                    actor,
+                    RecordSignIn {
+                        person,
+                        name,
+                        claims: claims.into(),
+                        workspaces,
+                        keys,
+                        other_ids,
+                        has_issuer,
+                        ..RecordSignIn::default()
+                    },
+                )
                 .await
         })
     }

@@ -37,7 +37,7 @@ impl Admin {
         for token_id in token_ids.into_iter().take(MOST_EARLIER_HOLDERS) {
             let Some(holder) = directory.holder(&token_id) else { continue };
             let stored = directory.spender(&token_id).and_then(|known| PersonId::parse(&known.id)).filter(|known| known.is(&holder));
-            let token = RecordToken { person: stored.unwrap_or(holder).to_string(), token_id, name: String::new() };
+            let token = RecordToken { person: stored.unwrap_or(holder).to_string(), token_id, ..RecordToken::default() };
             self.record_token_as(UPGRADE_ACTOR, token).await?;
         }
         Ok(())

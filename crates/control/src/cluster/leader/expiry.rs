@@ -48,7 +48,7 @@ impl Schedule {
             state.newest().of_kind(Kind::Override).filter(|(_, resource)| Override::decode(resource.body.clone()).is_ok_and(has_passed));
         let overrides: Vec<String> = overrides.take(AT_ONCE).map(|(id, _)| id.name().to_owned()).collect();
         let keys: Vec<String> = self.keys.iter().filter(|(_, at)| **at <= now).take(AT_ONCE).map(|(id, _)| id.name().to_owned()).collect();
-        (!overrides.is_empty() || !keys.is_empty()).then_some(command::Body::Expire(Expire { overrides, keys }))
+        (!overrides.is_empty() || !keys.is_empty()).then_some(command::Body::Expire(Expire { overrides, keys, ..Expire::default() }))
     }
 }
 

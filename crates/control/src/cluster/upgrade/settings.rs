@@ -134,7 +134,7 @@ mod tests {
         let schema: Value = serde_json::from_str(include_str!("../../../../../docs/tidegate.schema.json")).unwrap();
         for kind in Kind::ALL {
             let section = match kind {
-                Kind::Credential | Kind::Person | Kind::Override | Kind::TopUps => continue,
+                Kind::Credential | Kind::Person | Kind::Override | Kind::TopUps | Kind::DirectoryEntry | Kind::FinalRecord => continue,
                 Kind::Defaults | Kind::Routing => kind.to_string(),
                 Kind::Class => "classes".to_owned(),
                 _ => format!("{kind}s"),

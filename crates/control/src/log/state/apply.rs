@@ -108,6 +108,10 @@ fn action(body: &command::Body) -> &'static str {
         command::Body::EditCluster(_) => "edit_cluster",
         command::Body::AddEdgeRegion(_) => "add_edge_region",
         command::Body::TopUp(_) => "top_up",
+        command::Body::ReturnRecords(_) => "return_records",
+        command::Body::RecordErasures(_) => "record_erasures",
+        command::Body::TakeRefreshTokens(_) => "take_refresh_tokens",
+        command::Body::RecordRefreshes(_) => "record_refreshes",
         command::Body::Note(_) => "note",
         command::Body::GrantBatch(_) => "grant_batch",
         command::Body::Packed(_) => "packed",
@@ -158,6 +162,12 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
         command::Body::SetFeatureLevel(asked) => feature_level::set(&mut draft, asked)?,
         command::Body::PutCredential(PutCredential { credential: None }) => {
             return Err(reject(RejectionCode::Malformed, "the credential is missing"));
+        }
+        command::Body::ReturnRecords(_)
+        | command::Body::RecordErasures(_)
+        | command::Body::TakeRefreshTokens(_)
+        | command::Body::RecordRefreshes(_) => {
+            return Err(reject(RejectionCode::Malformed, "this version does not apply the command"));
         }
         command::Body::Packed(_) => return Err(reject(RejectionCode::Malformed, "the body is packed twice")),
     }

@@ -29,6 +29,7 @@ pub(super) struct Draft<'a> {
     managers_before: ManagerChanges,
     /// Ids that edges have to look up again though the newest side did not change.
     revisited: Vec<Id>,
+    unaudited: Vec<Id>,
     kill_streams: bool,
 }
 
@@ -46,6 +47,7 @@ impl<'a> Draft<'a> {
             before: BTreeMap::new(),
             managers_before: ManagerChanges::new(),
             revisited: Vec::new(),
+            unaudited: Vec::new(),
             kill_streams: false,
         }
     }
@@ -87,6 +89,14 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// As [`Self::put`] for every edge, for a change that is nobody's decision. It makes no revision and no line of the audit log.
+    pub(super) fn put_unaudited(&mut self, id: &Id, body: Option<Bytes>) {
+        if self.body(id) != body.as_ref() {
+            self.state.resources.put(id, body, self.index, Reach::All);
+            self.unaudited.push(id.clone());
+        }
+    }
+
     /// Replaces the managers of a resource. Call it after the resource is put: one that does not exist has none.
     pub(super) fn put_managers(&mut self, id: &Id, managers: &[FieldManager]) {
         let managers = if self.body(id).is_some() { managers } else { &[] };
@@ -118,7 +128,8 @@ impl<'a> Draft<'a> {
 
     /// Writes what was done to the history, the audit log and the change records. Returns the new state and how many resources changed.
     pub(super) fn finish(self) -> (State, u32) {
-        let Draft { mut state, index, now_ms, command, action, noted, before, managers_before, mut revisited, kill_streams } = self;
+        let Draft { mut state, index, now_ms, command, action, noted, before, managers_before, mut revisited, unaudited, kill_streams } =
+            self;
         state.managers.follow_rollout(state.resources.differing(), &managers_before);
         // A change of managers alone is a revision too, so edges must report that they have reached it.
         let only_managers: Vec<_> = managers_before.keys().filter(|id| !before.contains_key(id)).cloned().collect();
@@ -130,7 +141,8 @@ impl<'a> Draft<'a> {
                 (id, before, after)
             })
             .collect();
-        let mut ids: Vec<Id> = changes.iter().map(|(id, _, _)| id.clone()).chain(revisited).collect();
+        let is_audited = noted || !changes.is_empty() || !revisited.is_empty();
+        let mut ids: Vec<Id> = changes.iter().map(|(id, _, _)| id.clone()).chain(revisited).chain(unaudited).collect();
         ids.sort();
         ids.dedup();
         if !changes.is_empty() || !only_managers.is_empty() {
@@ -154,7 +166,7 @@ impl<'a> Draft<'a> {
                 state.history.push(Revision { index, time_ms: now_ms, actor, reason, changes: declared, ownership_before });
             }
         }
-        if noted || !ids.is_empty() {
+        if is_audited {
             let unchanged = only_managers.iter().map(|id| (id, state.newest().get(id), state.newest().get(id)));
             let all = changes.iter().map(|(id, before, after)| (id, before.as_ref(), after.as_ref())).chain(unchanged);
             let listed = all.take(AUDIT_CHANGES).map(|(id, before, after)| AuditChange {

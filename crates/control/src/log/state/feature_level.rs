@@ -29,7 +29,7 @@ impl State {
 
 /// The command that raises a cluster to `level`. `cluster_uid` is a random number other than 0; a cluster that has a UID keeps it.
 pub fn raise_feature_level(level: FeatureLevel, cluster_uid: u64) -> command::Body {
-    command::Body::SetFeatureLevel(SetFeatureLevel { level: level.get(), cluster_uid })
+    command::Body::SetFeatureLevel(SetFeatureLevel { level: level.get(), cluster_uid, ..SetFeatureLevel::default() })
 }
 
 pub(super) fn set(draft: &mut Draft<'_>, set: &SetFeatureLevel) -> Result<(), Rejected> {

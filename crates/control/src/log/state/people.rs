@@ -44,7 +44,7 @@ impl State {
 }
 
 pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Result<(), Rejected> {
-    let RecordSignIn { person: id, name, claims, workspaces, keys: to_bind, other_ids, has_issuer } = asked.clone();
+    let RecordSignIn { person: id, name, claims, workspaces, keys: to_bind, other_ids, has_issuer, .. } = asked.clone();
     let known = draft.state.person(&id).unwrap_or_default();
     if known.disabled {
         return Err(disabled(&id));

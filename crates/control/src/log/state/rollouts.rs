@@ -166,7 +166,9 @@ pub(crate) fn is_risky(id: &Id) -> bool {
             | Kind::Person
             | Kind::Key
             | Kind::Override
-            | Kind::TopUps,
+            | Kind::TopUps
+            | Kind::DirectoryEntry
+            | Kind::FinalRecord,
         ) => false,
     }
 }

@@ -93,7 +93,12 @@ impl State {
             sections.push(section(OWNERSHIP, &|| self.managers.to_section().encode_to_vec()));
         }
         let cluster = Some(self.cluster().clone());
-        let stored = FeatureLevelSection { level: self.feature_level.get(), cluster_uid: self.cluster_uid, cluster };
+        let stored = FeatureLevelSection {
+            level: self.feature_level.get(),
+            cluster_uid: self.cluster_uid,
+            cluster,
+            ..FeatureLevelSection::default()
+        };
         sections.push(section(FEATURE_LEVEL, &|| stored.encode_to_vec()));
         sections
     }

@@ -55,7 +55,9 @@ pub fn inspect(kind: Kind, body: &[u8]) -> Inspection {
         | Kind::Key
         | Kind::Person
         | Kind::Override
-        | Kind::TopUps => None,
+        | Kind::TopUps
+        | Kind::DirectoryEntry
+        | Kind::FinalRecord => None,
     };
     Inspection { permissive: permissive::in_resource(kind, body), ..exposed.unwrap_or_default() }
 }

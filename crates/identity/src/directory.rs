@@ -1,0 +1,65 @@
+//! How a person is found in a SCIM directory.
+//!
+//! Directories and tokens share no identifier that is always there: Entra's `externalId` is a nickname by default, and its `sub` differs for
+//! each application. So a user has an entry under each of their identifiers, and the first entry that a person's claims name is theirs.
+
+use crate::claims::Claims;
+
+/// A kind of identifier of a directory's user, in the order in which they are looked up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DirectoryName {
+    /// `externalId`.
+    ExternalId,
+    /// `userName`.
+    UserName,
+    /// One of `emails`.
+    Email,
+}
+
+impl DirectoryName {
+    /// The name of the entry for this identifier in the directory of the identity provider with the URL `issuer`.
+    #[must_use]
+    pub fn of(self, issuer: &str, value: &str) -> String {
+        let attribute = match self {
+            Self::ExternalId => "id",
+            Self::UserName => "name",
+            Self::Email => "email",
+        };
+        format!("{}#{attribute}:{}", issuer.trim_end_matches('/'), value.to_lowercase())
+    }
+}
+
+impl Claims {
+    /// The names of the entries that may be this person's, best first. An address that is not verified names none.
+    #[must_use]
+    pub fn directory_names(&self, issuer: &str, subject_claim: &str) -> Vec<String> {
+        let mut names = Vec::new();
+        for (kind, claims) in [
+            // `oid` is Entra's ID of a user, and `uid` is Okta's in its access tokens.
+            (DirectoryName::ExternalId, &[subject_claim, "sub", "oid", "uid"][..]),
+            (DirectoryName::UserName, &[subject_claim, "sub", "upn", "preferred_username", "email"]),
+            (DirectoryName::Email, &["email"]),
+        ] {
+            for value in claims.iter().filter_map(|claim| self.subject(claim).ok()) {
+                let name = kind.of(issuer, value);
+                if !names.contains(&name) {
+                    names.push(name);
+                }
+            }
+        }
+        names
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_goes_before_a_name_and_an_unverified_address_names_nobody() {
+        let names = |json: &str| Claims::parse(json.as_bytes()).unwrap().directory_names("https://idp.test/", "sub");
+        let expected = ["id:s", "id:o", "name:s", "name:ann@corp.test", "email:ann@corp.test"];
+        assert_eq!(names(r#"{"sub":"s","oid":"O","email":"Ann@corp.test"}"#), expected.map(|name| format!("https://idp.test#{name}")));
+        assert_eq!(names(r#"{"sub":"s","email":"ann@corp.test","email_verified":false}"#).len(), 2);
+    }
+}
