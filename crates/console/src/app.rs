@@ -1,5 +1,6 @@
 //! The state of a running console, and the authentication of its requests.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -22,7 +23,7 @@ use crate::failure_log::FailureLog;
 use crate::oidc::Oidc;
 use crate::people::Issuers;
 use crate::session::{self, Identity, Purpose, Sealer, Session, fingerprint};
-use crate::source::Source;
+use crate::source::{Listing, Source};
 
 pub(crate) struct App {
     pub(crate) config: ConsoleConfig,
@@ -89,7 +90,8 @@ impl App {
         let viewer = self.viewer(&identity, now_ms).filter(|_| is_current)?;
         let signed_out = self.source.has_record(issued_ms, &|actor, action| action == SIGN_OUT && viewer.is(actor));
         let was_disabled = identity.person_ids().any(|id| self.source.person(&id).is_some_and(|person| person.disabled_ms >= issued_ms));
-        (!signed_out && !was_disabled).then_some(viewer)
+        let was_deactivated = self.listing(&identity).is_some_and(|listing| listing.deactivated_ms >= issued_ms);
+        (!signed_out && !was_disabled && !was_deactivated).then_some(viewer)
     }
 
     /// The viewer of an `Authorization` header, for scripts that read JSON or CSV.
@@ -145,9 +147,33 @@ impl App {
                 self.oidc.as_ref().filter(|oidc| oidc.issuer() == issuer && !identity.person_ids().any(|id| self.is_disabled(&id)))?;
                 let id = PersonId::new(issuer, subject).actor_suffix();
                 let person = api_subject.as_ref().filter(|_| *is_stored).map(|subject| PersonId::new(issuer, subject));
-                Some(Viewer { name: name.clone(), actor: format!("{name} {id}"), id, grants: self.grants(subject, groups), person })
+                let listing = self.listing(identity);
+                if listing.as_ref().is_some_and(|listing| !listing.is_active) {
+                    return None;
+                }
+                let listed_groups = listing.and_then(|listing| Some(self.bound_patterns_of(&listing.groups?)));
+                let grants = self.grants(subject, listed_groups.as_ref().unwrap_or(groups));
+                Some(Viewer { name: name.clone(), actor: format!("{name} {id}"), id, grants, person })
             }
         }
+    }
+
+    /// The patterns in the bindings' `groups` that match any of these groups.
+    pub(crate) fn bound_patterns_of(&self, groups: &[String]) -> Vec<String> {
+        let mut patterns = self.bound_patterns();
+        patterns.retain(|pattern| groups.iter().any(|group| matches_pattern(pattern, group)));
+        patterns
+    }
+
+    pub(crate) fn bound_patterns(&self) -> Vec<String> {
+        let catalog = self.source.catalog().ok();
+        let patterns: BTreeSet<&String> = self.bindings(catalog.as_deref()).flat_map(|binding| &binding.groups).collect();
+        patterns.into_iter().cloned().collect()
+    }
+
+    fn listing(&self, identity: &Identity) -> Option<Listing> {
+        // The last ID is the one under which their claims are stored.
+        self.source.listing(&identity.person_ids().last()?, None)
     }
 
     fn is_disabled(&self, person: &PersonId) -> bool {
@@ -155,7 +181,8 @@ impl App {
             || self.source.catalog().is_ok_and(|catalog| Issuers::of(person.issuer(), &catalog.issuers).disable(person))
     }
 
-    fn grants(&self, subject: &str, groups: &[String]) -> Vec<(Role, Scope)> {
+    /// `groups` are patterns of bindings.
+    pub(crate) fn grants(&self, subject: &str, groups: &[String]) -> Vec<(Role, Scope)> {
         let catalog = self.source.catalog().ok();
         let applies = |binding: &&Binding| {
             binding.subjects.iter().any(|pattern| matches_pattern(pattern, subject))

@@ -36,6 +36,7 @@ mod pages;
 mod params;
 mod people;
 mod reader;
+mod refresh;
 mod routes;
 mod server;
 mod session;
@@ -50,5 +51,5 @@ pub use catalog::{Catalog, IssuerInfo, ModelInfo, Policies, PriceHistory, Prices
 pub use config::{ClickHouseConfig, ConsoleConfig, OidcConfig, PublicUrl, SigningAlgorithm};
 pub use server::{Console, StartError};
 pub use session::sign_in_link;
-pub use source::{KeyAccess, KeyInfo, PersonInfo, Resolution, SignIn, Source};
+pub use source::{KeyAccess, KeyInfo, Listing, PersonInfo, RefreshResult, RefreshTokens, Resolution, SignIn, Source, StoredSignIn};
 pub use ui::format;

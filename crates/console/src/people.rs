@@ -1,16 +1,20 @@
 //! What the console knows and stores about a person.
 //!
 //! The console's identity provider may also be in `issuers`. A person then has the same subject here as on the API, and edges choose the
-//! mapping of their personal keys by the claims that are stored at each sign-in.
+//! mapping of their personal keys by the claims that are stored at each sign-in and refresh.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use tidegate_admin::Result;
-use tidegate_identity::{Claims, PersonId, TokenError};
+use tidegate_identity::{Claims, PersonId, TokenError, Undecided};
 
 use crate::access::{Right, Role, Scope, Viewer};
+use crate::app::App;
 use crate::catalog::IssuerInfo;
+use crate::oidc::{Oidc, SignedIn};
+use crate::refresh;
 use crate::source::{KeyInfo, PersonInfo, SignIn, Source};
 
 /// The entries of `issuers` for one identity provider.
@@ -51,38 +55,74 @@ pub(crate) fn is_taken(person: &PersonId, known: Option<PersonInfo>, sub: &str) 
     person.subject().contains('@') && known.and_then(|known| known.key_holder).is_some_and(|holder| holder != sub)
 }
 
+/// The patterns of bindings that the person's groups match, and why a further one may have been missed.
+pub(crate) fn bound_groups(app: &App, oidc: &Oidc, person: &PersonId, claims: &Claims) -> (Vec<String>, Option<Undecided>) {
+    if let Some(groups) = app.source.listing(person, Some(claims)).and_then(|listing| listing.groups) {
+        return (app.bound_patterns_of(&groups), None);
+    }
+    let claim = &oidc.config.groups_claim;
+    let mut patterns = app.bound_patterns();
+    // Bindings only add roles, so one that is undecided can be left out.
+    let undecided = patterns.iter().find_map(|pattern| claims.matches(claim, pattern).err());
+    patterns.retain(|pattern| claims.matches(claim, pattern) == Ok(true));
+    (patterns, undecided)
+}
+
+/// What these claims say about a person, for a sign-in or a refresh.
+pub(crate) fn sign_in_of(app: &App, oidc: &Oidc, issuers: &Issuers<'_>, person: PersonId, claims: &Claims) -> SignIn {
+    let subject = claims.get("sub").as_str().unwrap_or_default();
+    let by_name = workspaces_of(&*app.source, &app.grants(subject, &[]));
+    let mut workspaces: BTreeSet<_> = by_name.iter().map(|workspace| (workspace.clone(), None)).collect();
+    for pattern in bound_groups(app, oidc, &person, claims).0 {
+        let by_group = workspaces_of(&*app.source, &app.grants(subject, std::slice::from_ref(&pattern)));
+        workspaces.extend(by_group.difference(&by_name).map(|workspace| (workspace.clone(), Some(pattern.clone()))));
+    }
+    SignIn {
+        person,
+        name: claims.display_name(),
+        claims: claims.to_stored(),
+        workspaces,
+        groups_claim: oidc.config.groups_claim.clone(),
+        refresh_token: Vec::new(),
+        keys: Vec::new(),
+        other_ids: Vec::new(),
+        has_issuer: !issuers.entries.is_empty(),
+    }
+}
+
 /// Stores a sign-in, under `person` and under every id that the same `sub` had before.
 ///
 /// Incomplete claims are stored too, and so is somebody who is known and has lost their role or subject: their keys must not keep more access.
 pub(crate) async fn record(
-    source: &dyn Source,
+    app: &App,
+    oidc: &Oidc,
     issuers: &Issuers<'_>,
     person: Option<&PersonId>,
     viewer: &Viewer,
-    claims: &Claims,
-    binds_keys: bool,
+    signed_in: &SignedIn,
 ) -> Result<()> {
-    let mut other_ids = source.ids_of_sub(issuers.issuer, claims.get("sub").as_str().unwrap_or_default());
+    let source = &*app.source;
+    let mut other_ids = source.ids_of_sub(issuers.issuer, signed_in.claims.get("sub").as_str().unwrap_or_default());
     let Some(person) = person.or(other_ids.first()).cloned() else { return Ok(()) };
     if viewer.grants.is_empty() && other_ids.is_empty() && source.person(&person).is_none() {
         return Ok(());
     }
     other_ids.retain(|other| *other != person);
-    let mut workspaces = workspaces_of(source, viewer);
-    workspaces.sort();
-    workspaces.dedup();
-    let keys = if binds_keys && !workspaces.is_empty() { keys_to_bind(source, viewer) } else { Vec::new() };
-    let has_issuer = !issuers.entries.is_empty();
-    let sign_in = SignIn { person, name: viewer.name.clone(), claims: claims.to_stored(), workspaces, keys, other_ids, has_issuer };
+
+    let refresh_token = refresh::seal(app, oidc, &person, signed_in.refresh_token.as_deref());
+    let mut sign_in = SignIn { other_ids, refresh_token, ..sign_in_of(app, oidc, issuers, person, &signed_in.claims) };
+    if app.config.bind_existing_keys && !sign_in.workspaces.is_empty() {
+        sign_in.keys = keys_to_bind(source, viewer);
+    }
     let timed_out = || tidegate_admin::AdminError::unavailable("no_leader", "the cluster did not store it in time");
     tokio::time::timeout(TIMEOUT, source.record_sign_in(&viewer.actor, sign_in)).await.map_err(|_| timed_out())?
 }
 
-/// Where the viewer is a member or an owner.
-fn workspaces_of(source: &dyn Source, viewer: &Viewer) -> Vec<String> {
+/// Where these grants make somebody a member or an owner.
+fn workspaces_of(source: &dyn Source, grants: &[(Role, Scope)]) -> BTreeSet<String> {
     let catalog = source.catalog().ok();
-    let mut workspaces = Vec::new();
-    for (_, scope) in viewer.grants.iter().filter(|(role, _)| matches!(role, Role::Member | Role::Owner)) {
+    let mut workspaces = BTreeSet::new();
+    for (_, scope) in grants.iter().filter(|(role, _)| matches!(role, Role::Member | Role::Owner)) {
         let teams = catalog.iter().flat_map(|catalog| &catalog.teams);
         let contained = teams.filter(|team| scope.contains(&Scope::of(Some(&team.organisation), team.workspace.as_deref())));
         workspaces.extend(contained.filter_map(|team| team.workspace.clone()));

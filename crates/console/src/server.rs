@@ -30,7 +30,7 @@ use crate::config::{ConsoleConfig, PublicUrl};
 use crate::pages::{rankings, usage};
 use crate::source::Source;
 use crate::ui::assets::POLICY;
-use crate::{failure_log, routes};
+use crate::{failure_log, refresh, routes};
 
 /// A running console. Dropping it stops it at once.
 pub struct Console {
@@ -84,6 +84,9 @@ impl Console {
         let listener = Arc::new(listener::Listener { plain, proxies, tls: tls.map(Into::into) });
         tasks.spawn("console-accept", tidegate_admin::serve(router(&app), listener, ServerLimits::CONSOLE, tasks.clone()));
         tasks.spawn("console-failure-log", follow_edges(Arc::clone(&app), tasks.clone()));
+        let refreshing = Arc::clone(&app);
+        let shutdown = tasks.shutdown().clone();
+        tasks.spawn("console-refresh", async move { refresh::run(&refreshing, &shutdown).await });
         tasks.spawn("console-warm-up", warm_up(app, tasks.clone()));
         Ok(console)
     }

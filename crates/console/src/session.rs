@@ -74,6 +74,8 @@ pub(crate) enum Purpose {
     Plan,
     /// A message for the page after a redirect.
     Notice,
+    /// The only one that the cluster holds instead of the browser.
+    RefreshToken,
 }
 
 impl Purpose {
@@ -84,6 +86,7 @@ impl Purpose {
             Purpose::SignIn => "sign-in",
             Purpose::Link => "link",
             Purpose::Plan => "plan",
+            Purpose::RefreshToken => "refresh-token",
         }
     }
 }

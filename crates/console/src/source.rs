@@ -14,7 +14,7 @@ use tidegate_admin::read::{
     Owner, RegionProgress, RequestList, RequestQuery, Spender, UptimeQuery, UptimeReport, UptimeSlot, UsageQuery,
 };
 use tidegate_admin::{InProcess, Result};
-use tidegate_identity::PersonId;
+use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::Row;
 use tidegate_routing::EndpointId;
 use tidegate_routing::{ModelIndex, Preferences, Snapshot};
@@ -112,6 +112,14 @@ pub trait Source: Send + Sync + 'static {
     fn ids_of_sub(&self, issuer: &str, sub: &str) -> Vec<PersonId>;
     /// Stores a sign-in, for all nodes and edges. It goes on if the caller stops waiting.
     fn record_sign_in<'a>(&'a self, actor: &'a str, sign_in: SignIn) -> BoxFuture<'a, Result<()>>;
+    /// What a SCIM directory says about the person who has these claims, or else their stored ones.
+    fn listing(&self, _id: &PersonId, _claims: Option<&Claims>) -> Option<Listing> {
+        None
+    }
+    /// The people's refresh tokens. A standalone edge has none.
+    fn refresh_tokens(&self) -> Option<&dyn RefreshTokens> {
+        None
+    }
 
     /// The admin API. `None` where a file is the source of truth, which makes the console read-only.
     fn admin(&self) -> Option<&InProcess>;
@@ -119,6 +127,51 @@ pub trait Source: Send + Sync + 'static {
     fn record<'a>(&'a self, actor: &'a str, action: &'a str) -> BoxFuture<'a, Result<()>>;
     /// Whether such a record since a time (Unix milliseconds) may exist. `matches` gets actor and action. True if records that old are gone.
     fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool;
+}
+
+/// The refresh tokens of a cluster. Only one node at a time gets each.
+pub trait RefreshTokens: Send + Sync {
+    /// Those that are to be used now.
+    fn due(&self, now_ms: u64) -> Vec<StoredSignIn>;
+    /// Takes the tokens of these people for `holder`, a random number. Returns those that no other node has taken.
+    fn take(&self, people: Vec<PersonId>, holder: u64) -> BoxFuture<'_, Result<Vec<StoredSignIn>>>;
+    /// Stores what the identity provider responded. It is safe to repeat.
+    fn record(&self, holder: u64, results: Vec<(PersonId, RefreshResult)>) -> BoxFuture<'_, Result<()>>;
+}
+
+/// What is stored of a sign-in that can be refreshed.
+pub struct StoredSignIn {
+    /// Who signed in.
+    pub person: PersonId,
+    /// As JSON.
+    pub claims: Bytes,
+    /// As in [`SignIn`].
+    pub refresh_token: Bytes,
+}
+
+/// What the identity provider responded to a refresh token.
+#[derive(Clone)]
+pub enum RefreshResult {
+    /// The person's sign-in has ended.
+    Refused,
+    /// It goes on.
+    Renewed {
+        /// As in [`SignIn`]. Empty if the token stays the same.
+        refresh_token: Vec<u8>,
+        /// `None` if their claims could not be read.
+        sign_in: Option<Box<SignIn>>,
+    },
+}
+
+/// What a SCIM directory says about a person.
+#[derive(Debug, Clone)]
+pub struct Listing {
+    /// Whether they have access.
+    pub is_active: bool,
+    /// When they were last deactivated, in Unix milliseconds. Sessions from before stay ended.
+    pub deactivated_ms: u64,
+    /// Their groups, if the directory decides them.
+    pub groups: Option<Vec<String>>,
 }
 
 /// The models and providers of a key.
@@ -173,8 +226,12 @@ pub struct SignIn {
     pub name: String,
     /// As JSON.
     pub claims: Vec<u8>,
-    /// Where they are a member or an owner.
-    pub workspaces: Vec<String>,
+    /// Where they are a member or an owner, each with the pattern of the groups that make them one. It is `None` if a binding names them.
+    pub workspaces: BTreeSet<(String, Option<String>)>,
+    /// The claim that has their groups.
+    pub groups_claim: String,
+    /// Sealed. Empty if the identity provider gave none.
+    pub refresh_token: Vec<u8>,
     /// The ids of earlier keys that become personal keys.
     pub keys: Vec<String>,
     /// The ids that they had at earlier sign-ins.

@@ -4,7 +4,7 @@
 //! it. An undecided mapping is never skipped: the next one could grant more.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 use tidegate_pattern::matches_pattern;
@@ -22,7 +22,7 @@ pub struct Claims(Value);
 pub enum Undecided {
     /// The provider left the claim out and says so. Microsoft Entra ID does this above 200 groups.
     Omitted,
-    /// The e-mail address matches, and the provider says that it is not verified.
+    /// The e-mail address matches, and the provider has not verified it.
     UnverifiedEmail,
     /// The claim is missing, and the userinfo endpoint that may have it failed.
     Unavailable,
@@ -52,6 +52,11 @@ impl Claims {
     /// `exp`, in Unix seconds.
     pub fn expires_at(&self) -> Option<u64> {
         self.seconds("exp")
+    }
+
+    /// `iat`, in Unix seconds.
+    pub fn issued_at(&self) -> Option<u64> {
+        self.seconds("iat")
     }
 
     /// Checks `exp` and `nbf` at `now`, with `skew` for clocks that differ. All are seconds. Returns `exp`.
@@ -150,6 +155,59 @@ impl Claims {
         true
     }
 
+    /// These stored claims with the values that a newer token has for the claims in `tested`.
+    ///
+    /// `None` if the token lacks one that these have. Its client may not get that claim, so the token neither confirms nor ends it.
+    pub fn updated_by<'a>(&self, token: &Self, tested: impl IntoIterator<Item = &'a str>) -> Option<Self> {
+        let mut updated = self.clone();
+        for claim in tested.into_iter().filter(|claim| Self::is_about_person(claim)) {
+            let (top, new) = token.find(claim);
+            let (_, old) = self.find(claim);
+            if new.is_null() && !old.is_null() {
+                return None;
+            }
+            // Entra gives each client another `sub`, and lists groups in any order.
+            if top == "sub" || texts(new).collect::<BTreeSet<_>>() == texts(old).collect() {
+                continue;
+            }
+            updated.0[&*top] = token.get(&top).clone();
+            if top == "email" {
+                for name in EMAIL_VERIFIED {
+                    updated.0[name] = token.get(name).clone();
+                }
+            }
+        }
+        Some(updated)
+    }
+
+    /// Makes `groups` the value of a claim, also of one that the identity provider left out.
+    pub fn replace_groups(&mut self, claim: &str, groups: &[String]) {
+        let top = self.find(claim).0.into_owned();
+        if let Some(omitted) = self.0.get_mut("_claim_names").and_then(Value::as_object_mut) {
+            omitted.remove(&top);
+        }
+        let path: Vec<String> = match claim.strip_prefix('/') {
+            Some(pointer) => pointer.split('/').map(|name| name.replace("~1", "/").replace("~0", "~")).collect(),
+            // A name with dots is looked up before the path that it spells.
+            None => vec![claim.to_owned()],
+        };
+        let mut value = &mut self.0;
+        for name in path {
+            if !value.is_object() {
+                *value = Map::new().into();
+            }
+            value = &mut value[name];
+        }
+        *value = groups.into();
+    }
+
+    /// Makes an e-mail address count as unverified unless the identity provider says that it is verified.
+    pub fn require_verified_email(&mut self) {
+        if !EMAIL_VERIFIED.iter().any(|name| self.says(name, "true")) {
+            self.0[EMAIL_VERIFIED[0]] = false.into();
+        }
+    }
+
     /// Only `sub`, for a sign-in whose claims cannot be stored. Every test of another claim is undecided.
     #[must_use]
     pub fn withheld(&self) -> Self {
@@ -180,7 +238,7 @@ impl Claims {
         }
     }
 
-    /// Only an explicit `false` counts. Many providers send neither claim, because an administrator sets the addresses.
+    /// Only an explicit `false` counts here. See [`Self::require_verified_email`].
     fn is_unverified(&self, top: &str) -> bool {
         top == "email" && EMAIL_VERIFIED.iter().any(|name| self.says(name, "false"))
     }

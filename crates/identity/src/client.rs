@@ -82,15 +82,21 @@ impl Client<'_> {
 
     /// Checks that the claims of a verified ID token are for this client and this sign-in. `now` is Unix seconds.
     pub fn check_id_token(&self, claims: &Claims, flow: &Authorization, now: u64) -> Result<(), TokenError> {
+        self.check_refreshed_id_token(claims, now)?;
+        if *claims.get("nonce") != *flow.nonce {
+            return Err(TokenError::OtherSignIn);
+        }
+        Ok(())
+    }
+
+    /// The same for an ID token from a refresh, which belongs to no sign-in.
+    pub fn check_refreshed_id_token(&self, claims: &Claims, now: u64) -> Result<(), TokenError> {
         if *claims.get("iss") != *self.provider.issuer {
             return Err(TokenError::OtherIssuer);
         }
         let names_party = !claims.get("azp").is_null() || claims.get("aud").as_array().is_some_and(|audiences| audiences.len() > 1);
         if !claims.is_for(&[self.id.to_owned()]) || (names_party && claims.get("azp") != self.id) {
             return Err(TokenError::OtherClient);
-        }
-        if *claims.get("nonce") != *flow.nonce {
-            return Err(TokenError::OtherSignIn);
         }
         claims.check_time(now, CLOCK_SKEW)?;
         claims.subject("sub").map(drop)

@@ -4,6 +4,7 @@
 //! each application. So a user has an entry under each of their identifiers, and the first entry that a person's claims name is theirs.
 
 use crate::claims::Claims;
+use crate::person::PersonId;
 
 /// A kind of identifier of a directory's user, in the order in which they are looked up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,22 +34,34 @@ impl Claims {
     /// The names of the entries that may be this person's, best first. An address that is not verified names none.
     #[must_use]
     pub fn directory_names(&self, issuer: &str, subject_claim: &str) -> Vec<String> {
-        let mut names = Vec::new();
-        for (kind, claims) in [
-            // `oid` is Entra's ID of a user, and `uid` is Okta's in its access tokens.
-            (DirectoryName::ExternalId, &[subject_claim, "sub", "oid", "uid"][..]),
-            (DirectoryName::UserName, &[subject_claim, "sub", "upn", "preferred_username", "email"]),
-            (DirectoryName::Email, &["email"]),
-        ] {
-            for value in claims.iter().filter_map(|claim| self.subject(claim).ok()) {
-                let name = kind.of(issuer, value);
-                if !names.contains(&name) {
-                    names.push(name);
-                }
+        names(issuer, self.subject(subject_claim).ok(), self)
+    }
+}
+
+impl PersonId {
+    /// As [`Claims::directory_names`], for a stored person with these claims.
+    #[must_use]
+    pub fn directory_names(&self, claims: &Claims) -> Vec<String> {
+        names(self.issuer(), Some(self.subject()), claims)
+    }
+}
+
+fn names(issuer: &str, subject: Option<&str>, claims: &Claims) -> Vec<String> {
+    let mut names = Vec::new();
+    for (kind, subject, others) in [
+        // `oid` is Entra's ID of a user, and `uid` is Okta's in its access tokens.
+        (DirectoryName::ExternalId, subject, &["sub", "oid", "uid"][..]),
+        (DirectoryName::UserName, subject, &["sub", "upn", "preferred_username", "email"]),
+        (DirectoryName::Email, subject.filter(|subject| subject.contains('@')), &["email"]),
+    ] {
+        for value in subject.into_iter().chain(others.iter().filter_map(|claim| claims.subject(claim).ok())) {
+            let name = kind.of(issuer, value);
+            if !names.contains(&name) {
+                names.push(name);
             }
         }
-        names
     }
+    names
 }
 
 #[cfg(test)]

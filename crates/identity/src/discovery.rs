@@ -20,6 +20,7 @@ pub struct Metadata {
     pub userinfo_endpoint: Option<String>,
     pub revocation_endpoint: Option<String>,
     pub token_endpoint_auth_methods_supported: Option<Vec<String>>,
+    pub scopes_supported: Option<Vec<String>>,
 }
 
 impl Metadata {

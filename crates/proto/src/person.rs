@@ -2,22 +2,60 @@
 
 use crate::v1::{Person, RecordToken};
 
+impl Person {
+    /// When their claims stop counting unless the issuer confirms them again, in Unix seconds. `None` below feature level 8.
+    #[must_use]
+    pub fn lapses_at(&self) -> Option<u64> {
+        (self.confirmed_at != 0).then(|| self.confirmed_at.saturating_add(CLAIMS_LAST))
+    }
+
+    /// Whether a confirmation at this time, with the same claims, is worth storing. Each one reaches every edge.
+    #[must_use]
+    pub fn is_confirmation_due(&self, unix_seconds: u64) -> bool {
+        self.suspended_at != 0 || unix_seconds >= self.confirmed_at.saturating_add(CONFIRMED_EVERY)
+    }
+
+    /// Whether a token of this time is newer than what the issuer has last said. A leaver's last token must not end their suspension.
+    #[must_use]
+    pub fn is_confirmable_at(&self, issued_at: u64) -> bool {
+        self.confirmed_at != 0 && !self.disabled && issued_at >= self.confirmed_at.max(self.suspended_at)
+    }
+}
+
 impl RecordToken {
     /// The person with what this says; `None` if that changes nothing.
     #[must_use]
     pub fn added_to(&self, known: &Person) -> Option<Person> {
+        if known.disabled {
+            return None;
+        }
+        let mut person = known.clone();
         // A sign-in's name stands. Somebody who was once disabled and has no name may have been erased.
-        let takes_name = known.claims.is_empty() && (known.disabled_ms == 0 || !known.name.is_empty()) && !self.name.is_empty();
-        let name = if takes_name { &self.name } else { &known.name };
-        let new_id = (known.token_ids.len() < MOST_TOKEN_IDS && !known.token_ids.contains(&self.token_id)).then_some(&self.token_id);
-        (!known.disabled && (new_id.is_some() || *name != known.name)).then(|| Person {
-            name: name.clone(),
-            token_ids: known.token_ids.iter().chain(new_id).cloned().collect(),
-            ..known.clone()
-        })
+        if known.claims.is_empty() && (known.disabled_ms == 0 || !known.name.is_empty()) && !self.name.is_empty() {
+            person.name.clone_from(&self.name);
+        }
+        if known.claims.is_empty() && !self.sub.is_empty() {
+            person.sub.clone_from(&self.sub);
+        }
+        if known.token_ids.len() < MOST_TOKEN_IDS && !known.token_ids.contains(&self.token_id) {
+            person.token_ids.push(self.token_id.clone());
+        }
+        if !self.claims.is_empty() && known.is_confirmable_at(self.issued_at) {
+            // Nothing says which claims gave them these roles.
+            if known.roles.is_empty() && self.claims != known.claims {
+                person.workspaces.clear();
+            }
+            person.claims = self.claims.clone();
+            person.confirmed_at = self.issued_at;
+            person.suspended_at = 0;
+        }
+        (person != *known).then_some(person)
     }
 }
 
+/// Seconds, as is the next.
+const CLAIMS_LAST: u64 = 30 * 86_400;
+const CONFIRMED_EVERY: u64 = 86_400;
 const MOST_TOKEN_IDS: usize = 16;
 
 #[cfg(test)]
@@ -38,5 +76,13 @@ mod tests {
         ] {
             assert_eq!(token.added_to(&known).map(|person| person.name).as_deref(), expected, "{known:?}");
         }
+    }
+
+    #[test]
+    fn only_a_token_from_after_a_suspension_ends_it() {
+        let known = Person { claims: "{}".into(), confirmed_at: 10, suspended_at: 50, token_ids: vec![String::new()], ..Person::default() };
+        let token = |issued_at| RecordToken { issued_at, claims: "{}".into(), ..RecordToken::default() };
+        assert_eq!(token(49).added_to(&known), None);
+        assert_eq!(token(50).added_to(&known), Some(Person { confirmed_at: 50, suspended_at: 0, ..known }));
     }
 }

@@ -22,7 +22,7 @@ pub use defaults::Defaults;
 pub use endpoint::{EndpointConfig, Prior};
 pub use experiment::ExperimentConfig;
 pub use guardrail::{ExternalCheck, GuardrailConfig, OnError, Scan};
-pub use issuer::{Authority, ClaimMapping, IssuerConfig, KeySource, LoginClient, ScimConfig};
+pub use issuer::{Authority, ClaimMapping, DirectoryGroups, EmailVerification, IssuerConfig, KeySource, LoginClient, ScimConfig};
 pub use key::{KeyConfig, KeyPolicy, NO_ORGANISATION};
 pub use model::{DefaultParameters, ModelClass, ModelConfig};
 pub use owner::{OrganisationConfig, WorkspaceConfig};

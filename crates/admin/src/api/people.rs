@@ -102,6 +102,10 @@ pub struct PersonSpec {
     pub disabled: bool,
     /// Whether their name and claims were erased.
     pub erased: bool,
+    /// When the identity provider last confirmed their claims, in Unix seconds, to within a day. Their personal keys stop 30 days later.
+    pub confirmed_at: Option<u64>,
+    /// When it refused to refresh their sign-in, in Unix seconds. Their personal keys work again with their next sign-in or token.
+    pub suspended_at: Option<u64>,
     /// Where their last sign-in gave them the role `member`.
     pub workspaces: Vec<String>,
     /// What they may spend on top of budgets per user. An expired one stays until their next grant.
@@ -121,13 +125,22 @@ pub struct GrantSpec {
 }
 
 impl From<Person> for PersonSpec {
-    fn from(Person { name, disabled, erased, workspaces, grants, .. }: Person) -> Self {
+    fn from(Person { name, disabled, erased, workspaces, grants, confirmed_at, suspended_at, .. }: Person) -> Self {
         let grants = grants.into_iter().map(|grant| GrantSpec {
             period: grant.dimension.trim_start_matches("spend_").to_owned(),
             amount_usd: tidegate_ledger::Money::from_picodollars(i128::from(grant.micro_dollars) * 1_000_000).to_string(),
             workspace: grant.workspace,
             expires_at: grant.expires_at,
         });
-        PersonSpec { name: (!name.is_empty()).then_some(name), disabled, erased, workspaces, grants: grants.collect() }
+        let time = |seconds: u64| (seconds != 0).then_some(seconds);
+        PersonSpec {
+            name: (!name.is_empty()).then_some(name),
+            disabled,
+            erased,
+            confirmed_at: time(confirmed_at),
+            suspended_at: time(suspended_at),
+            workspaces,
+            grants: grants.collect(),
+        }
     }
 }

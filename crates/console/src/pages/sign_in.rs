@@ -1,6 +1,5 @@
 //! Signing in and out.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::response::{AppendHeaders, IntoResponse, Response};
@@ -15,7 +14,7 @@ use tidegate_runtime::security::{Event, Kind};
 use crate::access::Role;
 use crate::app::SIGN_OUT;
 use crate::context::{Visit, forbidden};
-use crate::oidc::{Attempt, Oidc};
+use crate::oidc::{Attempt, Oidc, Scopes};
 use crate::params::Link;
 use crate::people::{self, Issuers};
 use crate::session::{self, Identity, Purpose, Session, SignInLink, set_cookie};
@@ -80,7 +79,13 @@ async fn use_link(visit: &Visit) -> Result<Response> {
 }
 
 pub(crate) async fn begin_oidc(visit: &Visit) -> Result<Response> {
-    let (address, attempt) = oidc(visit)?.begin(local_path(visit.query.get("next")).to_owned(), visit.now_ms).await?;
+    // Only a person who is stored can be refreshed.
+    let scopes = if visit.app.source.stores_people() { Scopes::WithOfflineAccess } else { Scopes::Configured };
+    redirect_to_provider(visit, local_path(visit.query.get("next")).to_owned(), scopes).await
+}
+
+async fn redirect_to_provider(visit: &Visit, next: String, scopes: Scopes) -> Result<Response> {
+    let (address, attempt) = oidc(visit)?.begin(next, scopes, visit.now_ms).await?;
     let sealed = visit.app.sealer.seal(Purpose::SignIn, &attempt, visit.now_ms + ATTEMPT.as_millis() as u64);
     let cookie = set_cookie(&visit.app.config.url, Purpose::SignIn, &sealed, ATTEMPT);
     Ok((StatusCode::SEE_OTHER, [(LOCATION, address), (SET_COOKIE, cookie)]).into_response())
@@ -100,6 +105,10 @@ async fn use_code(visit: &Visit, actor: &mut String) -> Result<Response> {
     let attempt = attempt.filter(|attempt| visit.query.get("state") == Some(&attempt.flow.state));
     let attempt =
         attempt.ok_or_else(|| unauthorized("This sign-in began in another browser, or more than 10 minutes ago. Start again."))?;
+    // The provider supports the scope, and does not allow it to this client.
+    if visit.query.get("error") == Some("invalid_scope") && attempt.has_added_scope {
+        return redirect_to_provider(visit, attempt.next, Scopes::Configured).await;
+    }
     if let Some(error) = visit.query.get("error") {
         let description = visit.query.get("error_description").unwrap_or_default();
         return Err(unauthorized(format!("The identity provider did not sign you in: {error}. {description}")));
@@ -108,25 +117,24 @@ async fn use_code(visit: &Visit, actor: &mut String) -> Result<Response> {
     let catalog = visit.app.source.catalog();
     let issuers = Issuers::of(oidc.issuer(), catalog.as_ref().map_or(&[], |catalog| &catalog.issuers));
     let wanted: Vec<&str> = issuers.claims().chain([&**groups_claim]).collect();
-    let mut claims = oidc.finish(&attempt, visit.query.required("code")?, &wanted, visit.now_ms).await?;
+    let mut signed_in = oidc.finish(&attempt, visit.query.required("code")?, &wanted, visit.now_ms).await?;
     if catalog.is_err() {
         // The claims that mappings test were not asked for.
-        claims.mark_incomplete();
+        signed_in.claims.mark_incomplete();
     }
-    let bound: BTreeSet<&String> = visit.app.bindings(catalog.as_deref().ok()).flat_map(|binding| &binding.groups).collect();
-    // Bindings only add roles, so one that is undecided can be left out.
-    let undecided = bound.iter().find_map(|pattern| claims.matches(groups_claim, pattern).err());
-    let groups: Vec<String> = bound.into_iter().filter(|pattern| claims.matches(groups_claim, pattern) == Ok(true)).cloned().collect();
+    let claims = &signed_in.claims;
+    let subject = claims.get("sub").as_str().unwrap_or_default();
+    let listed_as = issuers.identify(claims).unwrap_or_else(|_| PersonId::new(oidc.issuer(), subject));
+    let (groups, undecided) = people::bound_groups(&visit.app, oidc, &listed_as, claims);
     if groups.iter().map(|group| group.len() + 3).sum::<usize>() > GROUP_BYTES {
         return Err(forbidden(
             "You are in too many groups that have a binding to fit them into a cookie. An operator can bind your subject instead.",
         ));
     }
-    let subject = claims.get("sub").as_str().unwrap_or_default();
     let name = claims.display_name();
     *actor = format!("{name} {}", PersonId::new(oidc.issuer(), subject).actor_suffix());
     let person =
-        issuers.identify(&claims).inspect_err(|(claim, error)| tracing::warn!(claim, %error, "a person signed in without the issuer's `subject_claim`, and cannot create personal keys; add the claim to the ID token"));
+        issuers.identify(claims).inspect_err(|(claim, error)| tracing::warn!(claim, %error, "a person signed in without the issuer's `subject_claim`, and cannot create personal keys; add the claim to the ID token"));
     let person = person.ok().filter(|person| {
         let is_taken = people::is_taken(person, visit.app.source.person(person), subject);
         if is_taken {
@@ -142,12 +150,13 @@ async fn use_code(visit: &Visit, actor: &mut String) -> Result<Response> {
         api_subject: person.as_ref().map(|person| person.subject().to_owned()),
         is_stored,
     };
-    let viewer = visit.app.viewer(&identity(false), visit.now_ms);
+    let is_active = visit.app.source.listing(&listed_as, Some(claims)).is_none_or(|listing| listing.is_active);
+    let viewer = visit.app.viewer(&identity(false), visit.now_ms).filter(|_| is_active);
     let viewer = viewer.ok_or_else(|| forbidden(format!("{name} is disabled here. Ask an administrator.")))?;
     let mut is_stored = false;
     if visit.app.source.stores_people() {
         let person = person.as_ref().filter(|_| catalog.is_ok());
-        let stored = people::record(&*visit.app.source, &issuers, person, &viewer, &claims, config.bind_existing_keys).await;
+        let stored = people::record(&visit.app, oidc, &issuers, person, &viewer, &signed_in).await;
         let stored = stored.inspect_err(|error| {
             tracing::warn!(
                 subject,

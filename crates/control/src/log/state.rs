@@ -22,6 +22,7 @@ mod overrides;
 mod owners;
 mod people;
 mod prices;
+mod refresh_tokens;
 mod requests;
 mod resources;
 mod rollouts;
@@ -59,6 +60,7 @@ pub use sections::{FORMAT, SectionError};
 
 use changes::Changes;
 use managers::Managers;
+use refresh_tokens::RefreshTokens;
 use requests::Requests;
 use resources::Resources;
 
@@ -84,6 +86,7 @@ pub struct State {
     health: Health,
     grants: Grants,
     credit_entries: CreditEntries,
+    refresh_tokens: RefreshTokens,
 }
 
 impl State {

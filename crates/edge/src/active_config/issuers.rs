@@ -1,5 +1,7 @@
 //! Clients with a JWT instead of an API key. A token is verified here, with public keys that are fetched in the background.
 
+mod holder;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -9,10 +11,10 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidegate_identity::{Claims, KeySet, PersonId, TokenError, Unverified};
-use tidegate_proto::v1::RecordToken;
+use tidegate_proto::v1::{DirectoryEntry, RecordToken};
 use tidegate_runtime::cache::{Cache, Eviction};
 
-use crate::active_config::auth::{AuthFailure, Membership, People, Policy, Principal};
+use crate::active_config::auth::{AuthFailure, Membership, People, Person, Policy, Principal};
 use crate::config::IssuerConfig;
 
 /// The issuers of one configuration.
@@ -25,10 +27,11 @@ pub(crate) struct Issuers {
     /// By their IDs, the holders of tokens that say more than the control plane knows.
     pub(crate) unreported: Mutex<HashMap<Arc<str>, Holder>>,
     /// What has been in that list lately. Two tokens of one person may have different addresses.
-    listed: Cache<(String, String), ()>,
+    listed: Cache<(String, String, u64), ()>,
 }
 
-type Holder = (Arc<Principal>, RecordToken);
+/// Without a principal if no mapping gives the token access.
+type Holder = (Option<Arc<Principal>>, RecordToken);
 
 struct Verified {
     principal: Arc<Principal>,
@@ -36,6 +39,15 @@ struct Verified {
     expires: u64,
     /// The ID of its holder, then those that other subject claims give them. Disabling any of them rejects the token.
     ids: Vec<PersonId>,
+    /// The names that their entry in a directory may have, and the entry by which the mapping was chosen.
+    directory_names: Vec<String>,
+    listing: Option<Arc<DirectoryEntry>>,
+}
+
+impl Verified {
+    fn is_current(&self, people: &People) -> bool {
+        is_current(&self.principal, &self.ids[0], people) && people.listing(&self.directory_names) == self.listing.as_ref()
+    }
 }
 
 pub(crate) struct Issuer {
@@ -84,7 +96,7 @@ impl Issuers {
     /// The holder of `token`. [`AuthFailure::Unknown`] if it is no JWT.
     pub(crate) fn authenticate(&self, token: &[u8], people: &People, now: u64) -> Result<Arc<Principal>, AuthFailure> {
         let hash = *blake3::hash(token).as_bytes();
-        let verified = match self.tokens.get(&hash).filter(|known| is_current(&known.principal, &known.ids[0], people)) {
+        let verified = match self.tokens.get(&hash).filter(|known| known.is_current(people)) {
             Some(known) => known,
             None => self.verify(token, people, now).map(Arc::new).inspect(|verified| self.tokens.insert(hash, Arc::clone(verified)))?,
         };
@@ -139,32 +151,45 @@ impl Issuers {
         let claims = issuer.keys.verify(token, now)?;
         let expires = claims.check_time(now, CLOCK_SKEW)?;
         let IssuerConfig { name, issuer: iss, subject_claim, mappings, .. } = &issuer.config;
+        let claims = issuer.config.tested_claims(claims, None);
         let subject = claims.subject(subject_claim)?;
         let others = self.entries_of(iss).map(|entry| &*entry.subject_claim).chain(["sub"]).filter_map(|claim| claims.subject(claim).ok());
         let ids: Vec<PersonId> =
             [subject].into_iter().chain(others.filter(|other| *other != subject)).map(|one| PersonId::new(iss, one)).collect();
-        if self.entries_of(iss).any(|entry| ids.iter().any(|id| entry.disables(id.subject()))) {
+        let directory_names = claims.directory_names(iss, subject_claim);
+        let listing = people.listing(&directory_names).cloned();
+        let is_listed = self.entries_of(iss).any(|entry| ids.iter().any(|id| entry.disables(id.subject())));
+        if is_listed || listing.as_ref().is_some_and(|listing| !listing.active) {
             return Err(AuthFailure::PersonDisabled);
         }
-        let mapping = claims.select(mappings.iter().map(|mapping| &mapping.claims));
-        let mapping = mapping.map_err(|undecided| AuthFailure::Forbidden(undecided.message()))?.ok_or(AuthFailure::Unmapped)?;
-        let (policy, membership) = issuer.grants[mapping].clone();
+
         let id = people.stored(&ids[0]).map_or_else(|| ids[0].clone(), |person| PersonId::new(iss, person.id.subject()));
-        let new = || Arc::new(Principal::of_token(&id.usage_key(name), people.stored(&id).cloned(), policy, membership));
+        let person = people.stored(&id);
+        let report = holder::report(&issuer.config, &id, person.map(|person| &**person), &claims, now);
+        let groups = IssuerConfig::directory_groups(self.all.iter().map(|issuer| &issuer.config), iss, listing.as_deref());
+        let mapping = issuer.config.tested_claims(claims, groups).select(mappings.iter().map(|mapping| &mapping.claims));
+        let Some(mapping) = mapping.map_err(|undecided| AuthFailure::Forbidden(undecided.message()))? else {
+            // Their personal keys must lose the same access.
+            if !report.claims.is_empty() {
+                self.note_holder(None, person, report);
+            }
+            return Err(AuthFailure::Unmapped);
+        };
+
+        let (policy, membership) = issuer.grants[mapping].clone();
+        let new = || Arc::new(Principal::of_token(&id.usage_key(name), person.cloned(), policy, membership));
         let key = (number, mapping, id.subject().to_owned());
         let principal = self.principals.get_current(&key, |known| is_current(known, &id, people), new);
-        self.note_holder(&principal, &id, &claims);
-        Ok(Verified { principal, expires, ids })
+        self.note_holder(Some(Arc::clone(&principal)), person, report);
+        Ok(Verified { principal, expires, ids, directory_names, listing })
     }
 
-    fn note_holder(&self, principal: &Arc<Principal>, id: &PersonId, claims: &Claims) {
-        let name = Some(claims.display_name()).filter(|name| name.contains('@')).unwrap_or_default();
-        let person = principal.person.as_ref().map_or(id, |person| &person.id).to_string();
-        let token = RecordToken { person, token_id: principal.public_id.to_string(), name, ..RecordToken::default() };
-        let is_news = principal.person.as_ref().is_none_or(|person| token.added_to(&person.record).is_some());
+    fn note_holder(&self, principal: Option<Arc<Principal>>, person: Option<&Arc<Person>>, token: RecordToken) {
+        let is_news = person.is_none_or(|person| token.added_to(&person.record).is_some());
+        let listed_as = (token.token_id.clone(), token.name.clone(), token.issued_at);
         let mut unreported = self.unreported.lock();
-        if is_news && unreported.len() < MOST_UNREPORTED && self.listed.insert_new(&(token.token_id.clone(), token.name.clone()), ()) {
-            unreported.insert(Arc::clone(&principal.public_id), (Arc::clone(principal), token));
+        if is_news && unreported.len() < MOST_UNREPORTED && self.listed.insert_new(&listed_as, ()) {
+            unreported.insert(token.token_id.as_str().into(), (principal, token));
         }
     }
 }

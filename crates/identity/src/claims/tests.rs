@@ -93,3 +93,35 @@ fn times_have_an_allowance_for_clocks() {
     assert_eq!([at(69), at(70), at(229), at(230)], [Err(TokenError::NotYetValid), Ok(200), Ok(200), Err(TokenError::Expired)]);
     assert_eq!(Claims(json!({})).check_time(0, 30), Err(TokenError::NoExpiry));
 }
+
+#[test]
+fn a_token_updates_only_the_tested_claims_that_it_has() {
+    let parse = |json: &str| Claims::parse(json.as_bytes()).unwrap();
+    let stored = parse(r#"{"sub":"1","groups":["a","b"],"name":"Ann"}"#);
+    let updated = |token: &str| stored.updated_by(&parse(token), ["groups", "sub", "scope", "roles"]);
+    assert_eq!(updated(r#"{"sub":"2","groups":["b","a"],"name":"A","scope":"x"}"#).as_ref(), Some(&stored), "nothing tested differs");
+    assert_eq!(updated(r#"{"sub":"1","groups":[]}"#), Some(parse(r#"{"sub":"1","groups":[],"name":"Ann"}"#)));
+    assert_eq!(updated(r#"{"sub":"1"}"#), None, "a token without groups says nothing about them");
+}
+
+#[test]
+fn groups_are_replaced_under_any_name_of_the_claim() {
+    for claim in ["groups", "realm.roles", "/realm/roles", "/other/deep"] {
+        let json = r#"{"realm":{"roles":["old"]},"hasgroups":true,"_claim_names":{"groups":"src"}}"#;
+        let mut claims = Claims::parse(json.as_bytes()).unwrap();
+        claims.replace_groups(claim, &["new".to_owned()]);
+        assert_eq!(claims.matches(claim, "new"), Ok(true), "{claim}");
+        assert_eq!(claims.matches(claim, "old"), Ok(false), "{claim}");
+    }
+}
+
+#[test]
+fn a_required_verification_must_be_stated() {
+    for (stated, expected) in
+        [("", Err(Undecided::UnverifiedEmail)), (r#","email_verified":true"#, Ok(true)), (r#","xms_edov":"true""#, Ok(true))]
+    {
+        let mut claims = Claims::parse(format!(r#"{{"email":"ann@corp.test"{stated}}}"#).as_bytes()).unwrap();
+        claims.require_verified_email();
+        assert_eq!(claims.matches("email", "*@corp.test"), expected, "{stated}");
+    }
+}

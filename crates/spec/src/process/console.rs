@@ -111,7 +111,7 @@ pub struct OidcConfig {
     /// The client's secret: `env:NAME` or `file:PATH`. Leave it out for a public client.
     #[serde(rename = "client_secret")]
     pub client_secret_ref: Option<SecretRef>,
-    /// The scopes to request. Some providers, such as Okta and Dex, also need `groups`.
+    /// The scopes to request. Some providers, such as Okta and Dex, also need `groups`. `offline_access` is added if the provider supports it.
     #[serde(default = "scopes")]
     pub scopes: Vec<String>,
     /// The claim that lists a person's groups, in the ID token or at the userinfo endpoint: a name, a dotted path or a JSON pointer.

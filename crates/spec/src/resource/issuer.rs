@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tidegate_identity::{Claims, PersonId, Undecided, is_confidential};
+use tidegate_proto::v1::DirectoryEntry;
 
 use super::WorkspaceConfig;
 use super::key::KeyPolicy;
@@ -29,8 +30,11 @@ pub struct IssuerConfig {
     /// The claim that identifies a user in limits and records: a name, or a JSON pointer.
     #[serde(default = "default_subject_claim")]
     pub subject_claim: String,
+    /// Whether the claim `email` counts only with `email_verified` or Entra's `xms_edov`. A mapping that tests `email` needs this setting, unless
+    /// it tests one of those claims too.
+    pub email_verification: Option<EmailVerification>,
     /// People who have no access, by the value of `subject_claim`: no tokens, console sessions or personal keys. In a mesh, prefer
-    /// `tidegate people disable`, which a rollback does not undo.
+    /// `tidegate people disable`, which also finds their other IDs.
     #[serde(default)]
     pub disabled_subjects: Vec<String>,
     /// Lets the identity provider's directory deactivate people and set their groups, at `/scim/v2` of the client API.
@@ -46,16 +50,57 @@ pub struct IssuerConfig {
 }
 
 impl IssuerConfig {
-    /// The entry and mapping for the personal keys of somebody whose last sign-in at `issuer` had these claims.
+    /// The entry and mapping for the personal keys of somebody at `issuer` who has these stored claims, and this entry in its directory.
     ///
     /// # Errors
     /// When the claims do not decide it.
-    pub fn for_key<'a>(all: &'a [Self], issuer: &str, claims: &Claims) -> Result<Option<(&'a Self, &'a ClaimMapping)>, Undecided> {
+    pub fn for_key<'a>(
+        all: &'a [Self],
+        issuer: &str,
+        claims: &Claims,
+        listing: Option<&DirectoryEntry>,
+    ) -> Result<Option<(&'a Self, &'a ClaimMapping)>, Undecided> {
+        let groups = Self::directory_groups(all, issuer, listing);
         let select = |entry: &'a Self| {
             let conditions: Vec<_> = entry.mappings.iter().map(|mapping| &mapping.claims).collect();
-            Some(claims.select_for_key(&conditions).transpose()?.map(|found| (entry, &entry.mappings[found])))
+            let found = entry.tested_claims(claims.clone(), groups).select_for_key(&conditions);
+            Some(found.transpose()?.map(|found| (entry, &entry.mappings[found])))
         };
         all.iter().filter(|entry| PersonId::is_same_issuer(&entry.issuer, issuer)).find_map(select).transpose()
+    }
+
+    /// The groups of somebody at `issuer`, if its directory decides them.
+    pub fn directory_groups<'a>(
+        all: impl IntoIterator<Item = &'a Self>,
+        issuer: &str,
+        listing: Option<&'a DirectoryEntry>,
+    ) -> Option<DirectoryGroups<'a>> {
+        let listing = listing.filter(|listing| listing.has_groups)?;
+        let scim = all.into_iter().filter(|entry| PersonId::is_same_issuer(&entry.issuer, issuer)).find_map(|entry| entry.scim.as_ref())?;
+        (scim.authority == Authority::Directory).then(|| DirectoryGroups { claim: &scim.groups_claim, names: &listing.groups })
+    }
+
+    /// The claims as this entry's mappings see them.
+    #[must_use]
+    pub fn tested_claims(&self, mut claims: Claims, groups: Option<DirectoryGroups<'_>>) -> Claims {
+        if self.email_verification == Some(EmailVerification::Required) {
+            claims.require_verified_email();
+        }
+        if let Some(groups) = groups {
+            claims.replace_groups(groups.claim, groups.names);
+        }
+        claims
+    }
+
+    /// Whether a personal key without a mapping would get more in `workspace` than a mapping gives. Its person is known by `issuer`.
+    #[must_use]
+    pub fn restrict_people(all: &[Self], issuer: &str, workspace: Option<&str>) -> bool {
+        let is_own = |entry: &Self| PersonId::is_same_issuer(&entry.issuer, issuer);
+        let has_own = all.iter().any(is_own);
+        // Okta and Entra have several URLs, so any other entry may be meant for the same people.
+        let entries = all.iter().filter(|entry| if has_own { is_own(entry) } else { entry.keys != KeySource::Kubernetes });
+        let mut mappings = entries.flat_map(|entry| &entry.mappings);
+        mappings.any(|mapping| mapping.restricts() && mapping.workspace.as_deref().is_none_or(|name| Some(name) == workspace))
     }
 
     /// Whether `disabled_subjects` has this subject.
@@ -63,6 +108,25 @@ impl IssuerConfig {
     pub fn disables(&self, subject: &str) -> bool {
         self.disabled_subjects.iter().any(|disabled| disabled == subject)
     }
+}
+
+/// Whether an e-mail address needs the identity provider's word that it is verified. One that is said to be unverified never counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum EmailVerification {
+    /// It does.
+    Required,
+    /// It does not, because only administrators can set addresses.
+    Waived,
+}
+
+/// The groups that a directory gives a person, in place of a claim.
+#[derive(Debug, Clone, Copy)]
+pub struct DirectoryGroups<'a> {
+    /// The claim that mappings test.
+    pub claim: &'a str,
+    /// The names and external IDs of the groups.
+    pub names: &'a [String],
 }
 
 /// A directory that calls the gateway by SCIM 2.0.
@@ -121,6 +185,22 @@ pub struct ClaimMapping {
     pub workspace: Option<String>,
     /// What each holder may do, as if they had a key of their own.
     pub policy: KeyPolicy,
+}
+
+impl ClaimMapping {
+    fn restricts(&self) -> bool {
+        let KeyPolicy { allowed_models, limits, preferences, rules, deny_premium_tiers, deny_paid_tools, .. } = &self.policy;
+        !allowed_models.is_empty()
+            || !limits.is_empty()
+            || *preferences != Default::default()
+            || *rules != Default::default()
+            || *deny_premium_tiers
+            || *deny_paid_tools
+    }
+
+    fn tests(&self, claim: &str) -> bool {
+        self.claims.iter().any(|(name, _)| name.trim_start_matches('/') == claim)
+    }
 }
 
 /// Where an issuer's public keys are.
@@ -187,6 +267,18 @@ impl Validator<'_> {
         if let Some(index) = raw.disabled_subjects.iter().position(|text| !is_subject(text)) {
             let help = format!("write one exact subject, without `*` and without `jwt:{name}:`");
             self.error(place.get("disabled_subjects").item(index), "this would disable nobody", help);
+        }
+        let trusts_address =
+            |mapping: &ClaimMapping| mapping.tests("email") && !mapping.tests("email_verified") && !mapping.tests("xms_edov");
+        for (index, mapping) in raw.mappings.iter().enumerate() {
+            if raw.email_verification.is_none() && trusts_address(mapping) {
+                let help = "set `email_verification: required` on the issuer, or `waived` if only administrators can set addresses, as at Entra ID";
+                self.fault(
+                    place.get("mappings").item(index).get("claims"),
+                    "the mapping accepts an `email` that nobody has verified",
+                    help,
+                );
+            }
         }
         if let Some(login) = &raw.login {
             self.login(login, place.get("login"));

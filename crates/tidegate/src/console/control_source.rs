@@ -1,5 +1,7 @@
 //! The console's data source on a control node: this node's view of the whole mesh.
 
+mod sign_ins;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::ops::{ControlFlow, Range};
@@ -15,7 +17,9 @@ use tidegate_admin::read::{
     UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
-use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source};
+use tidegate_console::{
+    Catalog, ConsoleConfig, KeyAccess, KeyInfo, Listing, PersonInfo, PriceHistory, Prices, RefreshTokens, Resolution, SignIn, Source,
+};
 use tidegate_control::admin::Admin;
 use tidegate_control::log::state::{Id, organisation_of};
 use tidegate_control::{Node, Published, State};
@@ -25,7 +29,7 @@ use tidegate_edge::control_link::compile_resources;
 use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::{Filter, Row};
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Key, KeyRole, Person, RecordSignIn, Resource};
+use tidegate_proto::v1::{Key, KeyRole, Person, Resource};
 use tidegate_routing::EndpointId;
 use tidegate_runtime::BoxFuture;
 use tidegate_runtime::api_key::{self, Digester};
@@ -104,6 +108,10 @@ impl ControlSource {
             organisations: state.organisations_of_workspaces(),
         }
     }
+}
+
+fn stored_claims(state: &State, id: &PersonId) -> Claims {
+    state.person(id.as_str()).and_then(|person| Claims::parse(&person.claims)).unwrap_or_default()
 }
 
 fn key_info(resource: &Resource, organisations: &HashMap<String, String>) -> Option<KeyInfo> {
@@ -250,8 +258,10 @@ impl Source for ControlSource {
         let key = self.key(id)?;
         let compiled = self.compiled();
         let mapping = key.person.as_deref().and_then(PersonId::parse).and_then(|person| {
-            let claims = Claims::parse(&self.published.load().person(person.as_str())?.claims)?;
-            Some(IssuerConfig::for_key(&compiled.owners.issuers, person.issuer(), &claims).ok()??.1.policy.clone())
+            let state = self.published.load();
+            let claims = Claims::parse(&state.person(person.as_str())?.claims)?;
+            let listing = state.listing(&person, &claims);
+            Some(IssuerConfig::for_key(&compiled.owners.issuers, person.issuer(), &claims, listing.as_ref()).ok()??.1.policy.clone())
         });
         let levels = mapping.into_iter().chain([key_policy(&key.policy).ok()?]);
         let levels: Vec<_> =
@@ -263,7 +273,8 @@ impl Source for ControlSource {
         let state = self.published.load();
         let Some(key) = state.get(Kind::Key, id).and_then(|resource| Key::decode(resource.body.clone()).ok()) else { return false };
         let person = state.person(&key.person);
-        key_policy(&key.policy).is_ok_and(|policy| self.compiled().owners.admission.admits_stored(&key, policy, person, client))
+        let listing = PersonId::parse(&key.person).and_then(|id| state.listing(&id, &stored_claims(&state, &id)));
+        key_policy(&key.policy).is_ok_and(|policy| self.compiled().owners.admission.admits_stored(&key, policy, person, listing, client))
     }
 
     fn last_used(&self, ids: Vec<String>) -> BoxFuture<'_, BTreeMap<String, u64>> {
@@ -296,26 +307,19 @@ impl Source for ControlSource {
     }
 
     fn record_sign_in<'a>(&'a self, actor: &'a str, sign_in: SignIn) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            let SignIn { person, name, claims, workspaces, keys, other_ids, has_issuer } = sign_in;
-            let person = person.to_string();
-            let other_ids = other_ids.iter().map(PersonId::to_string).collect();
-            self.admin
-                .record_sign_in(
-                    actor,
-                    RecordSignIn {
-                        person,
-                        name,
-                        claims: claims.into(),
-                        workspaces,
-                        keys,
-                        other_ids,
-                        has_issuer,
-                        ..RecordSignIn::default()
-                    },
-                )
-                .await
-        })
+        Box::pin(self.admin.record_sign_in(actor, sign_ins::to_wire(sign_in)))
+    }
+
+    fn listing(&self, id: &PersonId, claims: Option<&Claims>) -> Option<Listing> {
+        let state = self.published.load();
+        let entry = state.listing(id, &claims.cloned().unwrap_or_else(|| stored_claims(&state, id)))?;
+        let compiled = self.compiled();
+        let groups = IssuerConfig::directory_groups(&compiled.owners.issuers, id.issuer(), Some(&entry));
+        Some(Listing { is_active: entry.active, deactivated_ms: entry.deactivated_ms, groups: groups.map(|groups| groups.names.to_vec()) })
+    }
+
+    fn refresh_tokens(&self) -> Option<&dyn RefreshTokens> {
+        Some(self)
     }
 
     fn admin(&self) -> Option<&InProcess> {

@@ -2,8 +2,8 @@
 
 use tidegate_admin::{AdminError, Result};
 use tidegate_identity::PersonId;
-use tidegate_proto::Kind;
 use tidegate_proto::v1::{Command, RecordToken, command};
+use tidegate_proto::{FeatureLevel, Kind};
 
 use super::directory::Directory;
 use crate::admin::Admin;
@@ -15,8 +15,13 @@ impl Admin {
         self.record_token_as("system/tokens", token).await
     }
 
-    async fn record_token_as(&self, actor: &str, token: RecordToken) -> Result<()> {
+    async fn record_token_as(&self, actor: &str, mut token: RecordToken) -> Result<()> {
         let state = self.parts.published.load();
+        if state.feature_level() < FeatureLevel::V8 {
+            token = RecordToken { person: token.person, token_id: token.token_id, name: token.name, ..RecordToken::default() };
+        }
+        // An edge's clock may be ahead.
+        token.issued_at = token.issued_at.min(self.parts.clock.unix_seconds());
         let known = state.person(&token.person);
         // Workloads can have a new subject for each job.
         let is_full = known.is_none() && state.newest().of_kind(Kind::Person).nth(MOST_TOKEN_HOLDERS).is_some();

@@ -10,7 +10,7 @@ use tidegate_proto::v1::{
 use super::draft::{Draft, is_declared, reject};
 use super::requests::Seen;
 use super::resources::BODY_BYTES;
-use super::{Id, State, cluster, credentials, credits, feature_level, keys, overrides, people, rollouts};
+use super::{Id, State, cluster, credentials, credits, feature_level, keys, overrides, people, refresh_tokens, rollouts};
 
 /// Longest name, actor, reason and request id, bytes.
 const TEXT_BYTES: usize = 1024;
@@ -163,10 +163,9 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
         command::Body::PutCredential(PutCredential { credential: None }) => {
             return Err(reject(RejectionCode::Malformed, "the credential is missing"));
         }
-        command::Body::ReturnRecords(_)
-        | command::Body::RecordErasures(_)
-        | command::Body::TakeRefreshTokens(_)
-        | command::Body::RecordRefreshes(_) => {
+        command::Body::TakeRefreshTokens(asked) => refresh_tokens::take(&mut draft, asked),
+        command::Body::RecordRefreshes(asked) => refresh_tokens::record(&mut draft, asked),
+        command::Body::ReturnRecords(_) | command::Body::RecordErasures(_) => {
             return Err(reject(RejectionCode::Malformed, "this version does not apply the command"));
         }
         command::Body::Packed(_) => return Err(reject(RejectionCode::Malformed, "the body is packed twice")),

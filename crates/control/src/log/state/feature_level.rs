@@ -3,8 +3,8 @@
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{Rejected, RejectionCode, SetFeatureLevel, command};
 
-use super::State;
 use super::draft::{Draft, reject};
+use super::{State, people};
 
 impl State {
     /// The level that bounds what may be written.
@@ -38,6 +38,9 @@ pub(super) fn set(draft: &mut Draft<'_>, set: &SetFeatureLevel) -> Result<(), Re
     };
     if draft.state.cluster_uid == 0 {
         draft.state.cluster_uid = set.cluster_uid;
+    }
+    if level >= FeatureLevel::V8 && draft.state.feature_level < FeatureLevel::V8 {
+        people::confirm_all(draft);
     }
     if level > draft.state.feature_level {
         draft.state.feature_level = level;

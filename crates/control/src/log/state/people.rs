@@ -3,16 +3,17 @@
 //! Disabling a person also sets `disabled` on their keys, so that those reach edges as any other revocation does.
 
 use prost::Message;
+use serde_json::json;
 use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::{Money, UnixMillis};
-use tidegate_proto::Kind;
 use tidegate_proto::v1::{
-    ErasePerson, GrantPerson, Person, PersonGrant, RecordSignIn, RecordToken, Rejected, RejectionCode, SetPersonDisabled,
+    DirectoryEntry, ErasePerson, GrantPerson, Person, PersonGrant, RecordSignIn, RecordToken, Rejected, RejectionCode, SetPersonDisabled,
 };
+use tidegate_proto::{FeatureLevel, Kind};
 
 use super::draft::{Draft, reject};
 use super::resources::{BODY_BYTES, Reach};
-use super::{Id, State, keys};
+use super::{Id, State, keys, refresh_tokens};
 
 impl State {
     /// A person who has signed in to the console, has used a token, or was disabled.
@@ -27,11 +28,20 @@ impl State {
         same.filter_map(|stored| self.person(stored)).find(|person| person.disabled)
     }
 
-    /// Everyone who is stored for an identity provider, with the claims of their last sign-in.
+    /// The entry of a SCIM directory for somebody with these claims.
+    pub fn listing(&self, id: &PersonId, claims: &Claims) -> Option<DirectoryEntry> {
+        self.newest().of_kind(Kind::DirectoryEntry).next()?;
+        let entry = id.directory_names(claims).iter().find_map(|name| self.get(Kind::DirectoryEntry, name))?;
+        DirectoryEntry::decode(entry.body.clone()).ok()
+    }
+
+    /// Everyone who is stored for an identity provider, with their claims. Somebody who has only used tokens has at most `sub`.
     pub(crate) fn people_at<'a>(&'a self, issuer: &'a str) -> impl Iterator<Item = (PersonId, Claims)> {
         self.newest().of_kind(Kind::Person).filter_map(move |(id, resource)| {
             let id = PersonId::parse(id.name()).filter(|id| id.is_at(issuer))?;
-            Some((id, Claims::parse(&Person::decode(resource.body.clone()).ok()?.claims).unwrap_or_default()))
+            let Person { claims, sub, .. } = Person::decode(resource.body.clone()).ok()?;
+            let of_tokens = || Claims::parse(json!({ "sub": sub }).to_string().as_bytes()).filter(|_| !sub.is_empty());
+            Some((id, Claims::parse(&claims).or_else(of_tokens).unwrap_or_default()))
         })
     }
 
@@ -44,13 +54,28 @@ impl State {
 }
 
 pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Result<(), Rejected> {
-    let RecordSignIn { person: id, name, claims, workspaces, keys: to_bind, other_ids, has_issuer, .. } = asked.clone();
+    let RecordSignIn { person: id, name, claims, workspaces, keys: to_bind, other_ids, has_issuer, roles, refresh_token } = asked.clone();
     let known = draft.state.person(&id).unwrap_or_default();
     if known.disabled {
         return Err(disabled(&id));
     }
-    let signed_in =
-        |known| Person { name: name.clone(), claims: claims.clone(), workspaces: workspaces.clone(), has_issuer, erased: false, ..known };
+    let signed_in = Person {
+        name,
+        claims: claims.clone(),
+        workspaces,
+        roles,
+        has_issuer,
+        // Replay: every node must store the same person, also one of 0.6.0.
+        confirmed_at: if draft.state.feature_level >= FeatureLevel::V8 { draft.now_seconds() } else { 0 },
+        ..Person::default()
+    };
+    let signed_in = |known: Person| Person {
+        keys: known.keys,
+        disabled_ms: known.disabled_ms,
+        grants: known.grants,
+        token_ids: known.token_ids,
+        ..signed_in.clone()
+    };
     let sub = |claims: &[u8]| Claims::parse(claims).and_then(|claims| Some(claims.subject("sub").ok()?.to_owned()));
     let is_successor = sub(&known.claims).zip(sub(&claims)).is_some_and(|(earlier, present)| earlier != present);
     let mut person = signed_in(known);
@@ -73,8 +98,10 @@ pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Res
             }
         }
         put(draft, other_id, &signed_in(other))?;
+        draft.state.refresh_tokens.remove(other_id);
     }
     put(draft, &id, &person)?;
+    refresh_tokens::replace(draft, &id, refresh_token);
     for public_id in &to_bind {
         // It may have been revoked meanwhile.
         let Ok((key_id, mut key)) = keys::present(draft, public_id) else { continue };
@@ -153,6 +180,7 @@ pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Re
     for (id, person) in people {
         let claims = Claims::parse(&person.claims).map(|claims| claims.withheld().to_stored().into()).unwrap_or_default();
         put(draft, id, &Person { name: String::new(), claims, erased: true, ..person })?;
+        draft.state.refresh_tokens.remove(id);
     }
     for public_id in &asked.keys {
         let Ok((id, mut key)) = keys::present(draft, public_id) else { continue };
@@ -177,21 +205,40 @@ pub(super) fn add_key(draft: &mut Draft<'_>, id: &str, public_id: &str) -> Resul
         person.keys.remove(oldest_revoked.ok_or_else(full)?);
     }
     person.keys.push(public_id.to_owned());
+    refresh_tokens::use_soon(draft, id);
     put(draft, id, &person)
+}
+
+/// Starts the time for which today's claims last.
+pub(super) fn confirm_all(draft: &mut Draft<'_>) {
+    let people = draft.state.newest().clone();
+    for (id, resource) in people.of_kind(Kind::Person) {
+        if let Ok(person) = Person::decode(resource.body.clone())
+            && !person.claims.is_empty()
+        {
+            draft.put_unaudited(id, Some(Person { confirmed_at: draft.now_seconds(), ..person }.encode_to_vec().into()));
+        }
+    }
 }
 
 pub(super) fn disabled(id: &str) -> Rejected {
     reject(RejectionCode::Conflict, format!("person `{id}` is disabled: enable them first"))
 }
 
-fn put(draft: &mut Draft<'_>, id: &str, person: &Person) -> Result<(), Rejected> {
+pub(super) fn put(draft: &mut Draft<'_>, id: &str, person: &Person) -> Result<(), Rejected> {
     if id.is_empty() || id.len() > ID_BYTES || person.encoded_len() > BODY_BYTES {
         return Err(reject(
             RejectionCode::Limit,
             format!("a person's id has 1 to {ID_BYTES} bytes, and their claims at most {BODY_BYTES}"),
         ));
     }
-    draft.put(&Id::new(Kind::Person, id), Some(person.encode_to_vec().into()), Reach::All);
+    let body = Some(person.encode_to_vec().into());
+    // Daily confirmations would push everything else out of the audit log.
+    if draft.state.person(id).is_some_and(|known| Person { confirmed_at: person.confirmed_at, ..known } == *person) {
+        draft.put_unaudited(&Id::new(Kind::Person, id), body);
+    } else {
+        draft.put(&Id::new(Kind::Person, id), body, Reach::All);
+    }
     Ok(())
 }
 

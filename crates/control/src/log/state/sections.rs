@@ -11,7 +11,7 @@ use thiserror::Error;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{
     AuditSection, ChangesSection, CreditsSection, FeatureLevelSection, GrantsSection, HealthSection, HistorySection, MembersSection,
-    MetaSection, OwnershipSection, PricesSection, RequestsSection, ResourcesSection, RolloutsSection,
+    MetaSection, OwnershipSection, PricesSection, RefreshTokensSection, RequestsSection, ResourcesSection, RolloutsSection,
 };
 
 use super::{Audit, BrokenChain, Changes, CreditEntries, Grants, Health, History, Managers, Prices, Requests, Resources, Rollouts, State};
@@ -92,6 +92,11 @@ impl State {
         if !self.managers.is_empty() {
             sections.push(section(OWNERSHIP, &|| self.managers.to_section().encode_to_vec()));
         }
+        if !self.refresh_tokens.is_empty() {
+            sections.push(section(REFRESH_TOKENS, &|| {
+                RefreshTokensSection { tokens: self.refresh_tokens().cloned().collect() }.encode_to_vec()
+            }));
+        }
         let cluster = Some(self.cluster().clone());
         let stored = FeatureLevelSection {
             level: self.feature_level.get(),
@@ -130,6 +135,7 @@ impl State {
         let grants: GrantsSection = take_optional(&mut sections, GRANTS)?;
         let credits: CreditsSection = take_optional(&mut sections, CREDITS)?;
         let ownership: OwnershipSection = take_optional(&mut sections, OWNERSHIP)?;
+        let refresh_tokens: RefreshTokensSection = take_optional(&mut sections, REFRESH_TOKENS)?;
         if let Some(unknown) = sections.into_keys().next() {
             return Err(SectionError::Unknown(unknown));
         }
@@ -162,6 +168,7 @@ impl State {
             health: Health::from_section(health).ok_or(SectionError::Digest(HEALTH))?,
             grants: Grants::from_section(grants).ok_or(SectionError::Digest(GRANTS))?,
             credit_entries: CreditEntries::from_section(credits),
+            refresh_tokens: refresh_tokens.tokens.into_iter().map(|token| (token.person.clone(), token)).collect(),
         })
     }
 
@@ -220,3 +227,4 @@ const GRANTS: &str = "grants";
 const CREDITS: &str = "credits";
 const OWNERSHIP: &str = "ownership";
 const FEATURE_LEVEL: &str = "feature_level";
+const REFRESH_TOKENS: &str = "refresh_tokens";

@@ -5,6 +5,7 @@ mod keys;
 mod owners;
 mod people;
 mod properties;
+mod refresh_tokens;
 mod rollouts;
 
 use bytes::Bytes;

@@ -84,7 +84,7 @@ pub(crate) struct Account {
     pub(crate) person: Option<Box<PersonalAccount>>,
     /// `None` when its owners are there, and its limits can be counted.
     pub(super) rejection: Option<Box<Rejection>>,
-    /// When the first of its person's grants expires, in Unix seconds.
+    /// When the first of its person's grants expires or their claims lapse, in Unix seconds.
     grant_ends: Option<u64>,
     /// What it was put together from.
     owners: Arc<Owners>,
@@ -253,8 +253,10 @@ impl Account {
             None => None,
             Some(name) => Some(owners.organisations.get(name).ok_or_else(|| format!("there is no organisation `{name}`"))?),
         };
-        let grant =
-            own.person.filter(|_| own.is_personal_key).map(|person| person.grant(&owners.issuers, own.membership.workspace.as_deref()));
+        let grant = own
+            .person
+            .filter(|_| own.is_personal_key)
+            .map(|person| person.grant(&owners.issuers, own.membership.workspace.as_deref(), unix_seconds()));
         let grant = match grant.transpose() {
             Ok(grant) => grant,
             Err(failure) => return Ok(Self::none(owners).rejected(failure, String::new())),
@@ -278,6 +280,7 @@ impl Account {
         }
         let granted = own.person.zip(workspace).filter(|(person, _)| !person.record.grants.is_empty());
         let grant_ends = granted.and_then(|(person, workspace)| person.raise(&mut limits, &workspace.name, unix_seconds()));
+        let grant_ends = grant_ends.into_iter().chain(grant.as_ref().and_then(|grant| grant.lapses_at)).min();
         let counted_in = named.or_else(|| person.as_ref()?.host.as_ref()?.organisation.as_deref());
         let counter_id =
             |present: &str| -> Arc<str> { own.person.map_or(present, |person| person.counter_id(present, &owners.issuers)).into() };
@@ -380,7 +383,7 @@ impl PersonalAccount {
     }
 }
 
-/// Read only for people who have a grant.
+/// Read only for personal keys, and for people who have a grant.
 #[cold]
 fn unix_seconds() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()

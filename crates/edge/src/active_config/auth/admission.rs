@@ -27,10 +27,18 @@ impl KeyAdmission {
         self.admits(&Principal::of_config(key, None), client)
     }
 
-    /// The same for a key of the control plane. `person` is the stored one of a personal key.
+    /// The same for a key of the control plane. `person` is the stored one of a personal key, and `listing` their entry in the directory.
     #[must_use]
-    pub fn admits_stored(&self, key: &v1::Key, policy: KeyPolicy, person: Option<v1::Person>, client: ClientAddress) -> bool {
-        let person = PersonId::parse(&key.person).map(|id| Arc::new(Person { id, record: person.unwrap_or_default(), revision: 0 }));
+    pub fn admits_stored(
+        &self,
+        key: &v1::Key,
+        policy: KeyPolicy,
+        person: Option<v1::Person>,
+        listing: Option<v1::DirectoryEntry>,
+        client: ClientAddress,
+    ) -> bool {
+        let person = PersonId::parse(&key.person)
+            .map(|id| Arc::new(Person { listing: listing.map(Arc::new), ..Person::new(id, person.unwrap_or_default(), 0) }));
         let named = |name: &str| (!name.is_empty()).then(|| name.into());
         let membership = Arc::new(Membership { organisation: named(&key.organisation), workspace: named(&key.workspace) });
         let principal = Principal {

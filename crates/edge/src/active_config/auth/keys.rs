@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use hashbrown::HashTable;
 use secrecy::SecretString;
+use tidegate_proto::v1::DirectoryEntry;
 
 use super::{AuthFailure, Digester, People, Person, Principal};
 use crate::active_config::hash;
@@ -98,12 +99,19 @@ impl Keys {
     }
 
     /// Adds or replaces a person, also in their keys.
-    pub(crate) fn put_person(&mut self, person: &Arc<Person>) {
-        self.people.set(person);
+    pub(crate) fn put_person(&mut self, person: &Person) {
+        let person = self.people.set(person);
         for id in &person.record.keys {
             if let Some(key) = self.by_id(id).filter(|key| key.person.as_ref().is_some_and(|own| own.id == person.id)) {
-                self.put(&Arc::new(key.with_person(Some(Arc::clone(person)))));
+                self.put(&Arc::new(key.with_person(Some(Arc::clone(&person)))));
             }
+        }
+    }
+
+    /// Sets or removes an entry of a directory, also in the keys of its person.
+    pub(crate) fn put_listing(&mut self, name: &str, entry: Option<DirectoryEntry>) {
+        for person in self.people.set_listing(name, entry) {
+            self.put_person(&person);
         }
     }
 

@@ -14,6 +14,7 @@ use secrecy::SecretString;
 use tidegate_proto::v1::{Bookmark, Delta, Position, Resource, ResourceId, Revoke, Snapshot, snapshot};
 use tidegate_proto::{Digest, Kind, ResourceMap};
 
+pub(super) use self::keys::InternalResources;
 use self::keys::KeySet;
 use crate::active_config::auth::{Keys, Policies, ReadPolicy};
 
@@ -100,7 +101,7 @@ impl Replica {
             floor: 0,
             leader_time_ms: 0,
             mesh: ResourceMap::default(),
-            keys: KeySet { table: Keys::empty(pepper), digest: Digest::default(), unusable: BTreeMap::new() },
+            keys: KeySet::new(Keys::empty(pepper)),
             policies: Policies::new(read_policy),
             partial: Partial::Nothing,
             revoked: BTreeMap::new(),
@@ -153,6 +154,10 @@ impl Replica {
 
     pub(crate) fn keys(&self) -> &Keys {
         &self.keys.table
+    }
+
+    pub(super) fn internal(&self) -> &InternalResources {
+        &self.keys.internal
     }
 
     pub(crate) fn keys_mut(&mut self) -> &mut Keys {
@@ -241,7 +246,7 @@ impl Replica {
                     index: begin.index,
                     leader_time_ms: begin.leader_time_ms,
                     mesh: ResourceMap::default(),
-                    keys: Box::new(KeySet { table, digest: Digest::default(), unusable: BTreeMap::new() }),
+                    keys: Box::new(KeySet::new(table)),
                 };
             }
             (Some(snapshot::Part::Chunk(chunk)), Partial::Snapshot { mesh, keys, .. }) => {

@@ -2,6 +2,9 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use tidegate_quota::{Dimension, Limit, Scope, StoreDown, Window};
 
+use tidegate_identity::DirectoryName;
+use tidegate_spec::resource::{Authority, ScimConfig};
+
 use super::*;
 use crate::active_config::auth::{Account, Keys, Membership, Owners, Policies, Policy, Principal};
 use crate::config::{KeyPolicy, KeySource, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
@@ -31,6 +34,8 @@ fn config(workspace: Option<&str>) -> MeshConfig {
         ca: None,
         subject_claim: "sub".into(),
         disabled_subjects: vec!["listed".into()],
+        email_verification: None,
+        scim: None,
         login: None,
         mappings: vec![ClaimMapping { claims: vec![("groups".into(), "interns".into())], workspace: workspace.map(Into::into), policy }],
     };
@@ -47,7 +52,7 @@ fn person(subject: &str, claims: &Value, workspaces: &[&str]) -> Arc<Person> {
     let workspaces = workspaces.iter().map(|name| (*name).to_owned()).collect();
     let keys = vec!["k".into(), "revoked".into()];
     let record = v1::Person { claims: claims.to_string().into(), workspaces, keys, has_issuer: true, ..v1::Person::default() };
-    Arc::new(Person { id: PersonId::new(ISSUER, subject), record, revision: 1 })
+    Arc::new(Person::new(PersonId::new(ISSUER, subject), record, 1))
 }
 
 /// The key has a budget of its own, and arrives before its person.
@@ -101,12 +106,12 @@ fn a_personal_key_has_the_restrictions_of_the_mapping() {
 }
 
 #[test]
-fn a_key_works_only_while_the_last_sign_in_gives_access() {
+fn a_key_works_only_while_the_claims_give_access() {
     let owners = Arc::new(Owners::of_config(&config(Some("eng")), 0));
     let omitted = AuthFailure::Forbidden(tidegate_identity::Undecided::Omitted.message());
     let unavailable = AuthFailure::Forbidden(tidegate_identity::Undecided::Unavailable.message());
     for (subject, claims, workspaces, expected) in [
-        ("ann", json!({ "groups": ["support"] }), &["eng"][..], None),
+        ("ann", json!({ "groups": ["interns"] }), &["eng"][..], None),
         ("ann", json!({ "groups": [] }), &["other"], Some(AuthFailure::Forbidden(NO_ACCESS))),
         ("ann", json!({ "_claim_names": { "groups": "src1" } }), &["eng"], Some(omitted)),
         ("ann", json!({ "_userinfo_failed": true }), &["eng"], Some(unavailable)),
@@ -176,7 +181,86 @@ fn a_change_of_the_issuer_lifts_no_restriction() {
 #[test]
 fn an_address_is_its_person_in_any_letter_case_and_another_subject_is_not() {
     let mut people = People::default();
-    ["Ann@example.org", "aB"].into_iter().for_each(|subject| people.set(&person(subject, &json!({}), &[])));
+    for subject in ["Ann@example.org", "aB"] {
+        people.set(&person(subject, &json!({}), &[]));
+    }
     let stored = |subject| people.stored(&PersonId::new(ISSUER, subject)).map(|person| person.id.subject().to_owned());
     assert_eq!(["ann@EXAMPLE.org", "ab"].map(stored), [Some("Ann@example.org".to_owned()), None]);
+}
+
+#[test]
+fn a_key_without_a_mapping_works_only_where_no_mapping_restricts_people() {
+    let support = person("ann", &json!({ "groups": ["support"] }), &["eng"]);
+    let support = Person::new(support.id.clone(), v1::Person { has_issuer: false, ..support.record.clone() }, 1);
+    let failure = |change: &dyn Fn(&mut IssuerConfig)| {
+        let mut issuers = config(Some("eng")).issuers;
+        change(&mut issuers[0]);
+        support.grant(&issuers, Some("eng"), 0).err()
+    };
+    assert_eq!(failure(&|_| {}), Some(AuthFailure::Forbidden(NO_MAPPING)));
+    assert_eq!(failure(&|issuer| issuer.mappings[0].workspace = None), Some(AuthFailure::Forbidden(NO_MAPPING)));
+    assert_eq!(failure(&|issuer| issuer.issuer.push_str("/oauth2/default")), Some(AuthFailure::Forbidden(OTHER_ISSUER)));
+    assert_eq!(failure(&|issuer| issuer.mappings[0].workspace = Some("sales".into())), None, "it restricts another workspace");
+    assert_eq!(failure(&|issuer| issuer.mappings[0].policy = KeyPolicy::default()), None, "it restricts nothing");
+    let of_pods = |issuer: &mut IssuerConfig| {
+        issuer.issuer = "https://cluster.test".into();
+        issuer.keys = KeySource::Kubernetes;
+    };
+    assert_eq!(failure(&of_pods), None, "service accounts are no people");
+}
+
+#[test]
+fn claims_count_for_30_days_unless_the_issuer_has_refused_them() {
+    const DAY: u64 = 86_400;
+    let issuers = config(Some("eng")).issuers;
+    let ann = person("ann", &json!({ "groups": ["interns"] }), &[]);
+    for (confirmed_at, suspended_at, now, expected) in [
+        (DAY, 0, 31 * DAY - 1, None),
+        (DAY, 0, 31 * DAY, Some(LAPSED)),
+        (DAY, DAY + 1, DAY + 2, Some(SUSPENDED)),
+        // Below feature level 8, nothing confirms them.
+        (0, 0, 400 * DAY, None),
+    ] {
+        let ann = Person::new(ann.id.clone(), v1::Person { confirmed_at, suspended_at, ..ann.record.clone() }, 1);
+        assert_eq!(ann.grant(&issuers, Some("eng"), now).err(), expected.map(AuthFailure::Forbidden), "{confirmed_at} {now}");
+    }
+}
+
+#[test]
+fn a_role_ends_with_the_group_that_gave_it() {
+    let roles = vec![WorkspaceRole { workspace: "eng".into(), claim: "groups".into(), pattern: "eng-*".into() }];
+    for (group, works) in [("eng-search", true), ("sales", false)] {
+        let ann = person("ann", &json!({ "groups": [group] }), &["eng"]);
+        let ann = Person::new(ann.id.clone(), v1::Person { roles: roles.clone(), ..ann.record.clone() }, 1);
+        assert_eq!(ann.grant(&config(Some("other")).issuers, Some("eng"), 0).is_ok(), works, "{group}");
+    }
+}
+
+#[test]
+fn the_directory_decides_about_a_key_as_far_as_it_is_the_authority() {
+    let ann = person("opaque", &json!({ "email": "ann@corp.test", "groups": ["interns"] }), &[]);
+    let listed = |active, groups: Option<&str>| DirectoryEntry {
+        active,
+        has_groups: groups.is_some(),
+        groups: groups.into_iter().map(Into::into).collect(),
+        ..DirectoryEntry::default()
+    };
+    for (authority, entry, expected) in [
+        (Authority::Directory, listed(true, None), None),
+        (Authority::Directory, listed(true, Some("interns")), None),
+        (Authority::Directory, listed(true, Some("sales")), Some(AuthFailure::Forbidden(NO_ACCESS))),
+        (Authority::Directory, DirectoryEntry { replaced_at: 5, ..listed(true, None) }, Some(AuthFailure::Forbidden(LAPSED))),
+        (Authority::Token, listed(true, Some("sales")), None),
+        (Authority::Token, listed(false, None), Some(AuthFailure::PersonDisabled)),
+    ] {
+        let mut config = config(Some("eng"));
+        config.issuers[0].scim = Some(ScimConfig { token_digest: [0; 32], authority, groups_claim: "groups".into() });
+        let owners = Arc::new(Owners::of_config(&config, 0));
+        let mut keys = Keys::empty(None);
+        keys.put(&key_of(&ann));
+        keys.put_person(&ann);
+        assert!(keys.by_id("k").unwrap().charged(&owners).is_ok(), "the directory does not have them yet");
+        keys.put_listing(&DirectoryName::UserName.of(ISSUER, "Ann@corp.test"), Some(entry.clone()));
+        assert_eq!(keys.by_id("k").unwrap().charged(&owners).err(), expected, "{authority:?} {entry:?}");
+    }
 }

@@ -61,6 +61,7 @@ impl Link {
         let revoked = self.replica.newest_revocation();
         let good = self.routed.good.clone();
         let keys = self.replica.keys().clone();
+        let internal = self.replica.internal().clone();
         let feature_level = self.shared().link.cluster_level.get().map_or(0, FeatureLevel::get);
         let control_nodes = self.nodes.learned().to_vec();
         let cluster_uid = self.cluster_uid;
@@ -72,7 +73,12 @@ impl Link {
             floor,
             confirmed_ms,
             // The stored format has people among the resources of the configuration.
-            mesh: good.iter().cloned().chain(keys.people().iter().filter_map(|person| resource_of_person(person))).collect(),
+            mesh: good
+                .iter()
+                .chain(internal.values())
+                .cloned()
+                .chain(keys.people().iter().filter_map(|person| resource_of_person(person)))
+                .collect(),
             keys: keys.iter().map(|principal| resource_of(principal)).collect(),
             revoked,
             build: BUILD.to_owned(),
@@ -128,7 +134,7 @@ fn resource_of(principal: &Principal) -> Resource {
 }
 
 /// `None` for one who was disabled ahead of their resource.
-fn resource_of_person(Person { id, record, revision }: &Person) -> Option<Resource> {
+fn resource_of_person(Person { id, record, revision, .. }: &Person) -> Option<Resource> {
     let id = ResourceId { kind: Kind::Person.as_str().to_owned(), name: id.to_string() };
     (*revision != 0).then(|| Resource { id: Some(id), body: record.encode_to_vec().into(), revision: *revision })
 }

@@ -17,9 +17,18 @@ pub(super) struct KeySet {
     pub(super) digest: Digest,
     /// Revisions of keys that cannot be used. They are part of the agreed state all the same.
     pub(super) unusable: BTreeMap<String, u64>,
+    /// The entries of directories and the final records, as they were received.
+    pub(super) internal: InternalResources,
 }
 
+/// By kind and name.
+pub(crate) type InternalResources = imbl::OrdMap<(Kind, String), Resource>;
+
 impl KeySet {
+    pub(super) fn new(table: Keys) -> Self {
+        Self { table, digest: Digest::default(), unusable: BTreeMap::new(), internal: InternalResources::new() }
+    }
+
     pub(super) fn put(
         &mut self,
         resource: Resource,
@@ -27,15 +36,23 @@ impl KeySet {
         revoked: &BTreeMap<String, u64>,
         unusable: &mut Vec<(String, String)>,
     ) {
-        let Some(id) = resource.id else { return };
+        let Some(id) = resource.id.clone() else { return };
         let used_at = self.table.by_id(&id.name).map_or(0, |earlier| earlier.used_at());
         self.remove(&id);
         self.digest.add(&id, resource.revision);
+        if let Some(kind) = internal_kind(&id) {
+            if kind == Kind::DirectoryEntry {
+                // An entry that cannot be read is inactive.
+                self.table.put_listing(&id.name, Some(v1::DirectoryEntry::decode(resource.body.clone()).unwrap_or_default()));
+            }
+            self.internal.insert((kind, id.name), resource);
+            return;
+        }
         if id.kind == Kind::Person.as_str() {
             // What cannot be read gives no access.
             let record = v1::Person::decode(resource.body).unwrap_or_else(|_| v1::Person { disabled: true, ..v1::Person::default() });
             if let Some(id) = PersonId::parse(&id.name) {
-                self.table.put_person(&Arc::new(Person { id, record, revision: resource.revision }));
+                self.table.put_person(&Person::new(id, record, resource.revision));
             }
             return;
         }
@@ -62,7 +79,12 @@ impl KeySet {
     }
 
     pub(super) fn remove(&mut self, id: &ResourceId) {
-        let revision = if id.kind == Kind::Person.as_str() {
+        let revision = if let Some(kind) = internal_kind(id) {
+            if kind == Kind::DirectoryEntry {
+                self.table.put_listing(&id.name, None);
+            }
+            self.internal.remove(&(kind, id.name.clone())).map(|known| known.revision)
+        } else if id.kind == Kind::Person.as_str() {
             let known = self.table.people().get(&id.name).map(|person| person.revision).filter(|revision| *revision != 0);
             self.table.remove_person(&id.name);
             known
@@ -82,8 +104,12 @@ impl KeySet {
         let (record, revision) = self.table.people().get(name).map(|known| (known.record.clone(), known.revision)).unwrap_or_default();
         let is_news = revision < index && !record.disabled;
         if is_news {
-            self.table.put_person(&Arc::new(Person { id, record: v1::Person { disabled: true, ..record }, revision }));
+            self.table.put_person(&Person::new(id, v1::Person { disabled: true, ..record }, revision));
         }
         is_news
     }
+}
+
+fn internal_kind(id: &ResourceId) -> Option<Kind> {
+    id.kind.parse().ok().filter(|kind: &Kind| kind.is_internal())
 }
