@@ -134,6 +134,9 @@ impl Validator<'_> {
         }
         let taken: Vec<SocketAddr> = listeners.iter().map(|listener| listener.address).chain(operations).collect();
         let console = file.console.as_ref().map(|raw| self.console(raw, &taken, &clients, root.get("console")));
+        if let Some(oidc) = file.console.as_ref().and_then(|console| console.oidc.as_ref()) {
+            self.console_issuer(&oidc.issuer, &file.issuers, root.get("console").get("oidc").get("issuer"));
+        }
         if !self.is_part && file.control.is_none() {
             self.standalone_sign_in(file, root);
         }

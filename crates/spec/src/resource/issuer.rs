@@ -240,6 +240,17 @@ impl Validator<'_> {
         each.collect()
     }
 
+    /// Warns if the people who sign in at the console's `issuer` can get no mapping.
+    pub(crate) fn console_issuer(&mut self, issuer: &str, issuers: &Named<IssuerConfig>, place: Place<'_>) {
+        let entries = || issuers.0.iter().map(|(_, entry)| entry);
+        let is_listed = entries().any(|entry| PersonId::is_same_issuer(&entry.issuer, issuer));
+        let mut of_people = entries().filter(|entry| entry.keys != KeySource::Kubernetes).flat_map(|entry| &entry.mappings);
+        if !is_listed && of_people.any(ClaimMapping::restricts) {
+            let message = "`issuers` has no entry for this URL, so personal keys are rejected wherever a mapping has restrictions";
+            self.warning(place, message, "add an entry with this `issuer` and the same mappings");
+        }
+    }
+
     fn issuer(&mut self, name: &str, raw: &IssuerConfig, names: &Names, place: Place<'_>) -> IssuerConfig {
         let fetched = match &raw.keys {
             KeySource::Discovery => Some(("issuer", &raw.issuer)),
