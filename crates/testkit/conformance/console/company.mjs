@@ -27,7 +27,13 @@ export class Company {
       { claims: { "/kubernetes.io/namespace": "search" }, workspace: "engineering" },
       { claims: { scp: "llm.use", email: "*@example.org" }, workspace: "engineering" },
     ];
-    const issuer = (audience, login) => ({ issuer: this.issuer, audiences: [audience], login, mappings });
+    const issuer = (audience, login) => ({
+      issuer: this.issuer,
+      audiences: [audience],
+      email_verification: "waived",
+      login,
+      mappings,
+    });
     this.config = this.sandbox.write("edge.yaml", {
       listeners: [{ address: at(1) }],
       operations: { address: at(2) },

@@ -4,6 +4,7 @@ import json
 import threading
 import time
 import urllib.parse
+import uuid
 from collections import Counter
 from typing import Any
 
@@ -27,6 +28,16 @@ class World(loopback.Server):
         self.credentials: dict[str, str] = {}
         self.events: list[dict[str, Any]] = []
         self.signing_key = ec.generate_private_key(ec.SECP256R1())
+        # By `sub`, the claims that a refresh returns. Whoever is missing has left.
+        self.people: dict[str, dict[str, Any]] = {}
+        # Each refresh token works once.
+        self.refresh_tokens: dict[str, str] = {}
+        # How far the server's clock is ahead, in seconds.
+        self.ahead = 0
+
+    def token(self, claims: dict[str, Any]) -> str:
+        now = int(time.time()) + self.ahead
+        return jwt.encode({"iss": f"{self.url}/login", "aud": "tidegate", "iat": now, "exp": now + 3_600} | claims, self.signing_key, "ES256")
 
 
 class Handler(loopback.Handler):
@@ -36,7 +47,7 @@ class Handler(loopback.Handler):
         issuer = f"{self.server.url}/login"
         if self.path.endswith("/openid-configuration"):
             addresses = {"authorization_endpoint": "/authorize", "token_endpoint": "/token", "jwks_uri": "/keys"}
-            self.respond({"issuer": issuer} | {name: issuer + path for name, path in addresses.items()})
+            self.respond({"issuer": issuer, "scopes_supported": ["openid", "offline_access"]} | {name: issuer + path for name, path in addresses.items()})
         elif self.path == "/login/keys":
             self.respond({"keys": [jwt.algorithms.ECAlgorithm.to_jwk(self.server.signing_key.public_key(), as_dict=True)]})
         elif isinstance(fault := self.server.faults.get(self.path.split("/")[1]), int):
@@ -48,15 +59,31 @@ class Handler(loopback.Handler):
         body = self.read_body()
         name = self.path.split("/")[1]
         if name == "login":
-            # The test passes the claims as the code.
-            claims = json.loads(dict(urllib.parse.parse_qsl(body.decode()))["code"])
-            claims |= {"iss": f"{self.server.url}/login", "aud": "tidegate", "exp": int(time.time()) + 600}
-            self.respond({"id_token": jwt.encode(claims, self.server.signing_key, "ES256")})
+            self.issue_tokens(dict(urllib.parse.parse_qsl(body.decode())))
         elif name == "services":
             self.server.events.append(json.loads(body))
             self.respond({})
         else:
             self.complete(name, json.loads(body))
+
+    def issue_tokens(self, form: dict[str, str]) -> None:
+        world = self.server
+        if "code" in form:
+            # The test passes the claims as the code.
+            claims = json.loads(form["code"])
+            world.people[claims["sub"]] = {name: value for name, value in claims.items() if name != "nonce"}
+        else:
+            world.requests["refresh"] += 1
+            if isinstance(fault := world.faults.get("login"), int):
+                self.respond({"error": "temporarily_unavailable"}, fault)
+                return
+            claims = world.people.get(world.refresh_tokens.pop(form["refresh_token"], ""))
+            if claims is None:
+                self.respond({"error": "invalid_grant"}, 400)
+                return
+        refresh_token = uuid.uuid4().hex
+        world.refresh_tokens[refresh_token] = claims["sub"]
+        self.respond({"id_token": world.token(claims), "refresh_token": refresh_token})
 
     def complete(self, provider: str, request: dict[str, Any]) -> None:
         self.server.requests[provider] += 1
