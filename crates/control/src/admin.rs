@@ -16,6 +16,7 @@ mod embedded;
 mod error;
 mod faults;
 mod feature_level;
+mod final_records;
 mod history;
 mod key_lifetime;
 mod keys;

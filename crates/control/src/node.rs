@@ -4,6 +4,7 @@ mod archive;
 mod config;
 mod connections;
 mod embedded;
+mod final_records;
 mod health;
 mod in_memory;
 mod leave;
@@ -288,9 +289,13 @@ impl Node {
             admin_address: config.admin_address.clone(),
             sync_address: config.sync_address.clone(),
             build,
-            ..MemberMeta::default()
+            data_directory: std::path::absolute(&config.consensus.directory).unwrap_or_default().display().to_string(),
         };
         leader::introduce(proposer.clone(), published.clone(), member, &tasks);
+        tasks.spawn(
+            "final-records",
+            final_records::run(config.consensus.directory.clone(), api.clone(), published.clone(), tasks.shutdown().clone()),
+        );
         tasks.spawn("audit-archive", archive::run(config.audit_archive, published.clone(), tasks.shutdown().clone()));
 
         tasks.spawn("leave-edges", leave_edges(consensus.clone(), followers.clone(), tasks.shutdown().clone()));

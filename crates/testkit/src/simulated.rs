@@ -225,7 +225,7 @@ pub fn foundation() -> Vec<command::Body> {
             .map(|(kind, name)| resource(kind, name, &Body::default()))
             .collect();
     vec![
-        raise_feature_level(FeatureLevel::NEWEST, 1),
+        raise_feature_level(FeatureLevel::NEWEST, 1, &[]),
         command::Body::Change(Change { upserts: resources, immediate: true, ..Change::default() }),
         command::Body::CreateKey(CreateKey { key: Some(key_of("test", KEY, "")), ..CreateKey::default() }),
     ]

@@ -190,6 +190,23 @@ pub struct Restored {
     /// Whether the change is in the audit log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub audited: Option<bool>,
+    /// The time of the backup's state, in Unix milliseconds.
+    pub backup_time_ms: u64,
+    /// False for a backup from before feature level 8. Only later revocations and disabling can then be recovered.
+    pub has_final_records: bool,
+    /// What was found in the old cluster's data directories. Its edges return their records when they connect.
+    pub recovered: RecoveredRecords,
+}
+
+/// Revocations, top-ups and other decisions from after a backup.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default)]
+pub struct RecoveredRecords {
+    /// How many were applied.
+    pub records: usize,
+    /// The data directories that had records of the old cluster.
+    pub directories: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

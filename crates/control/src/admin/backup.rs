@@ -13,10 +13,11 @@ use serde::{Deserialize, Serialize};
 use tidegate_admin::api::Restored;
 use tidegate_admin::{AdminError, Download, Json, Permission, Query, Result, Role};
 use tidegate_consensus::{BackupContents, BackupError};
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{EditCluster, FormerMember};
 use tidegate_runtime::spawn_blocking;
 use tokio::io::AsyncWriteExt;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -124,7 +125,7 @@ impl Admin {
         let consensus = &self.standing()?.consensus;
         let before = consensus.status();
         if before.cluster_id == cluster_id {
-            return Ok(Restored { cluster_id, node_id: before.node_id, restored: false, audited: None });
+            return Ok(Restored { cluster_id, node_id: before.node_id, ..Restored::default() });
         }
         let opened = spawn_blocking(move || Backup::open(&path)).await;
         let Backup { snapshot, usage } = opened.map_err(io::Error::other).flatten().map_err(of_storage)?;
@@ -135,12 +136,29 @@ impl Admin {
         };
         let new_id = cluster_id.clone();
         let is_mesh = self.embedded.is_none();
-        consensus.restore_from(&cluster_id, snapshot, Box::new(move |old| succeed(old, &new_id, is_mesh))).await.map_err(failed)?;
+        let (found, directories) = oneshot::channel();
+        let prepare = move |old: &mut BackupContents| succeed(old, &new_id, is_mesh).map(|directories| drop(found.send(directories)));
+        consensus.restore_from(&cluster_id, snapshot, Box::new(prepare)).await.map_err(failed)?;
         staged.into_iter().for_each(StagedRestore::keep);
-        let audited = self.note(context, Audit::restore_action(&cluster_id, time_of(&self.parts.published.load()))).await;
+        let backup_time_ms = time_of(&self.parts.published.load());
+        let audited = self.note(context, Audit::restore_action(&cluster_id, backup_time_ms)).await;
         self.standing()?.may_migrate.store(true, Ordering::Relaxed);
         self.wait_until_migrated().await?;
-        Ok(Restored { cluster_id, node_id: consensus.status().node_id, restored: true, audited: Some(audited) })
+
+        // This node's own directory may have the name of one that was lost. Its records are given back at each start.
+        let own = std::path::absolute(&self.standing()?.directory).ok();
+        let mut directories = directories.await.unwrap_or_default();
+        directories.retain(|directory| Some(directory) != own.as_ref());
+        let recovered = self.recover_records(&directories).await?;
+        Ok(Restored {
+            cluster_id,
+            node_id: consensus.status().node_id,
+            restored: true,
+            audited: Some(audited),
+            backup_time_ms,
+            has_final_records: self.parts.published.load().feature_level() >= FeatureLevel::V8,
+            recovered,
+        })
     }
 }
 
@@ -149,8 +167,8 @@ pub(super) fn time_of(state: &State) -> u64 {
     state.audit().entries().next_back().map_or(0, |entry| entry.time_ms).max(state.health().leader_time_ms())
 }
 
-/// Records the backup's cluster as the predecessor.
-fn succeed(old: &mut BackupContents, new_id: &str, is_mesh: bool) -> std::result::Result<(), String> {
+/// Records the backup's cluster as the predecessor. Returns the data directories of its nodes.
+fn succeed(old: &mut BackupContents, new_id: &str, is_mesh: bool) -> std::result::Result<Vec<PathBuf>, String> {
     let mut state = State::from_sections(old.sections.clone()).map_err(|error| error.to_string())?;
     if state.cluster().predecessors.iter().any(|earlier| earlier.id == new_id) {
         return Err(format!("an earlier cluster had the ID `{new_id}`: choose a new one"));
@@ -159,9 +177,11 @@ fn succeed(old: &mut BackupContents, new_id: &str, is_mesh: bool) -> std::result
     // The node of `tidegate serve` has no port, and nothing can join it.
     let can_join = |member: &FormerMember| is_mesh && member.address.ends_with(|last: char| last.is_ascii_digit());
     let expected = members.chain(state.cluster().former_members.clone()).filter(can_join).collect();
+    let directories = state.members_meta().values().map(|member| &member.data_directory).filter(|path| !path.is_empty());
+    let directories = directories.map(PathBuf::from).collect();
     state.succeed(old.cluster_id.clone(), expected, fastrand::u64(1..));
     old.sections = state.to_sections();
-    Ok(())
+    Ok(directories)
 }
 
 pub(super) fn of_storage(error: io::Error) -> AdminError {

@@ -33,7 +33,7 @@ pub(super) async fn list(admin: Admin, consistency: Consistency, Query(query): Q
     let state = admin.read(consistency).await?;
     let is_wanted =
         |id: &Id| kind.is_none_or(|kind| id.kind() == Some(kind)) && (!query.configuration || id.kind().is_none_or(Kind::is_configuration));
-    let resources = state.newest().iter().filter(|(id, _)| is_wanted(id));
+    let resources = state.newest().iter().filter(|(id, _)| is_wanted(id) && !id.kind().is_some_and(Kind::is_internal));
     let resources = resources.map(|(id, resource)| resource_view(id, resource, state.managers(id))).collect();
     Ok(Json(ResourceList { revision: state.revision(), resources }))
 }

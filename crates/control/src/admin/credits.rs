@@ -120,7 +120,8 @@ pub(super) async fn statement(
     let [ever, within, after] = usage(&admin, query.organisation.clone(), &span, now_ms).await?;
     let balance = |(name, purchased): (&str, i64)| {
         let since = |ms: u64| {
-            let entries = state.credit_entries().of(name).rev().take_while(|entry| entry.time_ms >= ms);
+            // An entry that has returned after a restore may follow later ones.
+            let entries = state.credit_entries().of(name).filter(|entry| entry.time_ms >= ms);
             entries.map(|entry| usd(entry.micro_dollars)).sum::<Money>()
         };
         let [ever, within, after] = [&ever, &within, &after].map(|totals| totals.get(name).copied().unwrap_or_default());

@@ -59,6 +59,10 @@ pub(super) async fn reinstate(
 
 impl Admin {
     async fn may_have_revoked(&self, state: &State, id: &str) -> Result<bool> {
+        if state.has_revoked(id) {
+            return Ok(true);
+        }
+        // Revocations below feature level 8 have no record.
         let audit = state.audit();
         let key = Some(ResourceId { kind: Kind::Key.as_str().to_owned(), name: id.to_owned() });
         let is_audited = audit.entries().flat_map(|entry| &entry.changes).any(|change| change.id == key);

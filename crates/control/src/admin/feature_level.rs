@@ -8,7 +8,7 @@ use tidegate_proto::{FeatureLevel, MIGRATE_HELP};
 
 use super::Admin;
 use super::request::Write;
-use crate::log::state::raise_feature_level;
+use crate::cluster::upgrade::raise_to;
 
 pub(super) async fn finalize(admin: Admin, Write(context, body): Write<Finalize>) -> Result<Json<Finalized>> {
     let to = body.level.map_or(Some(FeatureLevel::NEWEST), FeatureLevel::new);
@@ -27,7 +27,7 @@ pub(super) async fn finalize(admin: Admin, Write(context, body): Write<Finalize>
         supported.map_err(|error| AdminError::new(StatusCode::CONFLICT, "feature_level", error.to_string()))?;
         if !body.dry_run {
             context.needs_reason()?;
-            admin.write(&context, raise_feature_level(to, fastrand::u64(1..))).await?;
+            admin.write(&context, raise_to(to)).await?;
         }
     }
     Ok(Json(Finalized { from: from.get(), to: to.get(), dry_run: body.dry_run }))

@@ -27,7 +27,7 @@ impl FromRequestParts<Admin> for Admin {
 impl OperationInput for Admin {}
 
 /// How current the state has to be that a request reads.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Consistency {
     pub(super) min_index: Option<u64>,
     pub(super) stale: bool,

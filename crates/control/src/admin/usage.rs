@@ -12,7 +12,7 @@ use tidegate_admin::{AdminError, Json, Query, Result};
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Facet, Filter, Period, Row, is_own_key};
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Key, Resource};
+use tidegate_proto::v1::{Key, Resource, UsageErasure};
 use tidegate_routing::UptimeWindow;
 use tokio::time::timeout;
 
@@ -202,7 +202,14 @@ pub(super) async fn erase(
     let lower_case = query.user.to_ascii_lowercase();
     let expected = [query.user.as_str(), &lower_case].into_iter().filter(|name| PersonId::is_same_subject(name, &query.user));
     let names: BTreeSet<&str> = stored.iter().copied().chain(expected).collect();
-    store(&admin)?.erase(names.into_iter(), query.organisation.clone()).await?;
+    let erasure = |name: &str| UsageErasure {
+        user_digest: blake3::hash(name.as_bytes()).as_bytes().to_vec().into(),
+        organisation: query.organisation.clone(),
+        last_day: Period::day_of(now_ms).number(),
+    };
+    let erasures: Vec<UsageErasure> = names.into_iter().map(erasure).collect();
+    store(&admin)?.erase(erasures.clone()).await?;
+    admin.record_erasures(erasures).await?;
     Ok(Json(Erased {
         audited: admin.note(&context, "erase the usage of an end user".to_owned()).await,
         names: stored.len(),

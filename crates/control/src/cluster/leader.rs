@@ -123,8 +123,13 @@ pub fn introduce(proposer: Proposer, published: Published, member: tidegate_prot
     tasks.spawn("introduce", async move {
         loop {
             let status = proposer.agreement().status();
-            let member = tidegate_proto::v1::MemberMeta { node_id: status.node_id, ..member.clone() };
-            let known = published.load().members_meta().get(&status.node_id) == Some(&member);
+            let state = published.load();
+            let mut member = tidegate_proto::v1::MemberMeta { node_id: status.node_id, ..member.clone() };
+            if state.feature_level() < tidegate_proto::FeatureLevel::V8 {
+                member.data_directory.clear();
+            }
+            let known = state.members_meta().get(&status.node_id) == Some(&member);
+            drop(state);
             if status.node_id != 0 && status.leader.is_some() && !known {
                 let command = Command {
                     actor: "system/introduce".to_owned(),
@@ -139,7 +144,7 @@ pub fn introduce(proposer: Proposer, published: Published, member: tidegate_prot
             // Cancel-safe: nothing is lost with a dropped sleep.
             tokio::select! {
                 () = shutdown.requested() => return,
-                () = tokio::time::sleep(INTRODUCE_EVERY) => {}
+                () = tokio::time::sleep(if known { INTRODUCE_EVERY } else { INTRODUCE_AGAIN }) => {}
             }
         }
     });
@@ -147,3 +152,5 @@ pub fn introduce(proposer: Proposer, published: Published, member: tidegate_prot
 
 /// Addresses change with restarts only.
 const INTRODUCE_EVERY: Duration = Duration::from_secs(5);
+/// Until it is known, so that the first backup names its data directory.
+const INTRODUCE_AGAIN: Duration = Duration::from_millis(500);

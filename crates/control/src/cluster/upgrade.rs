@@ -9,7 +9,7 @@ mod support;
 use std::time::Duration;
 
 use thiserror::Error;
-use tidegate_proto::v1::Command;
+use tidegate_proto::v1::{Command, command};
 use tidegate_proto::{FeatureLevel, Problem};
 use tidegate_runtime::Shutdown;
 use tidegate_runtime::backoff::{Backoff, BackoffBounds};
@@ -121,7 +121,7 @@ impl Upgrades {
             reason: reason.to_owned(),
             // With an id it is sent again when its outcome is unknown.
             request_id: format!("upgrade-{:032x}", fastrand::u128(..)),
-            body: Some(raise_feature_level(level, fastrand::u64(1..))),
+            body: Some(raise_to(level)),
             ..Command::default()
         };
         self.proposer.submit(command).await?;
@@ -140,6 +140,13 @@ impl Upgrades {
         }
         Support { nodes, edges: gathered.edges }
     }
+}
+
+/// The command that raises the level, with its random parts.
+pub(crate) fn raise_to(level: FeatureLevel) -> command::Body {
+    let mut record_key = [0; 32];
+    getrandom::fill(&mut record_key).expect("the operating system has randomness after it has booted");
+    raise_feature_level(level, fastrand::u64(1..), &record_key)
 }
 
 const CHECK_INTERVAL: BackoffBounds = BackoffBounds { base: Duration::from_millis(250), cap: Duration::from_secs(10) };

@@ -135,8 +135,10 @@ mod tests {
 
     #[test]
     fn a_node_stops_before_a_feature_level_that_it_does_not_support() {
-        let entry =
-            |level| Command { body: Some(command::Body::SetFeatureLevel(SetFeatureLevel { level, cluster_uid: 1 })), ..Command::default() };
+        let entry = |level| Command {
+            body: Some(command::Body::SetFeatureLevel(SetFeatureLevel { level, cluster_uid: 1, ..SetFeatureLevel::default() })),
+            ..Command::default()
+        };
         let newest = FeatureLevel::NEWEST.get();
         assert_eq!(Machine::understands(&entry(newest).encode_to_vec()), Ok(()));
         let error = Machine::understands(&entry(newest + 1).encode_to_vec()).unwrap_err();

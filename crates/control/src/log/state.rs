@@ -12,10 +12,12 @@ mod credentials;
 mod credits;
 mod draft;
 mod feature_level;
+mod final_records;
 mod grants;
 mod health;
 mod history;
 mod id;
+mod issuers;
 mod keys;
 mod managers;
 mod overrides;
@@ -43,6 +45,7 @@ pub use changes::{Changed, Digests, REMEMBERED_CHANGES};
 pub use credits::CreditEntries;
 pub(crate) use credits::usd;
 pub use feature_level::raise_feature_level;
+pub use final_records::{FINAL_RECORDS_KEPT, record_name};
 pub use grants::Grants;
 pub use health::{Health, UptimeCounts};
 pub use history::{History, REVISION_BYTES_KEPT, REVISIONS_KEPT};
@@ -73,6 +76,8 @@ pub struct State {
     leader_time_ms: u64,
     feature_level: FeatureLevel,
     cluster_uid: u64,
+    /// Signs final records.
+    record_key: Bytes,
     cluster: Arc<ClusterRecord>,
     resources: Resources,
     managers: Managers,

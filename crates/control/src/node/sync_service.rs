@@ -15,7 +15,7 @@ use tidegate_proto::v1::sync_server::Sync;
 use tidegate_proto::v1::{
     ClusterIdentity, ControlMessage, EdgeMessage, EdgesReply, EdgesRequest, FindOwnerReply, FindOwnerRequest, FreshnessReply,
     FreshnessRequest, GoAway, HealthReport, Hello, KeyInfo, ManageReply, ManageRequest, QueryEdgesReply, QueryEdgesRequest, RecordToken,
-    ShareReports, SyncAddress, TokenReported, Welcome, control_message, edge_message,
+    RecordsReturned, ReturnRecords, ShareReports, SyncAddress, TokenReported, Welcome, control_message, edge_message,
 };
 use tidegate_proto::{FeatureLevel, Kind, OLDEST_VERSION};
 use tidegate_runtime::mesh::{Peer, Role};
@@ -217,11 +217,12 @@ impl Sync for SyncService {
         Ok(Response::new(TokenReported {}))
     }
 
-    async fn give_back(
-        &self,
-        _: Request<tidegate_proto::v1::ReturnRecords>,
-    ) -> Result<Response<tidegate_proto::v1::RecordsReturned>, Status> {
-        Err(Status::unimplemented("return"))
+    async fn give_back(&self, request: Request<ReturnRecords>) -> Result<Response<RecordsReturned>, Status> {
+        let taken = self.parts.admin.take_back(request.into_inner().records).await.map_err(|error| Status::unavailable(error.message))?;
+        if taken > 0 {
+            tracing::info!(records = taken, "an edge has returned revocations and other decisions that the restore had lost");
+        }
+        Ok(Response::new(RecordsReturned {}))
     }
 
     async fn manage(&self, request: Request<ManageRequest>) -> Result<Response<ManageReply>, Status> {

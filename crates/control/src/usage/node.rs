@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 use thiserror::Error;
 use tidegate_consensus::{MemberStatus, Room};
-use tidegate_ledger::{Period, Retention, RetentionClock};
+use tidegate_ledger::{Retention, RetentionClock};
 use tidegate_proto::v1::{UsageBatch, UsageErasure, UsageLogPosition, UsageRows};
 use tidegate_runtime::{Clock, Shutdown};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
@@ -173,15 +173,8 @@ impl MeshUsage {
         self.blocking(read).await
     }
 
-    /// Deletes the totals of the end users with these names up to today, on all nodes.
-    pub(crate) async fn erase(&self, names: impl Iterator<Item = &str>, organisation: Option<String>) -> Result<(), UsageError> {
-        let last_day = Period::day_of(self.0.parts.clock.unix_millis()).number();
-        let erasure = |name: &str| UsageErasure {
-            user_digest: Bytes::copy_from_slice(blake3::hash(name.as_bytes()).as_bytes()),
-            organisation: organisation.clone(),
-            last_day,
-        };
-        let erasures = names.map(erasure).collect();
+    /// Deletes the totals of end users, on all nodes.
+    pub(crate) async fn erase(&self, erasures: Vec<UsageErasure>) -> Result<(), UsageError> {
         let source = Bytes::copy_from_slice(&fastrand::u128(..).to_be_bytes());
         let rows = UsageRows { erasures, ..UsageRows::default() }.pack()?;
         self.replicate(vec![UsageBatch { source, sequence: 1, rows, ..UsageBatch::default() }]).await

@@ -136,7 +136,7 @@ impl Mesh {
             reports: AtomicU64::new(0),
             turn: AtomicU64::new(0),
         });
-        mesh.apply(raise_feature_level(FeatureLevel::NEWEST, 1));
+        mesh.apply(raise_feature_level(FeatureLevel::NEWEST, 1, &[]));
         mesh.declare();
         mesh.elect();
         tokio::spawn(Arc::clone(&mesh).lead());

@@ -428,12 +428,12 @@ async fn child_edge() {
 #[tokio::test]
 async fn an_edge_does_not_follow_a_new_cluster_of_the_same_name() {
     let mut following = two();
-    following.node.agree(raise_feature_level(FeatureLevel::NEWEST, 1));
+    following.node.agree(raise_feature_level(FeatureLevel::NEWEST, 1, &[]));
     following.ready_edge("e").await.edge.shutdown().await;
 
     // It has no keys, and its log is longer than the one that the edge has seen.
     let empty = ControlNode::new();
-    empty.agree(raise_feature_level(FeatureLevel::NEWEST, 2));
+    empty.agree(raise_feature_level(FeatureLevel::NEWEST, 2, &[]));
     for _ in 0..following.node.index() {
         empty.agree(command::Body::Note(Note { action: "filler".to_owned() }));
     }

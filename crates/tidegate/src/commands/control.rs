@@ -5,6 +5,7 @@ pub(super) mod backup;
 mod cluster;
 mod finalize;
 mod recovery;
+pub(super) mod restore_report;
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

@@ -1,12 +1,12 @@
-//! Removes what has expired: overrides, the old secrets of rotated API keys, and API keys that expired long ago.
+//! Removes what has expired: overrides, the old secrets of rotated API keys, API keys that expired long ago, and the oldest final records.
 
 use std::collections::BTreeMap;
 
 use prost::Message;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Expire, Key, Override, Resource, command};
+use tidegate_proto::v1::{Expire, FinalRecord, Key, Override, Resource, command};
 
-use crate::log::state::{Id, KEY_TOMBSTONE_SECONDS, State};
+use crate::log::state::{FINAL_RECORDS_KEPT, Id, KEY_TOMBSTONE_SECONDS, State};
 
 /// How much one command removes at most; the rest waits for the next command.
 const AT_ONCE: usize = 500;
@@ -18,6 +18,8 @@ pub(super) struct Schedule {
     applied: Option<u64>,
     /// Unix seconds. Keys of which nothing expires are left out.
     keys: BTreeMap<Id, u64>,
+    /// The time of each final record.
+    records: BTreeMap<Id, u64>,
 }
 
 impl Schedule {
@@ -28,8 +30,15 @@ impl Schedule {
             let mut read = 0;
             let keys = state.newest().of_kind(Kind::Key).inspect(|_| read += 1);
             self.keys = keys.filter_map(|(id, key)| Some((id.clone(), next_expiry(key)?))).collect();
+            self.records = state.newest().of_kind(Kind::FinalRecord).map(|(id, record)| (id.clone(), time_of(record))).collect();
             return read;
         };
+        for id in changed.iter().filter(|id| id.kind() == Some(Kind::FinalRecord)) {
+            match state.newest().get(id) {
+                Some(record) => self.records.insert(id.clone(), time_of(record)),
+                None => self.records.remove(id),
+            };
+        }
         let changed: Vec<Id> = changed.into_iter().filter(|id| id.kind() == Some(Kind::Key)).collect();
         for id in &changed {
             match state.newest().get(id).and_then(|key| next_expiry(key)) {
@@ -48,8 +57,23 @@ impl Schedule {
             state.newest().of_kind(Kind::Override).filter(|(_, resource)| Override::decode(resource.body.clone()).is_ok_and(has_passed));
         let overrides: Vec<String> = overrides.take(AT_ONCE).map(|(id, _)| id.name().to_owned()).collect();
         let keys: Vec<String> = self.keys.iter().filter(|(_, at)| **at <= now).take(AT_ONCE).map(|(id, _)| id.name().to_owned()).collect();
-        (!overrides.is_empty() || !keys.is_empty()).then_some(command::Body::Expire(Expire { overrides, keys, ..Expire::default() }))
+        let expire = Expire { overrides, keys, records: self.oldest_records(FINAL_RECORDS_KEPT) };
+        (expire != Expire::default()).then_some(command::Body::Expire(expire))
     }
+
+    /// The names of the records to remove, once there are a command's worth more than `kept`.
+    fn oldest_records(&self, kept: usize) -> Vec<String> {
+        if self.records.len() < kept + AT_ONCE {
+            return Vec::new();
+        }
+        let mut records: Vec<_> = self.records.iter().collect();
+        records.sort_by_key(|(_, time_ms)| **time_ms);
+        records.into_iter().take(AT_ONCE).map(|(id, _)| id.name().to_owned()).collect()
+    }
+}
+
+fn time_of(record: &Resource) -> u64 {
+    FinalRecord::decode(record.body.clone()).unwrap_or_default().time_ms
 }
 
 /// When a key is to be forgotten, or a secret of it removed.
@@ -107,5 +131,16 @@ mod tests {
         assert_eq!(schedule.follow(&state), 2);
         assert!(due(&schedule, &state, 19).is_empty());
         assert_eq!([due(&schedule, &state, 20), due(&schedule, &state, forgotten)], [["a"], ["a"]]);
+    }
+
+    #[test]
+    fn only_the_oldest_records_beyond_those_to_keep_are_removed() {
+        let count = AT_ONCE as u64 + 10;
+        let records = (0..count).map(|number| (Id::new(Kind::FinalRecord, &number.to_string()), count - number)).collect();
+        let schedule = Schedule { records, ..Schedule::default() };
+        assert!(schedule.oldest_records(11).is_empty());
+        let oldest = schedule.oldest_records(10);
+        assert_eq!(oldest.len(), AT_ONCE);
+        assert!(oldest.contains(&"10".to_owned()) && !oldest.contains(&"9".to_owned()));
     }
 }

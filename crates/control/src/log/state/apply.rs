@@ -10,7 +10,9 @@ use tidegate_proto::v1::{
 use super::draft::{Draft, is_declared, reject};
 use super::requests::Seen;
 use super::resources::BODY_BYTES;
-use super::{Id, State, cluster, credentials, credits, feature_level, keys, overrides, people, refresh_tokens, rollouts};
+use super::{
+    Id, State, cluster, credentials, credits, feature_level, final_records, keys, overrides, owners, people, refresh_tokens, rollouts,
+};
 
 /// Longest name, actor, reason and request id, bytes.
 const TEXT_BYTES: usize = 1024;
@@ -140,6 +142,7 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
         command::Body::Expire(asked) => {
             overrides::expire(&mut draft, &asked.overrides);
             keys::expire(&mut draft, &asked.keys);
+            final_records::expire(&mut draft, &asked.records);
         }
         command::Body::HealthBatch(batch) => {
             let now = draft.now_ms;
@@ -165,11 +168,13 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
         }
         command::Body::TakeRefreshTokens(asked) => refresh_tokens::take(&mut draft, asked),
         command::Body::RecordRefreshes(asked) => refresh_tokens::record(&mut draft, asked),
-        command::Body::ReturnRecords(_) | command::Body::RecordErasures(_) => {
-            return Err(reject(RejectionCode::Malformed, "this version does not apply the command"));
-        }
+        command::Body::ReturnRecords(asked) => final_records::take_back(&mut draft, &asked.records),
+        // It changes nothing but its records.
+        command::Body::RecordErasures(_) => {}
         command::Body::Packed(_) => return Err(reject(RejectionCode::Malformed, "the body is packed twice")),
     }
+    owners::revoke_keys_of_removed(&mut draft);
+    final_records::record(&mut draft, body);
     if draft.state.resources.newest().len() > RESOURCES {
         return Err(reject(RejectionCode::Limit, format!("more than {RESOURCES} resources")));
     }

@@ -124,12 +124,32 @@ pub(super) fn top_up(draft: &mut Draft<'_>, TopUp { organisation, id, micro_doll
             format!("more than {MOST_TOP_UPS} top-ups: raise `credits` in the configuration instead"),
         ));
     }
-    let sum = Id::new(Kind::TopUps, organisation);
-    let before = draft.body(&sum).map_or(0, |body| TopUps::read(body).micro_dollars);
-    let body = serde_json::to_vec(&TopUps { micro_dollars: before.saturating_add(*micro_dollars) }).unwrap_or_default();
-    draft.put(&sum, Some(body.into()), Reach::All);
+    add_to_sum(draft, organisation, *micro_dollars);
     add_entry(draft, organisation, id, *micro_dollars, note);
     Ok(())
+}
+
+/// Adds a top-up that a restore has lost, unless it was sent again. If its organization was lost too, the money waits for that.
+///
+/// Returns false if it needs another command, because an organization has one entry for each log index.
+pub(super) fn take_back(draft: &mut Draft<'_>, entry: CreditEntry) -> bool {
+    let entries = &draft.state.credit_entries;
+    if entries.get(&entry.organisation, &entry.id).is_some() {
+        return true;
+    }
+    if entries.of(&entry.organisation).next_back().is_some_and(|newest| newest.index == draft.index) {
+        return false;
+    }
+    add_to_sum(draft, &entry.organisation, entry.micro_dollars);
+    draft.state.credit_entries.push(CreditEntry { index: draft.index, ..entry });
+    true
+}
+
+fn add_to_sum(draft: &mut Draft<'_>, organisation: &str, micro_dollars: i64) {
+    let sum = Id::new(Kind::TopUps, organisation);
+    let before = draft.body(&sum).map_or(0, |body| TopUps::read(body).micro_dollars);
+    let body = serde_json::to_vec(&TopUps { micro_dollars: before.saturating_add(micro_dollars) }).unwrap_or_default();
+    draft.put(&sum, Some(body.into()), Reach::All);
 }
 
 /// Call it before an organization gets the new `body`. A statement needs the time of each change of its `credits`.

@@ -29,7 +29,8 @@ pub(super) struct Draft<'a> {
     managers_before: ManagerChanges,
     /// Ids that edges have to look up again though the newest side did not change.
     revisited: Vec<Id>,
-    unaudited: Vec<Id>,
+    /// As `before`, for [`Self::put_unaudited`].
+    unaudited: BTreeMap<Id, Option<Arc<Resource>>>,
     kill_streams: bool,
 }
 
@@ -47,7 +48,7 @@ impl<'a> Draft<'a> {
             before: BTreeMap::new(),
             managers_before: ManagerChanges::new(),
             revisited: Vec::new(),
-            unaudited: Vec::new(),
+            unaudited: BTreeMap::new(),
             kill_streams: false,
         }
     }
@@ -92,8 +93,8 @@ impl<'a> Draft<'a> {
     /// As [`Self::put`] for every edge, for a change that is nobody's decision. It makes no revision and no line of the audit log.
     pub(super) fn put_unaudited(&mut self, id: &Id, body: Option<Bytes>) {
         if self.body(id) != body.as_ref() {
+            self.unaudited.entry(id.clone()).or_insert(self.state.resources.newest().get(id).cloned());
             self.state.resources.put(id, body, self.index, Reach::All);
-            self.unaudited.push(id.clone());
         }
     }
 
@@ -126,6 +127,11 @@ impl<'a> Draft<'a> {
         self.before.keys()
     }
 
+    /// What was put so far, audited or not, with the body that it had before.
+    pub(super) fn earlier_bodies(&self) -> Vec<(Id, Option<Bytes>)> {
+        self.before.iter().chain(&self.unaudited).map(|(id, before)| (id.clone(), body_of(before.as_ref()).cloned())).collect()
+    }
+
     /// Writes what was done to the history, the audit log and the change records. Returns the new state and how many resources changed.
     pub(super) fn finish(self) -> (State, u32) {
         let Draft { mut state, index, now_ms, command, action, noted, before, managers_before, mut revisited, unaudited, kill_streams } =
@@ -142,7 +148,7 @@ impl<'a> Draft<'a> {
             })
             .collect();
         let is_audited = noted || !changes.is_empty() || !revisited.is_empty();
-        let mut ids: Vec<Id> = changes.iter().map(|(id, _, _)| id.clone()).chain(revisited).chain(unaudited).collect();
+        let mut ids: Vec<Id> = changes.iter().map(|(id, _, _)| id.clone()).chain(revisited).chain(unaudited.into_keys()).collect();
         ids.sort();
         ids.dedup();
         if !changes.is_empty() || !only_managers.is_empty() {

@@ -1,10 +1,11 @@
 //! The cluster's feature level as a part of the state.
 
+use bytes::Bytes;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{Rejected, RejectionCode, SetFeatureLevel, command};
 
 use super::draft::{Draft, reject};
-use super::{State, people};
+use super::{State, final_records, owners, people};
 
 impl State {
     /// The level that bounds what may be written.
@@ -28,8 +29,11 @@ impl State {
 }
 
 /// The command that raises a cluster to `level`. `cluster_uid` is a random number other than 0; a cluster that has a UID keeps it.
-pub fn raise_feature_level(level: FeatureLevel, cluster_uid: u64) -> command::Body {
-    command::Body::SetFeatureLevel(SetFeatureLevel { level: level.get(), cluster_uid, ..SetFeatureLevel::default() })
+///
+/// `record_key` must be unguessable.
+pub fn raise_feature_level(level: FeatureLevel, cluster_uid: u64, record_key: &[u8]) -> command::Body {
+    let record_key = if level >= FeatureLevel::V8 { Bytes::copy_from_slice(record_key) } else { Bytes::new() };
+    command::Body::SetFeatureLevel(SetFeatureLevel { level: level.get(), cluster_uid, record_key })
 }
 
 pub(super) fn set(draft: &mut Draft<'_>, set: &SetFeatureLevel) -> Result<(), Rejected> {
@@ -40,7 +44,10 @@ pub(super) fn set(draft: &mut Draft<'_>, set: &SetFeatureLevel) -> Result<(), Re
         draft.state.cluster_uid = set.cluster_uid;
     }
     if level >= FeatureLevel::V8 && draft.state.feature_level < FeatureLevel::V8 {
+        draft.state.record_key = set.record_key.clone();
         people::confirm_all(draft);
+        owners::revoke_keys_without_owner(draft);
+        final_records::record_audited_revocations(draft);
     }
     if level > draft.state.feature_level {
         draft.state.feature_level = level;

@@ -7,7 +7,7 @@ use tidegate_proto::v1::{CreateKey, EditKey, Key, KeySecret, Rejected, Rejection
 use super::apply::expect_revision;
 use super::draft::{Draft, reject};
 use super::resources::Reach;
-use super::{Id, people};
+use super::{Id, final_records, people};
 
 /// Time that an expired key stays known, seconds: its client is told that it has expired, not that it does not exist.
 pub const KEY_TOMBSTONE_SECONDS: u64 = 30 * 24 * 3600;
@@ -24,12 +24,16 @@ pub(super) fn create(draft: &mut Draft<'_>, asked: &CreateKey) -> Result<String,
     if draft.body(&id).is_some() {
         return Err(reject(RejectionCode::Exists, format!("{id} is there already")));
     }
+    if draft.state.has_revoked(&key.public_id) {
+        return Err(reject(RejectionCode::Conflict, format!("{id} was revoked, and stays so: give its holder a new key")));
+    }
     let mut key = key.clone();
     key.created_at = draft.now_seconds();
     key.creator = draft.actor().to_owned();
     for secret in &mut key.secrets {
         secret.created_at = key.created_at;
     }
+    final_records::apply_to_new_key(&draft.state, &mut key);
     if !key.person.is_empty() {
         people::add_key(draft, &key.person, &key.public_id)?;
     }

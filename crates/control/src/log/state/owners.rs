@@ -2,16 +2,18 @@
 //!
 //! They reach every edge at once, because keys that every edge has refer to them. So a staged rollout does not hold them back, and taking a rollout
 //! back has to restore them as well. An owner that keys belong to is not removed as a side effect of a prune or a rollback.
+//! Removing one by name revokes its keys, or else they would work again for the next owner of that name.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bytes::Bytes;
 use prost::Message;
 use serde::Deserialize;
-use tidegate_proto::Kind;
 use tidegate_proto::v1::{Change, Key, Resource, Rollout, RolloutStage};
+use tidegate_proto::{FeatureLevel, Kind};
 
-use super::resources::body_of;
+use super::draft::Draft;
+use super::resources::{Reach, body_of};
 use super::{Id, State};
 
 impl State {
@@ -103,6 +105,31 @@ impl State {
     pub fn organisations_of_workspaces(&self) -> HashMap<String, String> {
         let workspaces = self.newest().of_kind(Kind::Workspace);
         workspaces.filter_map(|(id, resource)| Some((id.name().to_owned(), organisation_in(&resource.body)?))).collect()
+    }
+}
+
+/// Revokes the keys of the owners that a command has removed.
+pub(super) fn revoke_keys_of_removed(draft: &mut Draft<'_>) {
+    let removed: BTreeSet<Id> = draft.touched().filter(|id| is_owner(id) && draft.body(id).is_none()).cloned().collect();
+    // Replay: 0.6.0 keeps them.
+    if !removed.is_empty() && draft.state.feature_level >= FeatureLevel::V8 {
+        revoke_keys(draft, |_, owner| removed.contains(owner));
+    }
+}
+
+/// Revokes the keys of the owners that were removed below feature level 8.
+pub(super) fn revoke_keys_without_owner(draft: &mut Draft<'_>) {
+    revoke_keys(draft, |state, owner| state.newest().get(owner).is_none());
+}
+
+fn revoke_keys(draft: &mut Draft<'_>, is_gone: impl Fn(&State, &Id) -> bool) {
+    let state = draft.state.clone();
+    for (id, resource) in state.newest().of_kind(Kind::Key) {
+        let Ok(key) = Key::decode(resource.body.clone()) else { continue };
+        let owners = [(Kind::Organisation, &key.organisation), (Kind::Workspace, &key.workspace)];
+        if owners.into_iter().any(|(kind, name)| !name.is_empty() && is_gone(&state, &Id::new(kind, name))) {
+            draft.put(id, None, Reach::All);
+        }
     }
 }
 

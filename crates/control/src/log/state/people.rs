@@ -7,7 +7,8 @@ use serde_json::json;
 use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::{Money, UnixMillis};
 use tidegate_proto::v1::{
-    DirectoryEntry, ErasePerson, GrantPerson, Person, PersonGrant, RecordSignIn, RecordToken, Rejected, RejectionCode, SetPersonDisabled,
+    DirectoryEntry, ErasePerson, GrantPerson, Key, Person, PersonGrant, RecordSignIn, RecordToken, Rejected, RejectionCode,
+    SetPersonDisabled,
 };
 use tidegate_proto::{FeatureLevel, Kind};
 
@@ -189,6 +190,15 @@ pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Re
         keys::put(draft, &id, &key)?;
     }
     Ok(())
+}
+
+/// Erases a person whose name a restore has brought back.
+pub(super) fn erase_again(draft: &mut Draft<'_>, id: &str) {
+    let Some(creator) = PersonId::parse(id).map(|id| id.actor_suffix()) else { return };
+    let keys = draft.state.newest().of_kind(Kind::Key).filter_map(|(_, resource)| Key::decode(resource.body.clone()).ok());
+    let keys = keys.filter(|key| key.creator.ends_with(&creator)).map(|key| key.public_id).collect();
+    // It is rejected if the person is unknown, or was enabled since.
+    let _ = erase(draft, &ErasePerson { people: vec![id.to_owned()], keys });
 }
 
 /// Makes a key one of a person's.

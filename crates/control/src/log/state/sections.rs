@@ -102,7 +102,7 @@ impl State {
             level: self.feature_level.get(),
             cluster_uid: self.cluster_uid,
             cluster,
-            ..FeatureLevelSection::default()
+            record_key: self.record_key.clone(),
         };
         sections.push(section(FEATURE_LEVEL, &|| stored.encode_to_vec()));
         sections
@@ -155,6 +155,7 @@ impl State {
             leader_time_ms: meta.leader_time_ms,
             feature_level: stored_level,
             cluster_uid: stored.cluster_uid,
+            record_key: stored.record_key,
             cluster: Arc::new(stored.cluster.unwrap_or_default()),
             resources,
             managers: Managers::from_section(ownership),

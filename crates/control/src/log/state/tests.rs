@@ -1,6 +1,7 @@
 //! Tests the effect of each command.
 
 mod feature_level;
+mod final_records;
 mod keys;
 mod owners;
 mod people;

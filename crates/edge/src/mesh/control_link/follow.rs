@@ -284,7 +284,7 @@ impl Link {
             instance: self.instance,
             max_feature_level: FeatureLevel::NEWEST.get(),
         };
-        self.opening = Some(Box::pin(stream::open(connection, hello)));
+        self.opening = Some(Box::pin(stream::open(connection, hello, self.replica.internal().clone())));
     }
 
     fn opened(&mut self, opened: Result<Stream, OpenError>) {

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use prost::Message;
 use thiserror::Error;
 use tidegate_proto::v1::sync_client::SyncClient;
-use tidegate_proto::v1::{ControlMessage, EdgeMessage, Goodbye, Hello, Nack, control_message, edge_message};
-use tidegate_proto::{FeatureLevel, MIGRATE_HELP};
+use tidegate_proto::v1::{
+    ControlMessage, EdgeMessage, FinalRecord, Goodbye, Hello, Nack, ReturnRecords, Welcome, control_message, edge_message,
+};
+use tidegate_proto::{FeatureLevel, Kind, MIGRATE_HELP};
 use tidegate_runtime::mesh::{ChannelOptions, Dial, Expect, HANDSHAKE_TIMEOUT, Role, channel, dial_error};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -14,6 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
+use super::replica::InternalResources;
 use crate::config::ControlEndpoint;
 
 /// An open stream.
@@ -40,6 +44,7 @@ pub(super) enum OpenError {
 }
 
 /// A channel to a control node, which connects when it is used.
+#[derive(Clone)]
 pub(super) struct Connection {
     pub(super) endpoint: ControlEndpoint,
     pub(super) channel: Channel,
@@ -53,8 +58,52 @@ impl Connection {
     }
 }
 
-/// Introduces the edge.
-pub(super) async fn open(Connection { endpoint, channel }: Connection, hello: Hello) -> Result<Stream, OpenError> {
+/// Introduces the edge. A cluster that replaces the edge's own first gets its final records, so that its snapshot revives no key.
+pub(super) async fn open(connection: Connection, hello: Hello, held: InternalResources) -> Result<Stream, OpenError> {
+    let stream = introduce(connection.clone(), hello.clone()).await?;
+    let is_replaced = match stream.first.as_ref().and_then(|first| first.body.as_ref()) {
+        Some(control_message::Body::Welcome(welcome)) => replaces(welcome, &hello.cluster_id, hello.cluster_uid),
+        _ => false,
+    };
+    let records = if is_replaced { final_records(&held) } else { Vec::new() };
+    if records.is_empty() {
+        return Ok(stream);
+    }
+    drop(stream);
+    give_back(&connection, &records).await?;
+    introduce(connection, hello).await
+}
+
+/// Whether the node's cluster is a successor of that one. A backup or a kept state from before clusters had UIDs has 0, so the ID alone decides.
+pub(super) fn replaces(welcome: &Welcome, cluster_id: &str, cluster_uid: u64) -> bool {
+    let is_ours = |uid: u64| uid == cluster_uid || uid == 0 || cluster_uid == 0;
+    welcome.cluster_uid != cluster_uid && welcome.predecessors.iter().any(|earlier| earlier.id == cluster_id && is_ours(earlier.uid))
+}
+
+/// Oldest first.
+fn final_records(held: &InternalResources) -> Vec<FinalRecord> {
+    let resources = held.iter().filter(|((kind, _), _)| *kind == Kind::FinalRecord);
+    let mut records: Vec<_> = resources.filter_map(|(_, resource)| FinalRecord::decode(resource.body.clone()).ok()).collect();
+    records.sort_by_key(|record| (record.time_ms, record.fact));
+    records
+}
+
+async fn give_back(connection: &Connection, records: &[FinalRecord]) -> Result<(), OpenError> {
+    let address = || connection.endpoint.address.clone();
+    let mut client = SyncClient::new(connection.channel.clone());
+    for chunk in records.chunks(RECORDS_AT_ONCE) {
+        match timeout(GIVE_BACK_TIMEOUT, client.give_back(ReturnRecords { records: chunk.to_vec() })).await {
+            Ok(Ok(_)) => {}
+            // Going back to 0.6.0 after a finalized upgrade is a restore, and that version takes no records.
+            Ok(Err(status)) if status.code() == Code::Unimplemented => break,
+            Ok(Err(status)) => return Err(of_status(address(), &status)),
+            Err(_elapsed) => return Err(OpenError::Unreachable { address: address(), reason: "it took no records in time".to_owned() }),
+        }
+    }
+    Ok(())
+}
+
+async fn introduce(Connection { endpoint, channel }: Connection, hello: Hello) -> Result<Stream, OpenError> {
     let address = endpoint.address.clone();
     let mut client = SyncClient::new(channel.clone()).max_decoding_message_size(LARGEST_MESSAGE);
     let (outgoing, queue) = mpsc::channel(OUTGOING);
@@ -148,6 +197,9 @@ fn of_status(address: String, status: &Status) -> OpenError {
 
 /// Time to connect and to be let in.
 const OPEN_TIMEOUT: Duration = HANDSHAKE_TIMEOUT.saturating_add(Duration::from_secs(2));
+/// What the node has applied by then is not applied again.
+const GIVE_BACK_TIMEOUT: Duration = Duration::from_secs(30);
+const RECORDS_AT_ONCE: usize = 1_000;
 /// Longer than the longest round trip between regions.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Messages that wait to be sent: reports, confirmations and rejections, a few per second.

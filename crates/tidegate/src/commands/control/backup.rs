@@ -15,6 +15,7 @@ use tidegate_admin::api::requests::OnlyReason;
 
 use self::bucket::Location;
 use super::cluster::done;
+use super::restore_report::{self, Installation};
 use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
 use crate::output::Output;
 
@@ -116,7 +117,10 @@ pub(super) fn restore(RestoreArgs { file, cluster_id, reason, plane }: &RestoreA
     let response = AdminClient::new(plane)?.upload::<Restored>(&path, backup)?;
     done(output, plane, &response, |response| match response.restored {
         false => format!("node {} belongs to cluster {cluster_id} already: nothing was restored", response.node_id),
-        true => format!("cluster {cluster_id} has node {} as its first voter", response.node_id),
+        true => {
+            let report = restore_report::lines(response, Installation::Mesh).join("\n");
+            format!("cluster {cluster_id} has node {} as its first voter\n{report}", response.node_id)
+        }
     });
     Ok(())
 }

@@ -10,7 +10,8 @@ use bytes::Bytes;
 use prometheus::Registry;
 use prost::Message;
 use secrecy::{ExposeSecret, SecretString};
-use tidegate_admin::{PREFIX, Principal, Role, Token};
+use tidegate_admin::api::Restored;
+use tidegate_admin::{AdminError, PREFIX, Principal, Role, Token};
 use tidegate_control::admin::OfferedProvider;
 use tidegate_control::{EmbeddedConfig, EmbeddedNode, Node};
 use tidegate_proto::Kind;
@@ -20,8 +21,9 @@ use tidegate_runtime::sealing::{Binding, Keyring, Sealed};
 
 use super::migration;
 use super::settings::{Setup, ensure_sealing_key, new_sealing_key};
+use crate::commands::control::restore_report::{self, Installation};
 use crate::commands::{control, providers};
-use crate::data_dir::{LockedDataDir, Secret};
+use crate::data_dir::{DataDir, LockedDataDir, Secret};
 
 /// A backup to restore.
 pub(in crate::commands) struct Restore {
@@ -30,6 +32,8 @@ pub(in crate::commands) struct Restore {
     /// The text of the sealing key file, unless the data directory has it.
     sealing_key: Option<SecretString>,
     without_credentials: bool,
+    /// Where the control node of the old server may have its data, if that was moved since the backup.
+    old_directories: Vec<PathBuf>,
 }
 
 impl Restore {
@@ -43,6 +47,11 @@ impl Restore {
             bail!("{} has data already; restore into an empty directory, or start without --restore", directory.path().display());
         }
         let backup = std::fs::read(path).with_context(|| format!("read {}", path.display()))?.into();
+        // A data directory has `backups/NAME` and `secrets/sealing-key`.
+        let above = |file: &Path| Some(std::path::absolute(file).ok()?.parent()?.parent()?.to_owned());
+        let candidates = [above(path), sealing_key.and_then(above), DataDir::of_user("serve").ok()];
+        let old_directories = candidates.into_iter().flatten().map(|old| old.join(DIRECTORY)).filter(|old| old.exists()).collect();
+
         let own = directory.secret_path(Secret::SealingKey);
         let sealing_key = match sealing_key {
             Some(file) => {
@@ -56,7 +65,7 @@ impl Restore {
             None if own.exists() => None,
             None => Some(new_sealing_key()?),
         };
-        Ok(Self { path: path.to_owned(), backup, sealing_key: sealing_key.filter(|_| !own.exists()), without_credentials })
+        Ok(Self { path: path.to_owned(), backup, sealing_key: sealing_key.filter(|_| !own.exists()), without_credentials, old_directories })
     }
 
     async fn run(&self, node: &Node, cluster_id: &str, keyring: &Keyring) -> anyhow::Result<()> {
@@ -64,7 +73,8 @@ impl Restore {
         let request = request.header("x-reason", "tidegate serve --restore").body(self.backup.clone())?;
         let principal = Principal { name: ADMIN.to_owned(), roles: Role::ALL.into() };
         let restored = node.admin().in_process().call(principal, request).await;
-        restored.map_err(|error| anyhow!("restore {}: {}", self.path.display(), error.message))?;
+        let failed = |error: AdminError| anyhow!("restore {}: {}", self.path.display(), error.message);
+        let mut restored: Restored = serde_json::from_slice(&restored.map_err(failed)?)?;
         let locked = undecryptable(node, keyring);
         if !locked.is_empty() && !self.without_credentials {
             bail!(
@@ -73,6 +83,13 @@ impl Restore {
                 locked.join(", ")
             );
         }
+
+        let more = node.admin().recover_records(&self.old_directories).await.map_err(failed)?;
+        restored.recovered.records += more.records;
+        restored.recovered.directories.extend(more.directories);
+        restored.recovered.directories.sort();
+        restored.recovered.directories.dedup();
+        tracing::warn!("restored {}. {}", self.path.display(), restore_report::lines(&restored, Installation::OneServer).join(" "));
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use tidegate_proto::v1::FeatureLevelSection;
 use super::*;
 
 fn raise(level: u32, cluster_uid: u64) -> Command {
-    command(raise_feature_level(FeatureLevel::new(level).unwrap(), cluster_uid))
+    command(raise_feature_level(FeatureLevel::new(level).unwrap(), cluster_uid, b"key"))
 }
 
 #[test]
@@ -39,7 +39,9 @@ fn a_snapshot_of_an_unsupported_level_is_rejected() {
     let mut sections = State::default().to_sections();
     sections.push((
         "feature_level".into(),
-        FeatureLevelSection { cluster: None, level: FeatureLevel::NEWEST.get() + 1, cluster_uid: 1 }.encode_to_vec().into(),
+        FeatureLevelSection { level: FeatureLevel::NEWEST.get() + 1, cluster_uid: 1, ..FeatureLevelSection::default() }
+            .encode_to_vec()
+            .into(),
     ));
     let error = State::from_sections(sections).unwrap_err();
     assert!(matches!(error, SectionError::FeatureLevel(_)) && error.to_string().contains("use a newer version"), "{error}");

@@ -38,7 +38,7 @@ fn any_command() -> impl Strategy<Value = Command> {
                 ..Override::default()
             }),
         })),
-        1 => (0..3u8).prop_map(|name| command::Body::Expire(Expire { overrides: vec![format!("provider/{name}")], keys: Vec::new() })),
+        1 => (0..3u8).prop_map(|name| command::Body::Expire(Expire { overrides: vec![format!("provider/{name}")], ..Expire::default() })),
         3 => (0..60u64, 1..4i32, 2..5i32).prop_map(|(revision, from, to)| {
             command::Body::AdvanceRollout(AdvanceRollout { revision, from, to, note: String::new(), cohort: vec!["x".into()] })
         }),

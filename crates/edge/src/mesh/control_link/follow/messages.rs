@@ -8,6 +8,7 @@ use tidegate_proto::Kind;
 use tidegate_proto::v1::{ControlMessage, EdgeQuery, ResourceId, Revoke, Welcome, control_message, edge_message};
 
 use super::super::replica::Taken;
+use super::super::stream;
 use super::super::validation::{Rejection, Stage};
 use super::{Ended, Link, millis_to_micros};
 
@@ -118,11 +119,8 @@ impl Link {
         (is_same || self.is_replaced_by(welcome)) && self.config.cluster_id.as_ref().is_none_or(answers_to)
     }
 
-    /// A backup or a kept state from before clusters had UIDs has 0, so the ID alone decides.
     fn is_replaced_by(&self, welcome: &Welcome) -> bool {
-        let is_ours = |uid: u64| uid == self.cluster_uid || uid == 0 || self.cluster_uid == 0;
-        welcome.cluster_uid != self.cluster_uid
-            && welcome.predecessors.iter().any(|earlier| earlier.id == self.cluster_id && is_ours(earlier.uid))
+        stream::replaces(welcome, &self.cluster_id, self.cluster_uid)
     }
 
     /// The edge serves with what it has until the successor's snapshot is complete.
