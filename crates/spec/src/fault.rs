@@ -25,12 +25,22 @@ pub struct Fault {
 pub enum FaultEffect {
     /// Edges reject the keys that it applies to.
     RejectsKeys,
+    /// It contradicts another resource, so a change of either one causes it.
+    Conflicts,
     /// It matches nothing, or allows everything.
     RestrictsNothing,
     /// It names a built-in provider that is not configured. An edge's environment may add that.
     LacksProvider,
     /// It works, but edges below feature level 8 do not resolve its name.
     NeedsLevel8,
+}
+
+impl FaultEffect {
+    /// Whether a change that causes it is rejected even if it writes another resource. A name that no longer matches is not: vendors retire models.
+    #[must_use]
+    pub fn blocks_any_change(self) -> bool {
+        matches!(self, Self::RejectsKeys | Self::Conflicts)
+    }
 }
 
 /// The faults of a configuration, as the code of edges finds them.
@@ -78,7 +88,7 @@ pub fn add_to_report(faults: &[Fault], report: &mut Report) {
         let steps = problem.path.split(['.', '[', ']']).filter(|step| !step.is_empty());
         let place = steps.fold(resource, |place, step| step.parse().map_or_else(|_| place.get(step), |index| place.item(index)));
         let found = problem.help.iter().fold(place.problem(&problem.message), |found, help| found.help(help));
-        report.problems.push(crate::document::Problem { is_unknown_name: *effect != FaultEffect::RejectsKeys, ..found.fault() });
+        report.problems.push(crate::document::Problem { is_unknown_name: !effect.blocks_any_change(), ..found.fault() });
     }
     report.tidy();
 }

@@ -87,6 +87,14 @@ impl Names {
             || self.discovered.iter().any(|slug| slug == model)
     }
 
+    /// Whether an entry of a restriction is a slug or a pattern as it is written, whether or not it matches anything.
+    pub(crate) fn is_literal(&self, entry: &str) -> bool {
+        match self.models.get(entry) {
+            Some(slug) => slug == entry,
+            None => can_only_be_declared(entry) || (entry.contains('*') && !entry.contains(':')),
+        }
+    }
+
     /// The slug of the model that a slug or alias means. An unknown name stays as it is.
     pub(crate) fn slug<'a>(&'a self, name: &'a str) -> &'a str {
         self.models.get(name).map_or(name, String::as_str)
@@ -136,9 +144,9 @@ impl<'a> Validator<'a> {
         self.dangling.entry("models").or_default().push(slug.to_owned());
     }
 
-    /// Reports a slug in a restriction that is not declared. Patterns and other names are resolved by the code of edges, which finds their faults.
+    /// Reports a slug in a restriction that is not declared. Patterns, variants, versions and short names are resolved by the code of edges, which finds their faults.
     pub(crate) fn restricted_model(&mut self, entry: &str, names: &Names, place: Place<'_>) {
-        if entry.contains('/') && !entry.contains('*') {
+        if can_only_be_declared(entry) {
             self.known_model_or_class(entry, names, place);
         }
     }
@@ -234,6 +242,12 @@ where
     let environment = Environment::default();
     let mut validator = Validator::new(&environment, Secrets::Optional, Sealed::Unopened, report, Place::of(&tree));
     Some(validate(&mut validator, &raw, Place::of(&tree)))
+}
+
+/// Whether a name in a restriction must be a declared slug, alias or class: it has an author, and is no pattern, variant or version.
+fn can_only_be_declared(name: &str) -> bool {
+    let may_be_version = name.contains("-20") || name.ends_with("-latest");
+    name.contains('/') && !name.contains(['*', ':']) && !may_be_version
 }
 
 /// Lower-case letters, digits and `-._`, as in provider and preset slugs.

@@ -29,7 +29,7 @@ impl Admin {
         self.reject_faults_in(state, changes, BTreeSet::new()).await
     }
 
-    /// Rejects every new fault of the `written` resources, and of the others those that would stop API keys.
+    /// Rejects every new fault of the `written` resources, and of the others those that would stop API keys or are conflicts.
     async fn reject_faults_in(&self, state: &Arc<State>, changes: &Changes, written: BTreeSet<Id>) -> Result<()> {
         if changes.is_empty() {
             return Ok(());
@@ -44,7 +44,7 @@ impl Admin {
             let before = last.of(&state, audit);
             let is_written = |fault: &Fault| fault.problem.resource.as_ref().is_some_and(|id| written.contains(&Id::from(id)));
             let mut faults = introduced(before.as_ref().map_or(&[], |before| &before.faults), after.faults.clone());
-            faults.retain(|fault| fault.effect == FaultEffect::RejectsKeys || is_written(fault));
+            faults.retain(|fault| fault.effect.blocks_any_change() || is_written(fault));
             if faults.is_empty() && changes.keys().any(applies_to_keys) {
                 faults = newly_rejected_keys(&state, before.as_deref(), &after);
             }
@@ -102,7 +102,7 @@ fn newly_rejected_keys(state: &State, before: Option<&Audit>, after: &Audit) -> 
             continue;
         }
         let mut found = (after.of_key)(&key);
-        found.retain(|fault| fault.effect == FaultEffect::RejectsKeys);
+        found.retain(|fault| fault.effect.blocks_any_change());
         if !found.is_empty() {
             faults.extend(introduced(&before.map(|before| (before.of_key)(&key)).unwrap_or_default(), found));
         }

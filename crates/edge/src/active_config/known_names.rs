@@ -1,11 +1,19 @@
 //! What the names of models and providers mean. Requests and restrictions are resolved here alike.
 
+mod new_model;
+mod parts;
+mod versions;
+
 use std::collections::{HashMap, HashSet};
 
 use tidegate_routing::ModelIndex;
 use tidegate_wire::Task;
 
-use crate::config::{MeshConfig, ServiceKind};
+use crate::config::{MeshConfig, PoolConfig, ServiceKind};
+pub(crate) use new_model::slug_beside;
+pub(crate) use parts::ModelName;
+use versions::{Host, is_version};
+pub(crate) use versions::{NameKind, name_at_author, serves_version};
 
 /// The names of one configuration.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -16,6 +24,9 @@ pub(crate) struct KnownNames {
     exact: HashMap<Box<str>, ModelIndex>,
     /// Names without their author, and names in the author's own API; `None` where several authors have a model of that name.
     bare: HashMap<String, Option<ModelIndex>>,
+    /// Sorted by model.
+    hosts: Vec<Host>,
+    serves_new_models: bool,
     /// Slugs and display names in lower case; the value is the slug.
     providers: HashMap<String, Box<str>>,
     /// The tags of endpoints in lower case, whole and without their variant.
@@ -33,7 +44,7 @@ impl KnownNames {
     /// The first `declared_models` of the models are configured, and the rest were discovered.
     #[must_use]
     pub(crate) fn of(config: &MeshConfig, declared_models: usize) -> Self {
-        let mut names = Self::default();
+        let mut names = Self { serves_new_models: config.defaults.serve_new_models, ..Self::default() };
         let indexed = || (0..).map(ModelIndex::new).zip(&config.models);
         for (index, model) in indexed() {
             names.exact.extend(model.aliases.iter().map(|alias| (alias.as_str().into(), index)));
@@ -56,15 +67,27 @@ impl KnownNames {
             let tag = endpoint.tag.to_lowercase();
             names.tags.extend(tag.split_once('/').map(|(base, _)| base.to_owned()));
             names.tags.insert(tag);
-            let is_at_author = providers.get(&*endpoint.provider).is_some_and(|provider| provider.info.has_own_name_for(&endpoint.model));
+            let Some(provider) = providers.get(&*endpoint.provider) else { continue };
+            let Some(&model) = names.exact.get(&*endpoint.model) else { continue };
+            let facts = &config.models[model.get()];
+            let is_author = provider.info.has_own_name_for(&facts.slug);
             // Mistral calls `mistral-medium-3.5` `mistral-medium-2604`. Names with a whole date are snapshots, which are resolved apart.
-            if is_at_author
-                && split_date(&endpoint.upstream_model).is_none()
-                && let Some(&model) = names.exact.get(&*endpoint.model)
-            {
+            if is_author && split_date(&endpoint.upstream_model).is_none() {
                 names.bare.entry(bare(&endpoint.upstream_model)).or_insert(Some(model));
             }
+            if is_author || is_version(&endpoint.upstream_model) {
+                let task = Task::of_outputs(facts.output_modalities.iter().map(String::as_str));
+                names.hosts.push(Host {
+                    model,
+                    upstream_model: endpoint.upstream_model.as_str().into(),
+                    context_length: endpoint.context_length,
+                    is_author,
+                    uses_catalog: provider.prices_updated.is_some(),
+                    converses: task == Task::Converse && facts.successor.is_none(),
+                });
+            }
         }
+        names.hosts.sort_by_key(|host| host.model.get());
 
         for provider in config.providers.iter().chain(config.unreachable_providers()) {
             let slug: Box<str> = provider.info.slug.as_str().into();
@@ -98,7 +121,7 @@ impl KnownNames {
     }
 
     /// Whether one model or several have this name without an author.
-    pub(crate) fn has_bare(&self, name: &str) -> bool {
+    fn has_bare(&self, name: &str) -> bool {
         self.bare.contains_key(&bare(name))
     }
 
@@ -106,8 +129,41 @@ impl KnownNames {
         self.exact.contains_key(name)
     }
 
+    /// The model that a name in a restriction means: that of a request with this name, unless that is only a guess.
     pub(crate) fn model_slug(&self, name: &str) -> Option<&str> {
-        Some(&self.slugs[self.model(name)?.get()])
+        let plain = without_variant(name);
+        let version = || self.version(plain).filter(|(_, _, kind)| !kind.is_guess()).map(|(model, ..)| model);
+        Some(self.slug(self.exact.get(name).copied().or_else(|| self.model(plain)).or_else(version)?))
+    }
+
+    /// An entry of a restriction as edges match it: the slug of its model, or else its class or pattern.
+    pub(crate) fn resolved<'a>(&'a self, entry: &'a str) -> &'a str {
+        self.model_slug(entry).unwrap_or_else(|| without_variant(entry))
+    }
+
+    /// For a model that the catalog lacks and that requests may name: the slug that it would get, and that of its relative.
+    pub(crate) fn new_model(&self, name: &str) -> Option<(String, &str)> {
+        let (relative, name, _) = self.version(without_variant(name)).filter(|(.., kind)| *kind == NameKind::NewModel)?;
+        Some((slug_beside(self.slug(relative), name)?, self.slug(relative)))
+    }
+
+    /// An entry of `allowed_models` as edges match it. It may name a new model, which does not allow its relative.
+    pub(crate) fn allowed(&self, entry: &str) -> String {
+        if self.model_slug(entry).is_none()
+            && let Some((slug, _)) = self.new_model(entry)
+        {
+            return slug;
+        }
+        self.resolved(entry).to_owned()
+    }
+
+    /// The pool with its models [resolved](Self::resolved).
+    pub(crate) fn resolved_pool(&self, pool: &PoolConfig) -> PoolConfig {
+        PoolConfig { models: pool.models.iter().map(|entry| self.resolved(entry).to_owned()).collect(), ..pool.clone() }
+    }
+
+    pub(crate) fn slug(&self, model: ModelIndex) -> &str {
+        &self.slugs[model.get()]
     }
 
     pub(crate) fn provider_slug(&self, name: &str) -> Option<&str> {
@@ -125,7 +181,12 @@ impl KnownNames {
     }
 
     fn is_below_open_ended(&self, name: &str) -> bool {
-        name.split_once('/').is_some_and(|(first, _)| self.open_ended.iter().any(|slug| **slug == *first))
+        name.split_once('/').is_some_and(|(first, _)| self.is_open_ended(first))
+    }
+
+    /// Whether a provider may have endpoints that are not configured.
+    pub(crate) fn is_open_ended(&self, provider: &str) -> bool {
+        self.open_ended.iter().any(|slug| **slug == *provider)
     }
 
     pub(crate) fn model_slugs(&self) -> impl Iterator<Item = &str> + Clone {
@@ -143,6 +204,12 @@ impl KnownNames {
     pub(crate) fn mcp_servers(&self) -> impl Iterator<Item = &str> + Clone {
         self.mcp_servers.iter().map(|slug| &**slug)
     }
+}
+
+/// Without `:floor` and the other routing variants. A name with a preset stays, because a preset restricts nothing.
+pub(crate) fn without_variant(name: &str) -> &str {
+    let parts = ModelName::parse(name);
+    if parts.preset.is_none() { parts.slug } else { name }
 }
 
 /// The name of a model without its author, in one common spelling: some write `4-5` for `4.5`.

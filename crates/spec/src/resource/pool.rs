@@ -23,7 +23,7 @@ pub struct PoolConfig {
     pub providers: Vec<String>,
     /// Names of their credentials that belong to the account. Default: all.
     pub credentials: Vec<String>,
-    /// The models that share the limit, as slugs or patterns with `*`. Default: all.
+    /// The models that share the limit, by any name that a request may use, or as patterns with `*`. Default: all.
     pub models: Vec<String>,
     /// Only these endpoints, as names or patterns with `*`, such as a provisioned one. Default: all.
     pub endpoints: Vec<String>,
@@ -217,10 +217,13 @@ impl Validator<'_> {
             let help = format!("they have `{}`", known.join("`, `"));
             self.fault(place.get("credentials").item(index), format!("the pool's providers have no credential `{name}`"), help);
         }
-        if (has_endpoints || !self.is_part)
+        // The code of edges resolves other names, and checks such a pool.
+        let has_only_slugs = raw.models.iter().all(|entry| names.is_literal(entry));
+        if has_only_slugs
+            && (has_endpoints || !self.is_part)
             && !endpoints.iter().any(|endpoint| raw.has_endpoint(&endpoint.provider, &endpoint.model, &endpoint.name))
         {
-            self.fault(place, "the pool has no endpoint, so it limits nothing", "check `models` and `endpoints`: aliases do not match");
+            self.fault(place, "the pool has no endpoint, so it limits nothing", "check `models` and `endpoints`");
         }
     }
 

@@ -275,7 +275,8 @@ impl Account {
         let shared = workspace.into_iter().flat_map(|one| &one.limits).chain(organisation.into_iter().flat_map(|one| &one.limits));
         let mut limits: Vec<Limit> = own.policy.own.limits.iter().cloned().chain(of_person).chain(shared.cloned()).collect();
         for limit in &mut limits {
-            limit.model_slugs = resolved(limit.model.as_deref(), |name| owners.known.model_slug(name));
+            limit.model_slugs = resolved(limit.model.as_deref(), |name| Some(owners.known.resolved(name)));
+            limit.fallback = limit.fallback.as_deref().map(|name| owners.known.resolved(name).into());
             limit.provider_slugs = resolved(limit.provider.as_deref(), |name| owners.known.provider_slug(name));
         }
         let granted = own.person.zip(workspace).filter(|(person, _)| !person.record.grants.is_empty());
@@ -394,7 +395,7 @@ fn stricter(one: StoreDown, other: StoreDown) -> StoreDown {
 }
 
 /// A limit's group of names with a slug for each name that has one. `None` if that changes nothing.
-fn resolved<'a>(group: Option<&'a str>, slug_of: impl Fn(&str) -> Option<&'a str>) -> Option<Arc<str>> {
+fn resolved<'a>(group: Option<&'a str>, slug_of: impl Fn(&'a str) -> Option<&'a str>) -> Option<Arc<str>> {
     let group = group?;
     let slugs = group.split(',').map(|name| slug_of(name).unwrap_or(name)).collect::<Vec<_>>().join(",");
     (slugs != group).then(|| slugs.into())

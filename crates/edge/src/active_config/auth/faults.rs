@@ -21,8 +21,8 @@ use tidegate_wire::ProviderCatalog;
 use super::account::{Account, Membership, Own, Owners};
 use super::policy::Policy;
 use super::{AuthFailure, Keys};
-use crate::active_config::known_names::{KnownNames, bare};
-use crate::config::{KeyPolicy, MeshConfig, Rules};
+use crate::active_config::known_names::{KnownNames, bare, without_variant};
+use crate::config::{EndpointConfig, KeyPolicy, MeshConfig, PoolConfig, Rules};
 
 /// The faults of a configuration that no edge serves yet, with those of the keys in it.
 #[must_use]
@@ -91,12 +91,56 @@ fn of_config(config: &MeshConfig, owners: &Arc<Owners>) -> Vec<Fault> {
             search.policy(&format!("mappings[{index}].policy."), &mapping.policy);
         }
     }
+    pools(config, known, &mut faults);
     for preset in &config.presets {
         if let Ok(PresetFields { provider }) = tidegate_json::from_slice(preset.fields.as_bytes()) {
             Search::of(known, Kind::Preset, &preset.slug, &mut faults).preferences("provider", &provider);
         }
     }
     faults
+}
+
+/// The members of a pool that has only slugs and patterns are checked when the configuration is read.
+fn pools(config: &MeshConfig, known: &KnownNames, faults: &mut Vec<Fault>) {
+    let resolved: Vec<_> = config.policies.pools.iter().map(|(_, pool)| known.resolved_pool(pool)).collect();
+    let has = |pool: &PoolConfig, endpoint: &EndpointConfig| pool.has_endpoint(&endpoint.provider, &endpoint.model, &endpoint.name);
+    for (at, ((name, written), pool)) in config.policies.pools.iter().zip(&resolved).enumerate() {
+        let mut search = Search::of(known, Kind::Pool, name, faults);
+        for (index, entry) in written.models.iter().enumerate() {
+            let path = format!("models[{index}]");
+            // Edges of 0.6.0 match only slugs here.
+            if known.is_slug_or_alias(entry) && known.resolved(entry) != entry {
+                search.needs_level_8(&path, entry, known.resolved(entry));
+            } else {
+                search.model(&path, entry);
+            }
+        }
+        if pool == written {
+            continue;
+        }
+
+        let members: Vec<_> = config.endpoints.iter().filter(|endpoint| has(pool, endpoint)).collect();
+        let has_all_endpoints =
+            |provider: &String| !known.is_open_ended(provider) && config.endpoints.iter().any(|endpoint| endpoint.provider == *provider);
+        if members.is_empty() && pool.providers.iter().all(has_all_endpoints) {
+            search.unmatched("", "the pool has no endpoint, so it limits nothing".to_owned(), "check `models` and `endpoints`".to_owned());
+        }
+        for (other_at, ((other_name, _), other)) in config.policies.pools.iter().zip(&resolved).enumerate() {
+            let shares_credential = other.credentials.is_empty() || other.credentials.iter().any(|name| pool.has_credential(name));
+            if other_at != at
+                && shares_credential
+                && let Some(endpoint) = members.iter().find(|endpoint| has(other, endpoint))
+            {
+                let help = "an endpoint can be in one pool for each credential: narrow `models`, `endpoints` or `credentials`";
+                search.push(
+                    "",
+                    format!("`{}` is also in the pool `{other_name}`", endpoint.name),
+                    vec![help.to_owned()],
+                    FaultEffect::Conflicts,
+                );
+            }
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -140,9 +184,18 @@ impl<'a> Search<'a> {
 
     fn level(&mut self, prefix: &str, allowed_models: &[String], preferences: &Preferences, limits: &[Limit], rules: &Rules) {
         for (index, entry) in allowed_models.iter().enumerate() {
-            let is_class = entry.starts_with("auto/") && self.known.classes().any(|class| matches_pattern(entry, class));
-            if !is_class {
-                self.model(&format!("{prefix}allowed_models[{index}]"), entry);
+            let path = format!("{prefix}allowed_models[{index}]");
+            let plain = without_variant(entry);
+            let is_class = entry.starts_with("auto/") && self.known.classes().any(|class| matches_pattern(plain, class));
+            let known = self.known;
+            // A new model is served only if the list allows its relative too.
+            let new_model = known
+                .new_model(entry.trim_end_matches('*'))
+                .filter(|(_, relative)| allowed_models.iter().any(|other| matches_pattern(known.resolved(other), relative)));
+            if !is_class && !new_model.is_some_and(|(slug, _)| matches_pattern(&known.allowed(entry), &slug)) {
+                self.model(&path, entry);
+            } else if known.allowed(entry) != *entry {
+                self.needs_level_8(&path, entry, &known.allowed(entry));
             }
         }
         self.preferences(&format!("{prefix}preferences"), preferences);
@@ -160,25 +213,33 @@ impl<'a> Search<'a> {
 
     fn model(&mut self, path: &str, entry: &str) {
         let known = self.known;
-        if known.is_slug_or_alias(entry) || known.may_discover(entry) {
+        let plain = without_variant(entry);
+        if known.is_slug_or_alias(entry) {
             return;
         }
-        if entry.contains('*') {
-            if !known.model_slugs().any(|slug| matches_pattern(entry, slug)) {
-                let help = "a pattern matches whole slugs, such as `openai/gpt-5*`. `GET /v1/models` lists them";
-                self.unmatched(path, format!("`{entry}` matches no model"), help.to_owned());
-            }
-        } else if let Some(slug) = known.model_slug(entry) {
-            self.needs_level_8(path, entry, slug);
-        } else {
-            let mut names = known.model_slugs().chain(known.classes());
-            let near = nearest(entry, names.clone()).or_else(|| {
-                let bare_names: Vec<String> = names.clone().map(bare).collect();
-                let near = nearest(&bare(entry), bare_names.iter().map(String::as_str))?;
-                names.find(|name| bare(name) == near)
-            });
-            self.unmatched(path, format!("no model `{entry}`"), advice(near, "`GET /v1/models` lists the models"));
+        if let Some(slug) = known.model_slug(entry) {
+            return self.needs_level_8(path, entry, slug);
         }
+        let is_pattern = entry.contains('*');
+        if known.may_discover(plain) || (is_pattern && known.model_slugs().any(|slug| matches_pattern(plain, slug))) {
+            if plain != entry {
+                self.needs_level_8(path, entry, plain);
+            }
+            return;
+        }
+        if is_pattern {
+            let help = "a pattern matches whole slugs, such as `openai/gpt-5*`. `GET /v1/models` lists them";
+            return self.unmatched(path, format!("`{entry}` matches no model"), help.to_owned());
+        }
+
+        let help = match known.version(plain) {
+            // A guess must not open another model, nor count it.
+            Some((similar, ..)) => {
+                format!("it is served like `{}`: limits and pools count it as that, and a list must allow that too", known.slug(similar))
+            }
+            None => advice(nearest_model(known, plain), "`GET /v1/models` lists the models"),
+        };
+        self.unmatched(path, format!("no model `{entry}`"), help);
     }
 
     fn provider(&mut self, path: &str, entry: &str) {
@@ -249,6 +310,15 @@ impl<'a> Search<'a> {
         let resource = Some(ResourceId { kind: self.kind.to_string(), name: self.name.to_owned() });
         self.found.push(Fault { problem: Problem { resource, path: path.to_owned(), message, help }, effect });
     }
+}
+
+fn nearest_model<'a>(known: &'a KnownNames, name: &str) -> Option<&'a str> {
+    let mut names = known.model_slugs().chain(known.classes());
+    nearest(name, names.clone()).or_else(|| {
+        let bare_names: Vec<String> = names.clone().map(bare).collect();
+        let near = nearest(&bare(name), bare_names.iter().map(String::as_str))?;
+        names.find(|name| bare(name) == near)
+    })
 }
 
 fn advice(nearest: Option<&str>, otherwise: &str) -> String {

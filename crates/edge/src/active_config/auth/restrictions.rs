@@ -66,7 +66,7 @@ impl Restrictions {
 
     fn with(self: &Arc<Self>, models: &[String], preferences: &Preferences, [tiers, tools]: [bool; 2]) -> Arc<Self> {
         let mut next = Self::clone(self);
-        let slugs: Vec<String> = models.iter().map(|name| self.known.model_slug(name).unwrap_or(name).to_owned()).collect();
+        let slugs: Vec<String> = models.iter().map(|name| self.known.allowed(name)).collect();
         let list = ModelList::new(&slugs);
         next.model_lists.extend((!models.is_empty() && !self.model_lists.contains(&list)).then_some(list));
         if *preferences != Preferences::default() {

@@ -12,6 +12,7 @@ use crate::config::PoolConfig;
 /// The pools of `state`, which its endpoints then know. `previous` lends its leases and queues.
 pub(super) fn compile(state: &RoutingState, previous: Option<&RoutingState>) -> Vec<Arc<ActivePool>> {
     let compile = |(name, config): &(String, PoolConfig)| {
+        let config = state.owners.known.resolved_pool(config);
         let known = previous.iter().flat_map(|previous| &previous.pools).find(|known| *known.name == **name);
         let gate = known.map_or_else(|| Gate::new(Pool::default()), |known| Arc::clone(&known.gate));
         let pool = Arc::new(ActivePool { name: name.as_str().into(), config: config.clone(), gate });

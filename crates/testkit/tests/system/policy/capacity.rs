@@ -51,6 +51,19 @@ async fn a_full_pool_spills_one_class_and_rejects_the_one_that_waits() {
 }
 
 #[tokio::test]
+async fn a_pool_counts_a_model_by_its_short_name() {
+    for (name, spilled) in [("chat", 1), ("gpt", 0)] {
+        let world = World::new();
+        let gateway = world.edge(pooled(json!({ "models": [name] }), json!({}))).await;
+        for _ in 0..2 {
+            assert_eq!(gateway.key("ann").post(CHAT, &chat("test/chat", "Hi")).await.status, 200);
+        }
+        assert_eq!(world.hits("claude"), spilled, "{name}");
+        gateway.stop().await;
+    }
+}
+
+#[tokio::test]
 async fn an_interactive_request_does_not_wait_for_what_lower_classes_have_used() {
     let world = World::new();
     let rules = |priority| json!({ "rules": { "priority": priority } });

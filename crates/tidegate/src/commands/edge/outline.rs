@@ -125,7 +125,7 @@ impl MeshOutline {
             |id: &ResourceId| id.kind.parse().is_ok_and(|kind| self.digest_of(kind, &id.name) != new.digest_of(kind, &id.name));
         let mut faults = introduced(&self.faults, new.faults.clone());
         faults.retain(|fault| match fault.effect {
-            FaultEffect::RejectsKeys => true,
+            FaultEffect::RejectsKeys | FaultEffect::Conflicts => true,
             FaultEffect::RestrictsNothing | FaultEffect::LacksProvider => fault.problem.resource.as_ref().is_none_or(is_written),
             FaultEffect::NeedsLevel8 => false,
         });

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::rig::{MODEL, Machine};
+use super::rig::{MODEL, Machine, Response, Server};
 
 fn apply(machine: &Machine, file: &Value) -> &'static str {
     machine.write("company.yaml", &file.to_string());
@@ -12,6 +12,10 @@ fn apply(machine: &Machine, file: &Value) -> &'static str {
 fn with_policy(machine: &Machine, policy: &Value) -> &'static str {
     machine.write("policy.json", &policy.to_string());
     "--policy policy.json"
+}
+
+fn ask(server: &Server, key: &str, model: &str) -> Response {
+    server.call(key, "/chat/completions", &json!({ "model": model, "messages": [{ "role": "user", "content": "Hi" }] }))
 }
 
 #[test]
@@ -46,6 +50,69 @@ fn a_policy_that_matches_nothing_is_rejected_with_the_nearest_name() {
         server.chat(&key, "Hello").expect(200);
         server.chat(&key, "Hello").expect(429);
     }
+}
+
+#[test]
+fn a_name_that_requests_accept_binds_in_a_restriction() {
+    let machine = Machine::new();
+    let server = machine.serve("");
+    machine.add_provider();
+    let once = |model: &str| json!({ "requests_per_minute": 1, "burst": 1, "model": model });
+    for name in ["gpt-5.4-mini-2026-03-17", "openai/gpt-5.4-mini-2026-03-17", "openai/gpt-5.4-mini:floor", "gpt-5.4-mini-latest:nitro"] {
+        let key = machine.create_key(with_policy(&machine, &json!({ "allowed_models": [name], "limits": [once(name)] })));
+        ask(&server, &key, "openai/gpt-5.4").expect(403);
+        ask(&server, &key, name).expect(200);
+        ask(&server, &key, MODEL).expect(429);
+    }
+    for (name, expected) in [
+        ("openai/gpt-5.4-mini:flor", "did you mean `openai/gpt-5.4-mini`"),
+        ("openai/gpt-5.4-mnii:floor", "did you mean `openai/gpt-5.4-mini`"),
+        ("anthropic/gpt-5.4-mini-2026-03-17", "no model"),
+        ("openai/gpt-5.4-mini@preset/mail", "no model"),
+        // Requests for it are served on a guess.
+        ("gpt-8.9-mini", "it is served like `openai/gpt-"),
+    ] {
+        let error = machine.fail(&format!("keys create --name wrong {}", with_policy(&machine, &json!({ "allowed_models": [name] }))));
+        assert!(error.contains(expected), "{name}: {error}");
+    }
+
+    for new_model in ["gpt-8.9-mini", "openai/gpt-8.9-mini", "openai/gpt-8.9-mini*"] {
+        let key = machine.create_key(with_policy(&machine, &json!({ "allowed_models": [new_model, "openai/gpt-5*", "openai/gpt-6*"] })));
+        ask(&server, &key, "gpt-8.9-mini").expect(200);
+        ask(&server, &key, "gpt-8.8-mini").expect(403);
+    }
+
+    let mut limit = once("gpt-5.4");
+    limit["fallback"] = "gpt-5.4-mini".into();
+    let key = machine.create_key(with_policy(&machine, &json!({ "limits": [limit] })));
+    ask(&server, &key, "openai/gpt-5.4").expect(200);
+    assert_eq!(ask(&server, &key, "openai/gpt-5.4").expect(200).json()["model"], MODEL);
+
+    let acme = |name: &str| json!({ "organisations": { "acme": { "allowed_models": [name] } } });
+    assert!(machine.fail(apply(&machine, &acme("openai/gpt-5.4-mnii-2026-03-17"))).contains("no model"));
+    machine.run(apply(&machine, &acme("openai/gpt-5.4-mini-2026-03-17:floor")));
+    let key = machine.create_key("");
+    ask(&server, &key, MODEL).expect(200);
+    ask(&server, &key, "openai/gpt-5.4").expect(403);
+}
+
+#[test]
+fn a_pool_takes_the_names_of_requests() {
+    let machine = Machine::new();
+    let _server = machine.serve("");
+    machine.add_provider();
+    let pool = |models: &[&str]| json!({ "providers": ["openai"], "models": models, "requests_per_minute": 100 });
+    let mut batch_only = pool(&["gpt-5.4-mini"]);
+    batch_only["endpoints"] = json!(["*-batch"]);
+    for (pools, expected) in [
+        (json!({ "a": pool(&[MODEL, "gpt-5.4-nnao"]) }), "did you mean `openai/gpt-5.4-nano`"),
+        (json!({ "a": batch_only }), "it limits nothing"),
+        (json!({ "a": pool(&[MODEL]), "b": pool(&["gpt-5.4-mini"]) }), "is also in the pool `a`"),
+    ] {
+        let error = machine.fail(apply(&machine, &json!({ "pools": pools })));
+        assert!(error.contains(expected), "{pools}: {error}");
+    }
+    machine.run(apply(&machine, &json!({ "pools": { "a": pool(&["gpt-5.4"]), "b": pool(&["gpt-5.4-mini"]) } })));
 }
 
 #[test]

@@ -2,11 +2,8 @@
 
 use tidegate_routing::ModelIndex;
 use tidegate_spec::catalog::is_listed;
-use tidegate_wire::Task;
 
-use super::names::is_at_author;
-use super::{RoutingState, Target, VendorName};
-use crate::active_config::known_names::{bare, split_date};
+use super::{KnownNames, bare, split_date};
 
 /// `claude-opus-5-6` is `claude-opus-`, 5.6 and nothing.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,36 +32,24 @@ impl<'a> Versioned<'a> {
     }
 }
 
-impl RoutingState {
+impl KnownNames {
     /// The newest model of the catalog that `name` follows.
     pub(super) fn relative_of(&self, name: &str) -> Option<ModelIndex> {
         let spelled = undated(name);
-        let wanted = Versioned::of(&spelled).filter(|_| self.config.defaults.serve_new_models)?;
-        let uses_catalog = |target: &Target| {
-            self.config
-                .providers
-                .iter()
-                .any(|provider| provider.info.slug == target.provider.info.slug && provider.prices_updated.is_some())
-        };
-        let relatives = self.targets().iter().filter(|target| is_at_author(target)).filter_map(|target| {
-            let version = Versioned::of(&bare(&target.model)).filter(|known| wanted.follows(known))?.version;
-            (uses_catalog(target) && is_listed(&target.model)).then_some((version, self.snapshot.model(&target.model)?))
+        let wanted = Versioned::of(&spelled).filter(|_| self.serves_new_models)?;
+        let relatives = self.hosts.iter().filter(|host| host.is_author && host.uses_catalog).filter_map(|host| {
+            let slug = self.slug(host.model);
+            let version = Versioned::of(&bare(slug)).filter(|known| wanted.follows(known))?.version;
+            is_listed(slug).then_some((version, host))
         });
         let (_, relative) = relatives.max_by_key(|(version, _)| *version)?;
-        let facts = self.model(relative);
         // What the catalog has and this configuration lacks was removed on purpose.
-        (facts.serves(Task::Converse) && !is_listed(&slug_beside(&facts.slug, name)?)).then_some(relative)
+        (relative.converses && !is_listed(&slug_beside(self.slug(relative.model), name)?)).then_some(relative.model)
     }
 }
 
-impl VendorName {
-    /// The slug that the catalog would give a new model.
-    pub(crate) fn new_slug(&self) -> Option<String> {
-        self.is_new_model().then(|| slug_beside(&self.model, &self.name))?
-    }
-}
-
-fn slug_beside(relative: &str, name: &str) -> Option<String> {
+/// The slug that the catalog would give the new model `name`.
+pub(crate) fn slug_beside(relative: &str, name: &str) -> Option<String> {
     let name = undated(name);
     let Versioned { family: (start, end), version: (major, minor) } = Versioned::of(&name)?;
     let minor = minor.map(|minor| format!(".{minor}")).unwrap_or_default();
