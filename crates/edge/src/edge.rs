@@ -112,6 +112,18 @@ impl Edge {
         Ok(())
     }
 
+    /// What it knows beyond its configuration, for the audit of the next one.
+    #[must_use]
+    pub fn facts(&self) -> tidegate_spec::fault::EdgeFacts {
+        self.shared.facts(&self.shared.state.load())
+    }
+
+    /// The restrictions that it serves and that do not do what they say.
+    #[must_use]
+    pub fn faults(&self) -> Arc<[tidegate_spec::fault::Fault]> {
+        self.shared.faults()
+    }
+
     /// Whether a client has sent an API key that is not known.
     #[must_use]
     pub fn has_rejected_unknown_key(&self) -> bool {

@@ -1,6 +1,7 @@
 //! The state that all workers of an edge share.
 
 mod failures;
+mod faults;
 mod region_state;
 pub(crate) mod security;
 pub(crate) mod spans;

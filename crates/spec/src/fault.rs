@@ -3,7 +3,7 @@
 //! A fault is an error when it is written. One that is stored, or that arises because a model is retired, must not stop the rest of the
 //! configuration, so it is only reported.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use tidegate_proto::Problem;
 use tidegate_proto::v1::{Key, Resource};
@@ -33,6 +33,8 @@ pub enum FaultEffect {
     LacksProvider,
     /// It works, but edges below feature level 8 do not resolve its name.
     NeedsLevel8,
+    /// It resembles the name of a model, but a server whose models are not known may have it. Like [`Self::NeedsLevel8`] otherwise.
+    MayBeDiscovered,
 }
 
 impl FaultEffect {
@@ -43,8 +45,18 @@ impl FaultEffect {
     }
 }
 
+/// What running edges know beyond their configuration. What is not known rejects nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct EdgeFacts {
+    /// The slugs of the models of each inference server that has listed any, by the slug of its provider.
+    pub discovered: BTreeMap<String, Vec<String>>,
+}
+
+/// Finds the faults of a compiled configuration.
+pub type Audit = Box<dyn FnOnce(&EdgeFacts) -> Findings + Send>;
+
 /// The faults of a configuration, as the code of edges finds them.
-pub struct Audit {
+pub struct Findings {
     /// Those of its own resources.
     pub faults: Vec<Fault>,
     /// Finds those of an API key under this configuration.
@@ -53,7 +65,7 @@ pub struct Audit {
 
 type AuditKey = dyn Fn(&Key) -> Vec<Fault> + Send + Sync;
 
-/// Audits a set of resources. `None` if edges would reject it as a whole.
+/// Compiles a set of resources for an audit. `None` if edges would reject it as a whole.
 pub type AuditResources = fn(&[Resource]) -> Option<Audit>;
 
 /// Those of `after` that `before` lacks. A fault that has only moved within its resource is not new.
@@ -88,7 +100,8 @@ pub fn add_to_report(faults: &[Fault], report: &mut Report) {
         let steps = problem.path.split(['.', '[', ']']).filter(|step| !step.is_empty());
         let place = steps.fold(resource, |place, step| step.parse().map_or_else(|_| place.get(step), |index| place.item(index)));
         let found = problem.help.iter().fold(place.problem(&problem.message), |found, help| found.help(help));
-        report.problems.push(crate::document::Problem { is_unknown_name: !effect.blocks_any_change(), ..found.fault() });
+        let found = if *effect == FaultEffect::MayBeDiscovered { found.warning() } else { found.fault() };
+        report.problems.push(crate::document::Problem { is_unknown_name: !effect.blocks_any_change(), ..found });
     }
     report.tidy();
 }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use prost::Message;
+use serde::Deserialize;
 use tidegate_admin::{AdminError, Result};
 use tidegate_proto::v1::Key;
 use tidegate_proto::{FeatureLevel, Kind};
-use tidegate_spec::fault::{Audit, AuditResources, Fault, FaultEffect, introduced};
+use tidegate_spec::fault::{AuditResources, EdgeFacts, Fault, FaultEffect, Findings, introduced};
 
 use super::Admin;
 use super::validation::{Changes, in_background, with};
@@ -16,7 +17,16 @@ use crate::log::state::{Id, State};
 
 /// The audit of the newest configuration. Creating thousands of keys must not compile it for each.
 #[derive(Default)]
-pub(super) struct LastAudit(Mutex<Option<(Vec<u64>, Arc<Audit>)>>);
+pub(super) struct LastAudit {
+    audited: Mutex<Option<Audited>>,
+}
+
+struct Audited {
+    /// Of each resource.
+    revisions: Vec<u64>,
+    facts: EdgeFacts,
+    findings: Arc<Findings>,
+}
 
 impl Admin {
     /// A name that no longer matches because the change removes a model is not rejected: vendors retire models.
@@ -37,11 +47,16 @@ impl Admin {
         let audit = self.parts.audit;
         let last = Arc::clone(&self.last_audit);
         let level = state.feature_level();
+        let facts = self.edge_facts(state);
         let state = Arc::clone(state);
         let changes = changes.clone();
         let faults = in_background(move || {
             let Some(after) = audit(&with(state.newest(), &changes)) else { return Vec::new() };
-            let before = last.of(&state, audit);
+            // A server that changes may have other models.
+            let mut lasting = facts.clone();
+            lasting.discovered.retain(|server, _| !changes.contains_key(&Id::new(Kind::Provider, server)));
+            let after = after(&lasting);
+            let before = last.of(&state, &facts, audit);
             let is_written = |fault: &Fault| fault.problem.resource.as_ref().is_some_and(|id| written.contains(&Id::from(id)));
             let mut faults = introduced(before.as_ref().map_or(&[], |before| &before.faults), after.faults.clone());
             faults.retain(|fault| fault.effect.blocks_any_change() || is_written(fault));
@@ -61,29 +76,47 @@ impl Admin {
         let audit = self.parts.audit;
         let last = Arc::clone(&self.last_audit);
         let level = state.feature_level();
+        let facts = self.edge_facts(state);
         let state = Arc::clone(state);
         // Faults are compared by the key's name, which an edit may change.
         let before = before.map(|before| Key { name: after.name.clone(), ..before.clone() });
         let after = after.clone();
         let faults = in_background(move || {
-            let Some(audit) = last.of(&state, audit) else { return Vec::new() };
+            let Some(audit) = last.of(&state, &facts, audit) else { return Vec::new() };
             introduced(&before.map(|before| (audit.of_key)(&before)).unwrap_or_default(), (audit.of_key)(&after))
         });
         reject(faults.await?, level)
     }
+
+    fn edge_facts(&self, state: &State) -> EdgeFacts {
+        let mut facts = EdgeFacts::default();
+        for resource in self.discovered().resources(state) {
+            // The others are models, which have neither field.
+            if let Ok(DiscoveredEndpoint { provider, model }) = serde_json::from_slice(&resource.body) {
+                facts.discovered.entry(provider).or_default().push(model);
+            }
+        }
+        facts
+    }
+}
+
+#[derive(Deserialize)]
+struct DiscoveredEndpoint {
+    provider: String,
+    model: String,
 }
 
 impl LastAudit {
-    fn of(&self, state: &State, audit: AuditResources) -> Option<Arc<Audit>> {
+    fn of(&self, state: &State, facts: &EdgeFacts, audit: AuditResources) -> Option<Arc<Findings>> {
         let kinds = Kind::ALL.into_iter().filter(|kind| !kind.is_client());
         let resources = || kinds.clone().flat_map(|kind| state.newest().of_kind(kind)).map(|(_, resource)| resource);
         let revisions: Vec<u64> = resources().map(|resource| resource.revision).collect();
-        let mut last = self.0.lock();
-        if last.as_ref().is_none_or(|(known, _)| *known != revisions) {
+        let mut last = self.audited.lock();
+        if last.as_ref().is_none_or(|last| last.revisions != revisions || last.facts != *facts) {
             let resources: Vec<_> = resources().map(|resource| resource.as_ref().clone()).collect();
-            *last = audit(&resources).map(|audit| (revisions, Arc::new(audit)));
+            *last = audit(&resources).map(|audit| Audited { revisions, facts: facts.clone(), findings: Arc::new(audit(facts)) });
         }
-        last.as_ref().map(|(_, audit)| Arc::clone(audit))
+        last.as_ref().map(|last| Arc::clone(&last.findings))
     }
 }
 
@@ -93,7 +126,7 @@ fn applies_to_keys(id: &Id) -> bool {
 }
 
 /// Of keys with the same policy and owner, only the first is named.
-fn newly_rejected_keys(state: &State, before: Option<&Audit>, after: &Audit) -> Vec<Fault> {
+fn newly_rejected_keys(state: &State, before: Option<&Findings>, after: &Findings) -> Vec<Fault> {
     let mut seen = HashSet::new();
     let mut faults = Vec::new();
     for (_, resource) in state.newest().of_kind(Kind::Key) {
@@ -118,7 +151,7 @@ fn newly_rejected_keys(state: &State, before: Option<&Audit>, after: &Audit) -> 
 
 fn reject(mut faults: Vec<Fault>, level: FeatureLevel) -> Result<()> {
     if level >= FeatureLevel::V8 {
-        faults.retain(|fault| fault.effect != FaultEffect::NeedsLevel8);
+        faults.retain(|fault| !matches!(fault.effect, FaultEffect::NeedsLevel8 | FaultEffect::MayBeDiscovered));
     }
     if faults.is_empty() { Ok(()) } else { Err(AdminError::invalid(faults.into_iter().map(|fault| fault.problem).collect())) }
 }

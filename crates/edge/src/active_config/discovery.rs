@@ -1,6 +1,6 @@
 //! The operator's inference servers: their models become endpoints of this edge, without a change of the configuration.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -110,6 +110,17 @@ impl Server {
 }
 
 impl RoutingState {
+    /// The slugs of the models of each server that has listed any, by the slug of its provider.
+    pub(crate) fn discovered_models(&self) -> BTreeMap<String, Vec<String>> {
+        let mut models: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for target in self.targets() {
+            if target.provider.server.as_ref().is_some_and(|server| !server.compiled.is_empty()) {
+                models.entry(target.provider.info.slug.clone()).or_default().push(target.model.to_string());
+            }
+        }
+        models
+    }
+
     /// The server that may have a model which is not known. See [`Server::may_have`].
     pub(crate) fn silent_server_of(&self, model: &str) -> Option<&Provider> {
         let may_have = |provider: &&Provider| provider.server.as_ref().is_some_and(|server| server.may_have(&provider.info.slug, model));

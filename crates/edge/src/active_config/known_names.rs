@@ -7,6 +7,7 @@ mod versions;
 use std::collections::{HashMap, HashSet};
 
 use tidegate_routing::ModelIndex;
+use tidegate_spec::fault::EdgeFacts;
 use tidegate_wire::Task;
 
 use crate::config::{MeshConfig, PoolConfig, ServiceKind};
@@ -33,6 +34,8 @@ pub(crate) struct KnownNames {
     tags: HashSet<String>,
     /// Providers whose endpoints may be unknown here: they discover models, or only other regions reach them.
     open_ended: Vec<Box<str>>,
+    /// Those that discover models.
+    servers: Vec<Box<str>>,
     /// Slugs that servers give to models which they may discover.
     discoverable: Vec<Box<str>>,
     /// Each is `auto/NAME`.
@@ -97,6 +100,7 @@ impl KnownNames {
                 names.mcp_servers.push(slug.clone());
             }
             if let Some(server) = &provider.server {
+                names.servers.push(slug.clone());
                 names.discoverable.extend(server.models.iter().map(|(_, slug)| slug.as_str().into()));
             }
             if provider.server.is_some() || !providers.contains_key(&*slug) {
@@ -176,8 +180,15 @@ impl KnownNames {
     }
 
     /// Whether a model with this slug, or of this pattern, may yet appear.
-    pub(crate) fn may_discover(&self, name: &str) -> bool {
-        self.is_below_open_ended(name) || self.discoverable.iter().any(|slug| tidegate_pattern::matches_pattern(name, slug))
+    pub(crate) fn may_discover(&self, name: &str, facts: &EdgeFacts) -> bool {
+        let is_of_unlisted = |(provider, _): (&str, &str)| self.is_open_ended(provider) && !facts.discovered.contains_key(provider);
+        name.split_once('/').is_some_and(is_of_unlisted)
+            || self.discoverable.iter().any(|slug| tidegate_pattern::matches_pattern(name, slug))
+    }
+
+    /// Whether a name without an author may mean a model of a server that has not listed its models.
+    pub(crate) fn may_discover_bare(&self, name: &str, facts: &EdgeFacts) -> bool {
+        !name.contains('/') && !self.has_bare(name) && self.servers.iter().any(|server| !facts.discovered.contains_key(&**server))
     }
 
     fn is_below_open_ended(&self, name: &str) -> bool {

@@ -13,7 +13,7 @@ use tidegate_ledger::UnixMillis;
 use tidegate_pattern::matches_pattern;
 use tidegate_spec::Scope;
 use tidegate_spec::document::Finding;
-use tidegate_spec::fault::{self, FaultEffect};
+use tidegate_spec::fault::{self, EdgeFacts, FaultEffect};
 use tidegate_wire::ModelName;
 
 use super::{BAD_CONFIG, show_problems};
@@ -34,7 +34,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
         crate::config_file::load(&args.file, &Environment::of_process(), secrets)
     };
     if let Some(config) = &config {
-        let mut faults = tidegate_edge::auth::audit(&config.mesh).faults;
+        let mut faults = tidegate_edge::auth::find_faults(&config.mesh, &EdgeFacts::default()).faults;
         // The variables that add providers may be set only where the edge runs.
         faults.retain(|fault| fault.effect != FaultEffect::LacksProvider || secrets == Secrets::Required);
         fault::add_to_report(&faults, &mut report);

@@ -209,7 +209,7 @@ impl Reloader {
         if let Some(objection) = loss::objection(&self.running.mesh, &new.mesh, &new.process.may_remove) {
             return self.reject(edge, objection);
         }
-        if let Some(fault) = self.running.mesh.new_faults_in(&new.mesh).first() {
+        if let Some(fault) = self.running.mesh.new_faults_in(&new.mesh, &config.mesh, edge).first() {
             return self.reject(edge, fault.problem.to_string());
         }
         let revision = edge.revision() + 1;

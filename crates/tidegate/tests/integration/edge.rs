@@ -8,6 +8,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
+use tidegate_provider_sim::{Sim, SimSpec};
 use tidegate_testkit::Process;
 use tidegate_testkit::wait::blocking::until;
 
@@ -123,6 +124,35 @@ fn a_restriction_that_matches_nothing_fails_a_check_and_a_reload_but_no_start() 
     write(&["one"], "one, two");
     edge.wait_for_reloads("applied", 2);
     assert!(status().contains("no model `two`"), "a retired model is only reported: {}", status());
+}
+
+#[test]
+fn a_reload_looks_a_model_up_in_the_list_of_its_server() {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let gpu = runtime.block_on(async { Sim::start(SimSpec { models: vec!["phi-4".to_owned()], ..SimSpec::default() }) }).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("tidegate.yaml");
+    let write = |allowed: &str| {
+        let providers = format!("providers: {{gpu: {{inherits: vllm, base_url: '{}/v1', server: {{}}}}, ", gpu.url());
+        let text = config(&["one"]).replace("providers: {", &providers);
+        std::fs::write(&path, format!("{text}organisations: {{acme: {{allowed_models: [{allowed}]}}}}\n")).unwrap();
+    };
+    // `check` has no list, so it rejects nothing that the server may have.
+    for (allowed, is_warned) in [("phi-4", false), ("gpu/phi-5", false), ("onne", true)] {
+        write(allowed);
+        let output = Command::new(env!("CARGO_BIN_EXE_tidegate")).arg("check").arg(&path).output().unwrap();
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success(), "{said}");
+        assert_eq!(said.contains("unless a server lists it"), is_warned, "{said}");
+    }
+
+    write("gpu/retired");
+    let edge = Edge::start(&path);
+    until("the list of the server", || get(edge.listener, "/v1/models").contains("gpu/phi-4"));
+    write("gpu/retired, gpu/phi-5");
+    edge.wait_for_reloads("refused", 1);
+    write("gpu/retired, phi-4");
+    edge.wait_for_reloads("applied", 1);
 }
 
 #[test]

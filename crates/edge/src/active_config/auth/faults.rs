@@ -3,6 +3,7 @@
 //! Accounts are put together and names are resolved as for a request. Control nodes and `tidegate check` reject what is found here, and
 //! `tidegate status` reports it.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use tidegate_proto::{Kind, Problem};
 use tidegate_quota::Limit;
 use tidegate_routing::Preferences;
 use tidegate_spec::document::suggest::nearest;
-use tidegate_spec::fault::{Audit, Fault, FaultEffect};
+use tidegate_spec::fault::{Audit, EdgeFacts, Fault, FaultEffect, Findings};
 use tidegate_spec::replicated::key_policy;
 use tidegate_wire::ProviderCatalog;
 
@@ -22,27 +23,48 @@ use super::account::{Account, Membership, Own, Owners};
 use super::policy::Policy;
 use super::{AuthFailure, Keys};
 use crate::active_config::known_names::{KnownNames, bare, without_variant};
-use crate::config::{EndpointConfig, KeyPolicy, MeshConfig, PoolConfig, Rules};
+use crate::config::{EndpointConfig, KeyPolicy, MeshConfig, ModelConfig, PoolConfig, Rules};
+
+/// [`find_faults`] for a control node, which adds what it knows of its edges.
+#[must_use]
+pub fn audit(config: &MeshConfig) -> Audit {
+    let config = config.clone();
+    Box::new(move |facts| find_faults(&config, facts))
+}
 
 /// The faults of a configuration that no edge serves yet, with those of the keys in it.
 #[must_use]
-pub fn audit(config: &MeshConfig) -> Audit {
-    let owners = Arc::new(Owners::of_config(config, config.models.len()));
-    let mut faults = of_config(config, &owners);
+pub fn find_faults(config: &MeshConfig, facts: &EdgeFacts) -> Findings {
+    let owners = Arc::new(Owners::of_config(&with_discovered(config, facts), config.models.len()));
+    let mut faults = of_config(config, &owners, facts);
     for key in &config.keys {
-        let mut search = Search::of(&owners.known, Kind::Key, &key.name, &mut faults);
+        let mut search = Search::of(&owners.known, facts, Kind::Key, &key.name, &mut faults);
         search.policy("", &KeyPolicy::of(key));
     }
-    Audit { faults, of_key: Box::new(move |key| of_key(key, &owners)) }
+    let facts = facts.clone();
+    Findings { faults, of_key: Box::new(move |key| of_key(key, &owners, &facts)) }
+}
+
+fn with_discovered<'a>(config: &'a MeshConfig, facts: &EdgeFacts) -> Cow<'a, MeshConfig> {
+    let mut whole = Cow::Borrowed(config);
+    if !facts.discovered.is_empty() {
+        let mut taken: HashSet<&String> = config.models.iter().flat_map(|model| model.aliases.iter().chain([&model.slug])).collect();
+        for slug in facts.discovered.values().flatten() {
+            if taken.insert(slug) {
+                whole.to_mut().models.push(ModelConfig::new(slug));
+            }
+        }
+    }
+    whole
 }
 
 /// The faults of what an edge serves. Of keys that share a policy or a fault, only the first is named.
-pub(crate) fn of_served(config: &MeshConfig, owners: &Arc<Owners>, keys: &Keys) -> Vec<Fault> {
-    let mut faults = of_config(config, owners);
+pub(crate) fn of_served(config: &MeshConfig, owners: &Arc<Owners>, keys: &Keys, facts: &EdgeFacts) -> Vec<Fault> {
+    let mut faults = of_config(config, owners, facts);
     let mut seen_policies = HashSet::new();
     let mut seen_reasons: HashSet<String> = faults.iter().map(|fault| fault.problem.message.clone()).collect();
     for (principal, account) in keys.accounts(owners) {
-        let mut search = Search::of(&owners.known, Kind::Key, principal.counted_as(), &mut faults);
+        let mut search = Search::of(&owners.known, facts, Kind::Key, principal.counted_as(), &mut faults);
         if let Some(rejection) = &account.rejection
             && rejection.failure == AuthFailure::Ownerless
             && seen_reasons.insert(rejection.reason.clone())
@@ -56,18 +78,18 @@ pub(crate) fn of_served(config: &MeshConfig, owners: &Arc<Owners>, keys: &Keys) 
     faults
 }
 
-fn of_config(config: &MeshConfig, owners: &Arc<Owners>) -> Vec<Fault> {
+fn of_config(config: &MeshConfig, owners: &Arc<Owners>, facts: &EdgeFacts) -> Vec<Fault> {
     let mut faults: Vec<Fault> =
         config.faults.iter().map(|problem| Fault { problem: problem.clone(), effect: FaultEffect::RestrictsNothing }).collect();
     let known = &*owners.known;
 
-    let mut search = Search::of(known, Kind::Defaults, "mesh", &mut faults);
+    let mut search = Search::of(known, facts, Kind::Defaults, "mesh", &mut faults);
     search.preferences("preferences", &config.defaults.preferences);
     search.mcp_tools("", &config.defaults.rules);
 
     let mut broken = HashSet::new();
     for organisation in &config.organisations {
-        let mut search = Search::of(known, Kind::Organisation, &organisation.name, &mut faults);
+        let mut search = Search::of(known, facts, Kind::Organisation, &organisation.name, &mut faults);
         search.level("", &organisation.allowed_models, &organisation.preferences, &organisation.limits, &organisation.rules);
         let membership = Membership { organisation: Some(organisation.name.as_str().into()), workspace: None };
         if let Err(reason) = Account::of_membership(&membership, owners) {
@@ -76,7 +98,7 @@ fn of_config(config: &MeshConfig, owners: &Arc<Owners>) -> Vec<Fault> {
         }
     }
     for workspace in &config.workspaces {
-        let mut search = Search::of(known, Kind::Workspace, &workspace.name, &mut faults);
+        let mut search = Search::of(known, facts, Kind::Workspace, &workspace.name, &mut faults);
         search.level("", &workspace.allowed_models, &workspace.preferences, &workspace.limits, &workspace.rules);
         let membership = Membership { organisation: None, workspace: Some(workspace.name.as_str().into()) };
         if !broken.contains(&workspace.organisation)
@@ -86,26 +108,26 @@ fn of_config(config: &MeshConfig, owners: &Arc<Owners>) -> Vec<Fault> {
         }
     }
     for issuer in &config.issuers {
-        let mut search = Search::of(known, Kind::Issuer, &issuer.name, &mut faults);
+        let mut search = Search::of(known, facts, Kind::Issuer, &issuer.name, &mut faults);
         for (index, mapping) in issuer.mappings.iter().enumerate() {
             search.policy(&format!("mappings[{index}].policy."), &mapping.policy);
         }
     }
-    pools(config, known, &mut faults);
+    pools(config, known, facts, &mut faults);
     for preset in &config.presets {
         if let Ok(PresetFields { provider }) = tidegate_json::from_slice(preset.fields.as_bytes()) {
-            Search::of(known, Kind::Preset, &preset.slug, &mut faults).preferences("provider", &provider);
+            Search::of(known, facts, Kind::Preset, &preset.slug, &mut faults).preferences("provider", &provider);
         }
     }
     faults
 }
 
 /// The members of a pool that has only slugs and patterns are checked when the configuration is read.
-fn pools(config: &MeshConfig, known: &KnownNames, faults: &mut Vec<Fault>) {
+fn pools(config: &MeshConfig, known: &KnownNames, facts: &EdgeFacts, faults: &mut Vec<Fault>) {
     let resolved: Vec<_> = config.policies.pools.iter().map(|(_, pool)| known.resolved_pool(pool)).collect();
     let has = |pool: &PoolConfig, endpoint: &EndpointConfig| pool.has_endpoint(&endpoint.provider, &endpoint.model, &endpoint.name);
     for (at, ((name, written), pool)) in config.policies.pools.iter().zip(&resolved).enumerate() {
-        let mut search = Search::of(known, Kind::Pool, name, faults);
+        let mut search = Search::of(known, facts, Kind::Pool, name, faults);
         for (index, entry) in written.models.iter().enumerate() {
             let path = format!("models[{index}]");
             // Edges of 0.6.0 match only slugs here.
@@ -148,11 +170,11 @@ struct PresetFields {
     provider: Preferences,
 }
 
-fn of_key(key: &Key, owners: &Arc<Owners>) -> Vec<Fault> {
+fn of_key(key: &Key, owners: &Arc<Owners>, facts: &EdgeFacts) -> Vec<Fault> {
     let mut faults = Vec::new();
     // A policy that cannot be read is never stored.
     let Ok(policy) = key_policy(&key.policy) else { return faults };
-    let mut search = Search::of(&owners.known, Kind::Key, &key.name, &mut faults);
+    let mut search = Search::of(&owners.known, facts, Kind::Key, &key.name, &mut faults);
     search.policy("", &policy);
     let named = |name: &str| (!name.is_empty()).then(|| name.into());
     let membership = Membership { organisation: named(&key.organisation), workspace: named(&key.workspace) };
@@ -168,14 +190,15 @@ fn of_key(key: &Key, owners: &Arc<Owners>) -> Vec<Fault> {
 /// Collects the faults of one resource.
 struct Search<'a> {
     known: &'a KnownNames,
+    facts: &'a EdgeFacts,
     kind: Kind,
     name: &'a str,
     found: &'a mut Vec<Fault>,
 }
 
 impl<'a> Search<'a> {
-    fn of(known: &'a KnownNames, kind: Kind, name: &'a str, found: &'a mut Vec<Fault>) -> Self {
-        Self { known, kind, name, found }
+    fn of(known: &'a KnownNames, facts: &'a EdgeFacts, kind: Kind, name: &'a str, found: &'a mut Vec<Fault>) -> Self {
+        Self { known, facts, kind, name, found }
     }
 
     fn policy(&mut self, prefix: &str, policy: &KeyPolicy) {
@@ -221,7 +244,7 @@ impl<'a> Search<'a> {
             return self.needs_level_8(path, entry, slug);
         }
         let is_pattern = entry.contains('*');
-        if known.may_discover(plain) || (is_pattern && known.model_slugs().any(|slug| matches_pattern(plain, slug))) {
+        if known.may_discover(plain, self.facts) || (is_pattern && known.model_slugs().any(|slug| matches_pattern(plain, slug))) {
             if plain != entry {
                 self.needs_level_8(path, entry, plain);
             }
@@ -232,12 +255,18 @@ impl<'a> Search<'a> {
             return self.unmatched(path, format!("`{entry}` matches no model"), help.to_owned());
         }
 
+        let near = nearest_model(known, plain);
+        if known.may_discover_bare(plain, self.facts) {
+            let Some(near) = near else { return self.needs_level_8(path, entry, &format!("PROVIDER/{plain}")) };
+            let help = format!("did you mean `{near}`? If not, write `PROVIDER/{plain}`");
+            return self.push(path, format!("no model `{entry}`, unless a server lists it"), vec![help], FaultEffect::MayBeDiscovered);
+        }
         let help = match known.version(plain) {
             // A guess must not open another model, nor count it.
             Some((similar, ..)) => {
                 format!("it is served like `{}`: limits and pools count it as that, and a list must allow that too", known.slug(similar))
             }
-            None => advice(nearest_model(known, plain), "`GET /v1/models` lists the models"),
+            None => advice(near, "`GET /v1/models` lists the models"),
         };
         self.unmatched(path, format!("no model `{entry}`"), help);
     }

@@ -18,7 +18,6 @@ use tidegate_spec::fault::FaultEffect;
 use tidegate_spec::residency::{Resident, first_violated};
 
 use super::EdgeSource;
-use crate::active_config::auth::faults;
 use crate::shared::Shared;
 
 pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>, client: Result<Client>) -> Json<EdgeStatus> {
@@ -44,7 +43,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     let failing =
         failing.map(|one| Failing { message: format!("{} {}", one.sentence, one.extent()), unavailable_models: one.unavailable_models });
     let fault = shared.health.uptime.fault().map(|fault| format!("{} {}", fault.sentence(&shared.region), fault.evidence));
-    let faults = faults::of_served(&state.config, &state.owners, &shared.access.keys.load());
+    let faults = shared.faults();
     let described = |effects: &'static [FaultEffect], what: &'static str| {
         let found = faults.iter().filter(move |fault| effects.contains(&fault.effect));
         let most = if may_read { MOST_FAULTS } else { 1 };

@@ -8,13 +8,14 @@ use std::fmt::{self, Debug};
 use blake3::{Hash, Hasher};
 use secrecy::ExposeSecret;
 use tidegate_config::Config;
+use tidegate_edge::Edge;
 use tidegate_edge::config::{EdgeConfig, KeyConfig, MeshConfig, ProviderConfig, Rules};
 use tidegate_ledger::Rate;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::ResourceId;
 use tidegate_routing::Preferences;
 use tidegate_spec::ProcessConfig;
-use tidegate_spec::fault::{Fault, FaultEffect, introduced};
+use tidegate_spec::fault::{EdgeFacts, Fault, FaultEffect, introduced};
 use tidegate_spec::resource::section_of;
 
 /// The parts of a configuration that are compared with the next one.
@@ -115,19 +116,27 @@ impl MeshOutline {
             keys: mesh.keys.iter().filter(|key| !key.disabled).map(|key| (key.digest, key.name.as_str().into())).collect(),
             restrictions: mesh.keys.iter().map(|key| (key.name.as_str().into(), Restrictions::of(key))).collect(),
             last_key: mesh.keys.last().map(|key| key.name.as_str().into()),
-            faults: tidegate_edge::auth::audit(mesh).faults,
+            faults: tidegate_edge::auth::find_faults(mesh, &EdgeFacts::default()).faults,
         }
     }
 
     /// The faults that `new` introduces. A name that no longer matches because a model was removed is none: vendors retire models.
-    pub(super) fn new_faults_in(&self, new: &MeshOutline) -> Vec<Fault> {
+    /// `config` is that of `new`, and `edge` runs with `self`.
+    pub(super) fn new_faults_in(&self, new: &MeshOutline, config: &MeshConfig, edge: &Edge) -> Vec<Fault> {
         let is_written =
             |id: &ResourceId| id.kind.parse().is_ok_and(|kind| self.digest_of(kind, &id.name) != new.digest_of(kind, &id.name));
-        let mut faults = introduced(&self.faults, new.faults.clone());
+        let mut facts = edge.facts();
+        // A server that changes may have other models.
+        facts.discovered.retain(|server, _| self.digest_of(Kind::Provider, server) == new.digest_of(Kind::Provider, server));
+        let mut faults = if facts.discovered.is_empty() {
+            introduced(&self.faults, new.faults.clone())
+        } else {
+            introduced(&[&self.faults[..], &edge.faults()].concat(), tidegate_edge::auth::find_faults(config, &facts).faults)
+        };
         faults.retain(|fault| match fault.effect {
             FaultEffect::RejectsKeys | FaultEffect::Conflicts => true,
             FaultEffect::RestrictsNothing | FaultEffect::LacksProvider => fault.problem.resource.as_ref().is_none_or(is_written),
-            FaultEffect::NeedsLevel8 => false,
+            FaultEffect::NeedsLevel8 | FaultEffect::MayBeDiscovered => false,
         });
         faults
     }

@@ -1,6 +1,8 @@
 //! A restriction is rejected when it is written, or it binds.
 
 use serde_json::{Value, json};
+use tidegate_provider_sim::{Sim, SimSpec, Timing};
+use tidegate_testkit::wait::blocking::until;
 
 use super::rig::{MODEL, Machine, Response, Server};
 
@@ -94,6 +96,44 @@ fn a_name_that_requests_accept_binds_in_a_restriction() {
     let key = machine.create_key("");
     ask(&server, &key, MODEL).expect(200);
     ask(&server, &key, "openai/gpt-5.4").expect(403);
+}
+
+#[test]
+fn the_model_of_a_server_is_looked_up_once_the_server_has_listed_its_models() {
+    let machine = Machine::new();
+    let server = machine.serve("");
+    machine.add_provider();
+    // It lists nothing until it accepts the edge.
+    let models = vec!["Qwen/Qwen3-32B".to_owned(), "phi-4".to_owned()];
+    let spec = SimSpec { models, keys: vec!["other".to_owned()], timing: Timing::instant(), ..SimSpec::default() };
+    let gpu = machine.runtime.block_on(async { Sim::start(spec) }).unwrap();
+    let provider = json!({ "inherits": "vllm", "base_url": format!("{}/v1", gpu.url()), "server": { "refresh": "1s" } });
+    machine.run(apply(&machine, &json!({ "providers": { "gpu": provider } })));
+    let allowing = |name: &str| with_policy(&machine, &json!({ "allowed_models": [name] }));
+    let early = machine.create_key(allowing("qwen3-32b"));
+    machine.create_key(allowing("gpu/qwen3-23b"));
+    let status = || String::from_utf8(machine.tidegate("status").output().unwrap().stdout).unwrap();
+    assert!(!status().contains("has a fault"), "{}", status());
+
+    gpu.set_keys(Vec::new());
+    until("the list of the server", || status().contains("no model `gpu/qwen3-23b`"));
+    let is_accepted =
+        || machine.tidegate(&format!("keys create --name wrong {}", allowing("gpu/phi-5"))).output().unwrap().status.success();
+    until("the control node to know the list", || !is_accepted());
+    for (name, expected) in
+        [("gpu/qwen3-23b", "did you mean `gpu/qwen3-32b`"), ("qwen3-23b", "did you mean `gpu/qwen3-32b`"), ("gpu/qwn*", "matches no model")]
+    {
+        let error = machine.fail(&format!("keys create --name wrong {}", allowing(name)));
+        assert!(error.contains(expected), "{name}: {error}");
+    }
+    let acme = |name: &str| json!({ "organisations": { "acme": { "allowed_models": [name] } } });
+    assert!(machine.fail(apply(&machine, &acme("gpu/qwen3-23b"))).contains("no model `gpu/qwen3-23b`"));
+
+    for key in [early, machine.create_key(allowing("qwen3-32b")), machine.create_key(allowing("gpu/qwen*"))] {
+        ask(&server, &key, "gpu/qwen3-32b").expect(200);
+        ask(&server, &key, "gpu/phi-4").expect(403);
+    }
+    machine.run(apply(&machine, &acme("phi-4")));
 }
 
 #[test]
