@@ -41,6 +41,7 @@ pub(crate) struct KnownNames {
     /// Each is `auto/NAME`.
     classes: Vec<String>,
     mcp_servers: Vec<Box<str>>,
+    webhooks: Vec<Box<str>>,
 }
 
 impl KnownNames {
@@ -107,6 +108,8 @@ impl KnownNames {
                 names.open_ended.push(slug);
             }
         }
+        let webhooks = config.policies.services.iter().filter(|service| service.kind == ServiceKind::Webhook);
+        names.webhooks = webhooks.map(|service| service.provider.info.slug.as_str().into()).collect();
         names.classes = config.policies.classes.iter().map(|(name, _)| format!("auto/{name}")).collect();
         names
     }
@@ -210,6 +213,10 @@ impl KnownNames {
 
     pub(crate) fn classes(&self) -> impl Iterator<Item = &str> + Clone {
         self.classes.iter().map(String::as_str)
+    }
+
+    pub(crate) fn webhooks(&self) -> impl Iterator<Item = &str> + Clone {
+        self.webhooks.iter().map(|slug| &**slug)
     }
 
     pub(crate) fn mcp_servers(&self) -> impl Iterator<Item = &str> + Clone {

@@ -85,7 +85,7 @@ fn of_config(config: &MeshConfig, owners: &Arc<Owners>, facts: &EdgeFacts) -> Ve
 
     let mut search = Search::of(known, facts, Kind::Defaults, "mesh", &mut faults);
     search.preferences("preferences", &config.defaults.preferences);
-    search.mcp_tools("", &config.defaults.rules);
+    search.rules("", &config.defaults.rules);
 
     let mut broken = HashSet::new();
     for organisation in &config.organisations {
@@ -231,7 +231,7 @@ impl<'a> Search<'a> {
                 self.provider(&path, entry);
             }
         }
-        self.mcp_tools(prefix, rules);
+        self.rules(prefix, rules);
     }
 
     fn model(&mut self, path: &str, entry: &str) {
@@ -295,7 +295,21 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn mcp_tools(&mut self, prefix: &str, rules: &Rules) {
+    fn rules(&mut self, prefix: &str, rules: &Rules) {
+        let known = self.known;
+        for (index, slug) in rules.alerts.iter().enumerate() {
+            if !known.webhooks().any(|webhook| webhook == slug) {
+                let help = advice(nearest(slug, known.webhooks()), "add it under `providers`, with `service: webhook`");
+                self.unmatched(&format!("{prefix}rules.alerts[{index}]"), format!("no webhook `{slug}`"), help);
+            }
+        }
+        let classes = || known.classes().filter_map(|class| class.strip_prefix("auto/"));
+        if let Some(name) = &rules.default_class
+            && !classes().any(|class| class == name)
+        {
+            let help = advice(nearest(name.trim_start_matches("auto/"), classes()), "declare it under `classes`");
+            self.unmatched(&format!("{prefix}rules.default_class"), format!("no class `{name}`"), help);
+        }
         for (index, pattern) in rules.mcp_tools.iter().flatten().enumerate() {
             let Some((server, _)) = pattern.split_once('/') else { continue };
             if server != "*" && !self.known.mcp_servers().any(|slug| matches_pattern(server, slug)) {

@@ -182,6 +182,25 @@ fn a_change_that_would_lock_keys_out_is_rejected() {
 }
 
 #[test]
+fn the_alerts_and_the_class_of_a_key_are_looked_up() {
+    let machine = Machine::new();
+    let server = machine.serve("");
+    machine.add_provider();
+    let hook = json!({ "service": "webhook", "base_url": machine.base_url() });
+    machine.run(apply(&machine, &json!({ "providers": { "finance": hook }, "classes": { "coding": { "models": [MODEL] } } })));
+    for (rules, expected) in [
+        (json!({ "alerts": ["finanse"] }), "did you mean `finance`"),
+        (json!({ "alerts": ["openai"] }), "no webhook `openai`"),
+        (json!({ "default_class": "codng" }), "did you mean `coding`"),
+    ] {
+        let error = machine.fail(&format!("keys create --name wrong {}", with_policy(&machine, &json!({ "rules": rules }))));
+        assert!(error.contains(expected), "{rules}: {error}");
+    }
+    let key = machine.create_key(with_policy(&machine, &json!({ "rules": { "alerts": ["finance"], "default_class": "coding" } })));
+    ask(&server, &key, "openrouter/auto").expect(200);
+}
+
+#[test]
 fn a_name_that_matches_nothing_any_more_is_reported_and_stops_nothing() {
     let machine = Machine::new();
     let server = machine.serve("");
