@@ -43,9 +43,20 @@ struct Search<'a> {
 impl Search<'_> {
     fn resource(&mut self, kind: Kind, node: &Node) {
         match kind {
-            Kind::Guardrail => node.get("patterns").map(Node::entries).unwrap_or_default().iter().for_each(|entry| self.regex(&entry.node)),
+            Kind::Guardrail => {
+                self.nulls(node, |key| matches!(key, "detect" | "patterns" | "service"));
+                for entry in node.get("patterns").map(Node::entries).unwrap_or_default() {
+                    self.regex(&entry.node);
+                }
+            }
             // The rest of a preset is for the model.
             Kind::Preset => node.get("provider").into_iter().for_each(|preferences| self.policy(preferences)),
+            Kind::Provider => self.nulls(node, |key| matches!(key, "organisation" | "service_region")),
+            Kind::Pool => self.nulls(node, |key| key.ends_with("_per_minute") || matches!(key, "credentials" | "endpoints" | "models")),
+            Kind::RoleBinding => {
+                self.nulls(node, |key| matches!(key, "organisation" | "workspace"));
+                self.policy(node);
+            }
             _ if restricts(kind) => self.policy(node),
             _ => {}
         }
@@ -63,8 +74,13 @@ impl Search<'_> {
                 let problem = Problem::at(self.root, value, format!("`{key}` is empty, so {effect}"));
                 self.found.push(problem.help(format!("list what is allowed, or remove `{key}` to allow everything")));
             } else if value.is_null() && OTHER_RESTRICTIONS.contains(&key) {
-                let problem = Problem::at(self.root, value, format!("`{key}` has no value, so it restricts nothing"));
-                self.found.push(problem.help("give it a value, or remove it"));
+                self.null(key, value);
+            } else if key == "max_price" {
+                self.nulls(value, |_| true);
+            } else if key == "limits" {
+                for limit in value.items() {
+                    self.nulls(limit, |_| true);
+                }
             }
             for mapping in value.items().iter().filter(|item| key == "mappings" && item.is_null()) {
                 let problem = Problem::at(self.root, mapping, "the mapping is empty, so every token matches");
@@ -77,6 +93,20 @@ impl Search<'_> {
                 _ => self.policy(value),
             }
         }
+    }
+
+    /// Reports the fields of a mapping that have no value, if they are restrictions.
+    fn nulls(&mut self, node: &Node, is_restriction: fn(&str) -> bool) {
+        for entry in node.entries() {
+            if entry.node.is_null() && is_restriction(&entry.key) {
+                self.null(&entry.key, &entry.node);
+            }
+        }
+    }
+
+    fn null(&mut self, key: &str, value: &Node) {
+        let problem = Problem::at(self.root, value, format!("`{key}` has no value, so it restricts nothing"));
+        self.found.push(problem.help("give it a value, or remove it"));
     }
 
     /// The sections of a process's own file that say who may connect.
@@ -136,15 +166,15 @@ fn restricts(kind: Kind) -> bool {
         | Kind::Organisation
         | Kind::Workspace
         | Kind::RoleBinding
+        | Kind::Provider
+        | Kind::Pool
         | Kind::Key => true,
         Kind::Routing
-        | Kind::Provider
         | Kind::Credential
         | Kind::Model
         | Kind::Endpoint
         | Kind::Class
         | Kind::Experiment
-        | Kind::Pool
         | Kind::Person
         | Kind::Override
         | Kind::TopUps
@@ -177,21 +207,35 @@ const ALLOW_LISTS: [(&str, Empty, &str); 6] = [
     ("only", Empty::AllowsNothing, "it allows every provider"),
     ("quantizations", Empty::AllowsAll, "it allows every number format"),
 ];
-const OTHER_RESTRICTIONS: [&str; 15] = [
+/// So is every field of a limit and of `max_price`.
+const OTHER_RESTRICTIONS: [&str; 28] = [
+    "allow_fallbacks",
+    "cache",
     "credits",
     "data_collection",
     "data_region",
     "deny_paid_tools",
     "deny_premium_tiers",
     "disabled",
+    "enforce_distillable_text",
     "expires_at",
+    "grace",
     "guardrails",
     "ignore",
     "limits",
+    "max_key_lifetime",
     "max_price",
+    "max_users",
+    "on_store_down",
+    "order",
     "policy",
     "preferences",
+    "priority",
+    "require_parameters",
     "rules",
+    "store_responses",
+    "trace_content",
+    "trust_user",
     "zdr",
 ];
 /// Settings whose values are names or patterns of names.

@@ -70,6 +70,16 @@ fn the_admin_api_rejects_empty_restrictions_and_broken_patterns() {
         (Kind::Key, json!({ "limits": null }), Some("limits")),
         (Kind::Key, json!({ "preferences": { "data_region": null } }), Some("preferences.data_region")),
         (Kind::Key, json!({ "limits": [], "preferences": { "sort": null } }), None),
+        (Kind::Key, json!({ "preferences": { "max_price": { "prompt": null, "completion": 2 } } }), Some("preferences.max_price.prompt")),
+        (Kind::Key, json!({ "preferences": { "max_price": { "completion": 2 } } }), None),
+        (Kind::Key, json!({ "preferences": { "order": ["a"], "allow_fallbacks": null } }), Some("preferences.allow_fallbacks")),
+        (Kind::Key, json!({ "limits": [{ "spend_per_day": 1, "global": null }] }), Some("limits[0].global")),
+        (Kind::Organisation, json!({ "rules": { "trace_content": null } }), Some("rules.trace_content")),
+        (Kind::Defaults, json!({ "max_key_lifetime": null, "model": null }), Some("max_key_lifetime")),
+        (Kind::Pool, json!({ "requests_per_minute": 1, "tokens_per_minute": null, "vendor": null }), Some("tokens_per_minute")),
+        (Kind::Guardrail, json!({ "detect": ["email"], "service": null, "language": null }), Some("service")),
+        (Kind::RoleBinding, json!({ "role": "finance", "organisation": null }), Some("organisation")),
+        (Kind::Provider, json!({ "organisation": null }), Some("organisation")),
         (Kind::Provider, json!({ "headers": { "claims": null } }), None),
     ] {
         let paths: Vec<_> = in_resource(kind, body.to_string().as_bytes()).into_iter().map(|problem| problem.path).collect();

@@ -187,7 +187,13 @@ fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let mut policy: Option<Value> = match &args.policy {
         Some(path) => {
             let text = text_file::read(path).with_context(|| format!("read {}", path.display()))?;
-            Some(serde_json::from_str(&text).with_context(|| format!("{} is not JSON", path.display()))?)
+            let policy: Value = serde_json::from_str(&text).with_context(|| format!("{} is not JSON", path.display()))?;
+            anyhow::ensure!(
+                !policy.is_null(),
+                "{} is `null`, so it restricts nothing: write a policy, or leave out --policy",
+                path.display()
+            );
+            Some(policy)
         }
         None => None,
     };

@@ -1,7 +1,7 @@
 //! Changes of API keys.
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use tidegate_proto::v1::KeyRole;
 use tidegate_runtime::api_key::KeyEnv;
@@ -29,7 +29,7 @@ pub struct NewKey {
     pub disabled: bool,
     /// Unix seconds. Default: never, or after `defaults.max_key_lifetime`.
     pub expires_at: Option<u64>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "not_null")]
     pub policy: Option<Value>,
     /// The reason for the change, for the audit log.
     #[serde(default)]
@@ -43,6 +43,7 @@ pub struct Edit {
     pub disabled: Option<bool>,
     /// Unix seconds; 0 is never.
     pub expires_at: Option<u64>,
+    #[serde(default, deserialize_with = "not_null")]
     pub policy: Option<Value>,
     #[serde(alias = "organization")]
     pub organisation: Option<String>,
@@ -116,6 +117,14 @@ pub struct Reinstate {
     /// The reason for the change, for the audit log.
     #[serde(default)]
     pub reason: String,
+}
+
+/// A null policy would make a key without restrictions, or leave an edit without effect.
+fn not_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
+    match Value::deserialize(deserializer)? {
+        Value::Null => Err(serde::de::Error::custom("`policy` has no value, so it restricts nothing: give it a value, or remove it")),
+        policy => Ok(Some(policy)),
+    }
 }
 
 impl From<Env> for KeyEnv {

@@ -34,6 +34,8 @@ fn a_policy_that_matches_nothing_is_rejected_with_the_nearest_name() {
         (json!({ "preferences": { "only": ["deepseek"] } }), "`deepseek` is not configured"),
         (json!({ "preferences": { "ignore": ["openai/turbbo"] } }), "no provider `openai/turbbo`"),
         (json!({ "limits": null }), "`limits` has no value"),
+        (json!({ "preferences": { "max_price": { "prompt": null } } }), "preferences.max_price.prompt"),
+        (Value::Null, "policy.json is `null`"),
         (json!({ "rules": { "mcp_tools": ["wiki/*"] } }), "no MCP server `wiki`"),
         (json!({ "rules": { "guardrails": ["secrets"] } }), "secrets"),
     ] {
@@ -201,6 +203,25 @@ fn the_alerts_and_the_class_of_a_key_are_looked_up() {
 }
 
 #[test]
+fn the_admin_api_rejects_a_null_policy() {
+    let machine = Machine::new();
+    let server = machine.serve("");
+    let token = std::fs::read_to_string(machine.data("secrets/admin-token")).unwrap();
+    let send = |method: &str, path: &str, body: Value| {
+        let url = format!("{}/admin/v1{path}", server.url("admin"));
+        super::curl(&[&url, "-X", method, "--oauth2-bearer", token.trim(), "--json", &body.to_string()])
+    };
+    let created = send("POST", "/keys", json!({ "name": "open", "reason": "test" })).expect(201).json();
+    let key = format!("/keys/{}", created["id"].as_str().unwrap());
+    for (method, path) in [("POST", "/keys"), ("PATCH", &key)] {
+        let rejected = send(method, path, json!({ "name": "null", "policy": null, "reason": "test" })).expect(400);
+        assert!(rejected.text.contains("`policy` has no value"), "{}", rejected.text);
+    }
+    send("PATCH", &key, json!({ "name": "renamed", "reason": "test" })).expect(200);
+    send("PATCH", &key, json!({ "policy": {}, "reason": "test" })).expect(200);
+}
+
+#[test]
 fn a_name_that_matches_nothing_any_more_is_reported_and_stops_nothing() {
     let machine = Machine::new();
     let server = machine.serve("");
@@ -226,7 +247,10 @@ fn a_customers_credential_needs_its_organization() {
     machine.write("credential", "sk-of-acme\n");
     let file = |owner: Option<&str>| {
         let credentials = json!([{ "secret": "file:credential", "own_key": true }]);
-        let provider = json!({ "inherits": "openai", "base_url": machine.base_url(), "credentials": credentials, "organisation": owner });
+        let mut provider = json!({ "inherits": "openai", "base_url": machine.base_url(), "credentials": credentials });
+        if let Some(owner) = owner {
+            provider["organisation"] = owner.into();
+        }
         json!({ "catalog": "shipped", "providers": { "acme-openai": provider }, "organisations": { "acme": { "preferences": { "only": ["acme-openai"] } } } })
     };
     assert!(machine.fail(apply(&machine, &file(None))).contains("would serve every organization"));
