@@ -27,6 +27,8 @@ pub enum FaultEffect {
     RejectsKeys,
     /// It contradicts another resource, so a change of either one causes it.
     Conflicts,
+    /// A provider names an organization that does not exist. Whoever gets that name next would get the provider.
+    LacksOwner,
     /// It matches nothing, or allows everything.
     RestrictsNothing,
     /// It names a built-in provider that is not configured. An edge's environment may add that.
@@ -41,7 +43,7 @@ impl FaultEffect {
     /// Whether a change that causes it is rejected even if it writes another resource. A name that no longer matches is not: vendors retire models.
     #[must_use]
     pub fn blocks_any_change(self) -> bool {
-        matches!(self, Self::RejectsKeys | Self::Conflicts)
+        matches!(self, Self::RejectsKeys | Self::Conflicts | Self::LacksOwner)
     }
 }
 
@@ -101,7 +103,8 @@ pub fn add_to_report(faults: &[Fault], report: &mut Report) {
         let place = steps.fold(resource, |place, step| step.parse().map_or_else(|_| place.get(step), |index| place.item(index)));
         let found = problem.help.iter().fold(place.problem(&problem.message), |found, help| found.help(help));
         let found = if *effect == FaultEffect::MayBeDiscovered { found.warning() } else { found.fault() };
-        report.problems.push(crate::document::Problem { is_unknown_name: !effect.blocks_any_change(), ..found });
+        let is_unknown_name = !matches!(effect, FaultEffect::RejectsKeys | FaultEffect::Conflicts);
+        report.problems.push(crate::document::Problem { is_unknown_name, ..found });
     }
     report.tidy();
 }

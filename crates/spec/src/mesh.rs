@@ -7,7 +7,7 @@ use secrecy::SecretString;
 use tidegate_proto::v1::Override;
 use tidegate_routing::Settings;
 
-use crate::document::{Node, Place, suggest};
+use crate::document::{Node, Place};
 use crate::file::{CatalogChoice, File};
 use crate::process::console::Binding;
 use crate::resource::{
@@ -213,14 +213,9 @@ impl Validator<'_> {
                 }
                 continue;
             };
-            match organisations.iter_mut().find(|organisation| organisation.name == owner) {
-                Some(organisation) => organisation.preferences.organisation = Some(owner.into()),
-                None if self.is_part => {}
-                None => {
-                    let names: Vec<&str> = organisations.iter().map(|organisation| organisation.name.as_str()).collect();
-                    let help = suggest::advice(owner, &names).unwrap_or_else(|| "declare it under `organisations`".to_owned());
-                    self.fault(place.get("organisation"), format!("no organisation `{owner}`"), help);
-                }
+            // The code of edges finds an owner that is missing.
+            if let Some(organisation) = organisations.iter_mut().find(|organisation| organisation.name == owner) {
+                organisation.preferences.organisation = Some(owner.into());
             }
         }
     }

@@ -39,7 +39,7 @@ impl Admin {
         self.reject_faults_in(state, changes, BTreeSet::new()).await
     }
 
-    /// Rejects every new fault of the `written` resources, and of the others those that would stop API keys or are conflicts.
+    /// Rejects every new fault of the `written` resources, and of the others those that block any change.
     async fn reject_faults_in(&self, state: &Arc<State>, changes: &Changes, written: BTreeSet<Id>) -> Result<()> {
         if changes.is_empty() {
             return Ok(());

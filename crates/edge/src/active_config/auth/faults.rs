@@ -113,6 +113,21 @@ fn of_config(config: &MeshConfig, owners: &Arc<Owners>, facts: &EdgeFacts) -> Ve
             search.policy(&format!("mappings[{index}].policy."), &mapping.policy);
         }
     }
+    for provider in config.providers.iter().chain(config.unreachable_providers()) {
+        if let Some(owner) = provider.organisation.as_deref()
+            && owners.organisations().all(|name| name != owner)
+        {
+            let near = nearest(owner, owners.organisations()).map(|near| format!("did you mean `{near}`?"));
+            let remedy = "declare it, or remove this provider too: the next organization of that name would get its credentials".to_owned();
+            let mut search = Search::of(known, facts, Kind::Provider, &provider.info.slug, &mut faults);
+            search.push(
+                "organisation",
+                format!("no organisation `{owner}`"),
+                near.into_iter().chain([remedy]).collect(),
+                FaultEffect::LacksOwner,
+            );
+        }
+    }
     pools(config, known, facts, &mut faults);
     for preset in &config.presets {
         if let Ok(PresetFields { provider }) = tidegate_json::from_slice(preset.fields.as_bytes()) {

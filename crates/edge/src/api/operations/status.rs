@@ -50,8 +50,10 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         found.take(most).map(move |fault| if may_read { format!("{what}: {}", fault.problem) } else { format!("{what}: {NEEDS_TOKEN}") })
     };
     let rejected_keys = described(&[FaultEffect::RejectsKeys], "API keys get 403");
-    let without_effect =
-        described(&[FaultEffect::Conflicts, FaultEffect::RestrictsNothing, FaultEffect::LacksProvider], "a restriction has a fault");
+    let without_effect = described(
+        &[FaultEffect::Conflicts, FaultEffect::LacksOwner, FaultEffect::RestrictsNothing, FaultEffect::LacksProvider],
+        "a restriction has a fault",
+    );
     let residency = if may_read { residency_notes(&shared, &state.config) } else { Vec::new() };
     Json(EdgeStatus {
         failing: failing.collect(),

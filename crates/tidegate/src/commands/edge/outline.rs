@@ -134,7 +134,7 @@ impl MeshOutline {
             introduced(&[&self.faults[..], &edge.faults()].concat(), tidegate_edge::auth::find_faults(config, &facts).faults)
         };
         faults.retain(|fault| match fault.effect {
-            FaultEffect::RejectsKeys | FaultEffect::Conflicts => true,
+            FaultEffect::RejectsKeys | FaultEffect::Conflicts | FaultEffect::LacksOwner => true,
             FaultEffect::RestrictsNothing | FaultEffect::LacksProvider => fault.problem.resource.as_ref().is_none_or(is_written),
             FaultEffect::NeedsLevel8 | FaultEffect::MayBeDiscovered => false,
         });

@@ -261,6 +261,21 @@ fn a_customers_credential_needs_its_organization() {
 }
 
 #[test]
+fn an_organization_is_not_deleted_while_a_provider_names_it() {
+    let machine = Machine::new();
+    let _server = machine.serve("");
+    machine.add_provider();
+    let providers = json!({ "of-acme": { "base_url": machine.base_url(), "credentials": ["none"], "organisation": "acme" } });
+    machine.run(apply(&machine, &json!({ "providers": providers, "organisations": { "acme": {}, "beta": {}, "gamma": {} } })));
+    let keeping = |file: Value| format!("{} --prune", apply(&machine, &file));
+
+    let error = machine.fail(&keeping(json!({ "providers": providers, "organisations": { "beta": {}, "gamma": {} } })));
+    assert!(error.contains("of-acme") && error.contains("would get its credentials"), "{error}");
+    machine.run(&keeping(json!({ "providers": providers, "organisations": { "acme": {}, "beta": {} } })));
+    machine.run(&keeping(json!({ "organisations": { "beta": {} } })));
+}
+
+#[test]
 fn a_new_key_belongs_to_the_only_organization() {
     let machine = Machine::new();
     let _server = machine.serve("");
