@@ -15,6 +15,7 @@ use tidegate_admin::{AdminError, Created, Json, Path, Query, Result};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Applied, CreateKey, EdgeStatus, EditKey, Key, KeyRole, KeySecret, RevokeKeys, RotateKey, command};
 use tidegate_runtime::api_key::{ApiKey, RANDOM_BYTES, parse_imported_digest};
+use tidegate_spec::document::suggest::nearest;
 use tidegate_spec::resource::NO_ORGANISATION;
 
 use super::Admin;
@@ -138,7 +139,7 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
     } else {
         named_organisation(&state, body.organisation)
     };
-    belongs(&state, &organisation, &body.workspace)?;
+    has_owners(&state, &organisation, &body.workspace)?;
     let person = match &body.person {
         Some(_) if matches!(body.role, Role::Management) => return Err(AdminError::bad_request("a management key cannot have a `person`")),
         Some(id) => admin.person_for_key(&state, id).await?,
@@ -225,7 +226,7 @@ pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context,
         policy: policy.clone().unwrap_or_else(|| key.policy.clone()),
         ..key.clone()
     };
-    belongs(&state, &edited.organisation, &edited.workspace)?;
+    has_owners(&state, &edited.organisation, &edited.workspace)?;
     admin.reject_new_faults_of_key(&state, Some(&key), &edited).await?;
     let expires_at = body.expires_at.map(|asked| KeyLifetime::of(&state).of_edit(&key, asked)).transpose()?;
     let edit = EditKey {
@@ -388,6 +389,19 @@ pub(super) fn only_organisation(state: &State, role: Role) -> Result<String> {
 /// Empty for [`NO_ORGANISATION`], unless an organization has that name.
 pub(super) fn named_organisation(state: &State, name: String) -> String {
     if name == NO_ORGANISATION && state.get(Kind::Organisation, &name).is_none() { String::new() } else { name }
+}
+
+/// Like [`belongs`], with the nearest name. That may be another customer's, so it is not for the holder of a management key.
+fn has_owners(state: &State, organisation: &str, workspace: &str) -> Result<()> {
+    for (kind, name) in [(Kind::Organisation, organisation), (Kind::Workspace, workspace)] {
+        if !name.is_empty()
+            && state.get(kind, name).is_none()
+            && let Some(near) = nearest(name, state.newest().of_kind(kind).map(|(id, _)| id.name()))
+        {
+            return Err(AdminError::not_found(format!("{} is not configured: did you mean `{near}`?", Id::new(kind, name))));
+        }
+    }
+    belongs(state, organisation, workspace)
 }
 
 pub(super) fn belongs(state: &State, organisation: &str, workspace: &str) -> Result<()> {

@@ -295,4 +295,12 @@ fn a_new_key_belongs_to_the_only_organization() {
     machine.run(apply(&machine, &json!({ "organisations": { "acme": {}, "beta": {} } })));
     assert!(machine.fail("keys create --name whose").contains("the key needs an owner"));
     assert_eq!(owner("--organisation beta"), "beta");
+
+    machine.run(apply(
+        &machine,
+        &json!({ "organisations": { "acme": {}, "beta": {} }, "workspaces": { "search": { "organisation": "beta" } } }),
+    ));
+    assert!(machine.fail("keys create --name whose --organisation amce").contains("did you mean `acme`"));
+    assert!(machine.fail("keys create --name whose --workspace serch").contains("did you mean `search`"));
+    assert!(!machine.fail("keys create --name whose --workspace legal").contains("did you mean"));
 }
