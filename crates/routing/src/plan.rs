@@ -226,6 +226,11 @@ impl Plan {
         })
     }
 
+    /// Whether `endpoint` ranks behind another one of its model because it may train on prompts.
+    pub fn is_behind_for_training(&self, endpoint: EndpointIndex) -> bool {
+        self.candidates.iter().any(|candidate| candidate.endpoint == endpoint && candidate.rank.may_train)
+    }
+
     /// Decides the next attempt and takes a place for it among the endpoint's requests in flight. [`ended`](Self::ended) gives the place back, or
     /// dropping the plan does.
     pub fn next(&mut self, snapshot: &Snapshot, health: &Health, now: Timestamp) -> Next {

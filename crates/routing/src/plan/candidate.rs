@@ -34,7 +34,7 @@ pub(super) struct Rank {
     /// Position in `order`; present only if the client gave one.
     listed: Option<u16>,
     /// See [`rank_by_training`].
-    may_train: bool,
+    pub(super) may_train: bool,
     tier: u8,
     /// Whether some of the request would be left out or replaced.
     pub(super) nearly: bool,

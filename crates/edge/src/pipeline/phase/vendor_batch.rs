@@ -62,12 +62,18 @@ pub(crate) async fn encode(worker: &Arc<Worker>, line: &BatchLine, http: (Arrive
     Ok(Some(Encoded { destination: Destination { endpoint, credential, path, terms }, body, highest_cost }))
 }
 
-/// The best endpoint of the first model whose provider has batches. An explicit order is kept.
+/// The best endpoint of the first model whose provider has batches. An explicit order is kept, and a discount is no reason to send prompts
+/// where they may be trained on.
 fn choose(request: &ModelRequest<'_>, plan: &mut Plan) -> Option<AttemptPlan> {
     let ModelRequest { state, policy, models, received, .. } = request;
+    let mut has_private_endpoint = false;
     while let Next::Attempt(attempt) = plan.next(&state.snapshot, &state.health, *received) {
-        if attempt.model == models[0] && state.target(attempt.endpoint).provider.batch_price.is_some() {
-            return Some(attempt);
+        if attempt.model == models[0] {
+            let may_train = plan.is_behind_for_training(attempt.endpoint);
+            if state.target(attempt.endpoint).provider.batch_price.is_some() && !(may_train && has_private_endpoint) {
+                return Some(attempt);
+            }
+            has_private_endpoint |= !may_train;
         }
         plan.hold_back(&attempt);
         if !policy.preferences().order.is_empty() {

@@ -3,6 +3,7 @@
 use http::Method;
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Fault, ResponseMode};
+use tidegate_testkit::raw::RawUpstream;
 use tidegate_testkit::{TestClient, TestResponse};
 
 use super::{CHAT, Gateway, World, chat, until, with};
@@ -82,6 +83,43 @@ async fn each_line_passes_the_policy_of_its_key_and_is_charged() {
     until(async || (gateway.key("ann").get("/v1/key").await.json()["data"]["usage"] == batch["usage"]["cost"]).then_some(())).await;
     assert_eq!(gateway.admin("/batches").await["batches"][0]["cost_usd"], batch["usage"]["cost"]);
     gateway.stop().await;
+}
+
+#[tokio::test]
+async fn a_discount_sends_no_batch_to_a_host_that_may_train_beside_one_that_does_not() {
+    // Whether the other host trains too, the preferences, and whether the vendor's batch API is used.
+    for (other_trains, preferences, is_native) in [
+        (false, json!({}), false),
+        (true, json!({}), true),
+        (false, json!({ "data_collection": "allow" }), true),
+        (false, json!({ "order": ["gpt"] }), true),
+    ] {
+        let world = World::new();
+        let vendor = RawUpstream::bind().await;
+        let endpoint = |provider: &str, trains: bool| {
+            let prices = json!({ "prompt": 1, "completion": 1 });
+            json!({ "model": "test/chat", "provider": provider, "prices": prices, "context_length": 4_000, "data_policy": { "trains": trains } })
+        };
+        let native = json!({ "base_url": format!("http://{}/v1", vendor.addr()), "dialect": "openai-chat", "native_batches": {} });
+        let gateway = world
+            .with_files(json!({
+                "providers": { "gpt": native },
+                "endpoints": [endpoint("gpt", true), endpoint("chat", other_trains)],
+                "defaults": { "preferences": preferences },
+            }))
+            .await;
+        let path = create(&gateway, &lines(2)).await;
+        let ann = gateway.key("ann");
+        // The test ends with either branch.
+        let was_native = tokio::select! {
+            _ = vendor.accept() => true,
+            _ = ended(&ann, &path) => false,
+        };
+        assert_eq!(was_native, is_native, "{other_trains} {preferences}");
+        assert_eq!(world.hits("chat"), if is_native { 0 } else { 2 });
+        drop(vendor);
+        gateway.stop().await;
+    }
 }
 
 #[tokio::test]
