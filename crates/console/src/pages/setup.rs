@@ -12,6 +12,7 @@ use serde_json::json;
 use tidegate_admin::api::requests::{Accept, NewKey};
 use tidegate_admin::api::{IssuedKey, Offer, OfferList, ProviderOutline, ResourceList};
 use tidegate_admin::{Result, Role as AdminRole};
+use tidegate_spec::resource::NO_ORGANISATION;
 
 use super::{connection_test, playground};
 use crate::access::{Right, Role};
@@ -28,6 +29,8 @@ struct Setup {
     providers: Vec<String>,
     offers: Vec<Offer>,
     has_key: bool,
+    /// The names of all organizations. With several, the key needs one.
+    organisations: Vec<String>,
     /// Whether a client has got a response within 30 days.
     has_response: bool,
     /// For the first request.
@@ -71,9 +74,9 @@ pub(crate) async fn create_key(cx: &Context<'_>) -> Result<Response> {
     }
     // Loaded first: once the key exists, nothing may keep its secret from being shown.
     let data = load(cx).await?;
-    let created = cx
-        .change(AdminRole::KeyAdmin, Method::POST, "/keys", NewKey { name: cx.form.required("name")?.to_owned(), ..NewKey::default() })
-        .await?;
+    let organisation = cx.form.text("organisation").unwrap_or_default();
+    let body = NewKey { name: cx.form.required("name")?.to_owned(), organisation, ..NewKey::default() };
+    let created = cx.change(AdminRole::KeyAdmin, Method::POST, "/keys", body).await?;
     let IssuedKey { id, key, .. } = &typed(&created)?;
     let Some(key) = key else {
         return Ok(cx.redirect(&cx.link_to("/keys", id)));
@@ -92,7 +95,8 @@ async fn load(cx: &Context<'_>) -> Result<Setup> {
     let days = cx.last_30_days();
     let used = cx.optional("Usage", cx.data.recorded().usage(&Slice::days(&[]).of_clients(), &days).await);
     let has_response = used.iter().flatten().flat_map(|groups| groups.iter()).any(|group| group.totals.requests > group.totals.failed);
-    Ok(Setup { providers, offers, has_key: has_key(cx), has_response, model })
+    let organisations = catalog.teams.iter().filter(|team| team.workspace.is_none()).map(|team| team.organisation.clone()).collect();
+    Ok(Setup { providers, offers, has_key: has_key(cx), organisations, has_response, model })
 }
 
 fn has_key(cx: &Context<'_>) -> bool {
@@ -167,6 +171,15 @@ fn credential_form(cx: &Context<'_>, offers: &[&Offer], is_next: bool) -> Markup
 fn key_step(cx: &Context<'_>, data: &Setup, key: Option<&str>) -> Markup {
     let fields = html! {
         (ui::field("Name", html! { input name="name" value="first" required maxlength="100"; }))
+        @if data.organisations.len() > 1 {
+            (ui::field("Organization", html! {
+                select name="organisation" required {
+                    option value="" { "Choose an organization" }
+                    @for name in &data.organisations { option value=(name) { (name) } }
+                    option value=(NO_ORGANISATION) { "None" }
+                }
+            }))
+        }
         div.submit { button.primary[!data.providers.is_empty()] { "Create key" } }
     };
     let keys = html! { a href=(cx.link("/keys")) { "Keys and teams" } };
@@ -178,7 +191,7 @@ fn key_step(cx: &Context<'_>, data: &Setup, key: Option<&str>) -> Markup {
             p { (ui::state("ok", "Created")) " Create more, with teams and budgets, in " (keys) "." }
         } @else if may_create_key(cx) {
             (form(cx, "/setup/key", "Created the first API key in the console", fields))
-            p.note { "Clients use it in place of the provider credential. It has no limits and does not expire; " (keys) " sets those." }
+            p.note { "Clients use it in place of the provider credential. It has no limits of its own and does not expire; " (keys) " sets those." }
         } @else {
             p.note { (ui::message("Creating an API key needs the role `key-admin`.")) }
         }

@@ -74,6 +74,27 @@ fn listening_sockets(server: &Server) -> BTreeSet<String> {
 }
 
 #[test]
+fn the_setup_page_asks_for_the_organization_of_the_first_key_if_there_are_several() {
+    let machine = Machine::new();
+    let server = machine.serve("");
+    let console = server.url("console");
+    let cookies = machine.path("cookies").display().to_string();
+    let browse = |arguments: &[&str]| {
+        curl(&[&["--location", "-b", &cookies, "-c", &cookies, "-H", "sec-fetch-site: same-origin"], arguments].concat()).expect(200)
+    };
+    browse(&[&server.printed("/sign-in/link")]);
+    for (organisations, is_asked) in [("{ acme: {} }", false), ("{ acme: {}, beta: {} }", true)] {
+        machine.write("company.yaml", &format!("organisations: {organisations}"));
+        machine.run("apply -f company.yaml --yes --reason test");
+        let page = browse(&[&format!("{console}/setup")]);
+        assert_eq!(page.text.contains("<select name=\"organisation\""), is_asked, "{}", page.text);
+    }
+    let page = browse(&[&format!("{console}/setup/key"), "--data", "name=first&organisation=beta&nonce=1&reason=first"]);
+    assert!(page.text.contains("Copy the API key now"), "{}", page.text);
+    assert!(machine.run("keys list").lines().any(|line| line.contains("first") && line.contains("beta")));
+}
+
+#[test]
 fn the_first_link_leads_through_the_setup_page_and_works_once() {
     let machine = Machine::new();
     let server = machine.serve("");
