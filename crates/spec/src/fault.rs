@@ -25,7 +25,7 @@ pub struct Fault {
 pub enum FaultEffect {
     /// Edges reject the keys that it applies to.
     RejectsKeys,
-    /// It contradicts another resource, so a change of either one causes it.
+    /// It contradicts another resource or a setting of edges, so a change of either one causes it.
     Conflicts,
     /// A provider names an organization that does not exist. Whoever gets that name next would get the provider.
     LacksOwner,
@@ -52,6 +52,8 @@ impl FaultEffect {
 pub struct EdgeFacts {
     /// The slugs of the models of each inference server that has listed any, by the slug of its provider.
     pub discovered: BTreeMap<String, Vec<String>>,
+    /// `telemetry.receiver_region`.
+    pub receiver_region: Option<String>,
 }
 
 /// Finds the faults of a compiled configuration.

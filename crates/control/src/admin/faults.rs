@@ -19,6 +19,8 @@ use crate::log::state::{Id, State};
 #[derive(Default)]
 pub(super) struct LastAudit {
     audited: Mutex<Option<Audited>>,
+    /// See [`Admin::declare_trace_receiver`].
+    receiver_region: Mutex<Option<String>>,
 }
 
 struct Audited {
@@ -29,6 +31,11 @@ struct Audited {
 }
 
 impl Admin {
+    /// Tells a node that shares its process with its only edge where that edge's traces go. Other nodes do not know the files of edges.
+    pub fn declare_trace_receiver(&self, region: Option<String>) {
+        *self.last_audit.receiver_region.lock() = region;
+    }
+
     /// A name that no longer matches because the change removes a model is not rejected: vendors retire models.
     pub(super) async fn reject_new_faults(&self, state: &Arc<State>, changes: &Changes) -> Result<()> {
         self.reject_faults_in(state, changes, changes.keys().cloned().collect()).await
@@ -89,7 +96,7 @@ impl Admin {
     }
 
     fn edge_facts(&self, state: &State) -> EdgeFacts {
-        let mut facts = EdgeFacts::default();
+        let mut facts = EdgeFacts { receiver_region: self.last_audit.receiver_region.lock().clone(), ..EdgeFacts::default() };
         for resource in self.discovered().resources(state) {
             // The others are models, which have neither field.
             if let Ok(DiscoveredEndpoint { provider, model }) = serde_json::from_slice(&resource.body) {
@@ -144,7 +151,9 @@ fn newly_rejected_keys(state: &State, before: Option<&Findings>, after: &Finding
         }
     }
     for fault in &mut faults {
-        fault.problem.help.push("this API key would stop working: edit or revoke it first".to_owned());
+        if fault.effect == FaultEffect::RejectsKeys {
+            fault.problem.help.push("this API key would stop working: edit or revoke it first".to_owned());
+        }
     }
     faults
 }

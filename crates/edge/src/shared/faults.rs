@@ -16,6 +16,6 @@ impl Shared {
     }
 
     pub(crate) fn facts(&self, state: &RoutingState) -> EdgeFacts {
-        EdgeFacts { discovered: state.discovered_models() }
+        EdgeFacts { discovered: state.discovered_models(), receiver_region: self.telemetry.receiver_region().map(str::to_owned) }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct Owners {
     names: CommonNames,
     rules: RuleCompiler,
     /// The operator's own data regions.
-    jurisdictions: Vec<(String, Vec<String>)>,
+    pub(super) jurisdictions: Vec<(String, Vec<String>)>,
     /// Whether any level above a key has `allowed_addresses`.
     pub(super) limits_addresses: bool,
     /// What the names in restrictions mean.

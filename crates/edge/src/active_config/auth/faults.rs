@@ -17,6 +17,7 @@ use tidegate_routing::Preferences;
 use tidegate_spec::document::suggest::nearest;
 use tidegate_spec::fault::{Audit, EdgeFacts, Fault, FaultEffect, Findings};
 use tidegate_spec::replicated::key_policy;
+use tidegate_spec::residency::first_violated;
 use tidegate_wire::ProviderCatalog;
 
 use super::account::{Account, Membership, Own, Owners};
@@ -62,6 +63,7 @@ fn with_discovered<'a>(config: &'a MeshConfig, facts: &EdgeFacts) -> Cow<'a, Mes
 pub(crate) fn of_served(config: &MeshConfig, owners: &Arc<Owners>, keys: &Keys, facts: &EdgeFacts) -> Vec<Fault> {
     let mut faults = of_config(config, owners, facts);
     let mut seen_policies = HashSet::new();
+    let mut seen_accounts = HashSet::new();
     let mut seen_reasons: HashSet<String> = faults.iter().map(|fault| fault.problem.message.clone()).collect();
     for (principal, account) in keys.accounts(owners) {
         let mut search = Search::of(&owners.known, facts, Kind::Key, principal.counted_as(), &mut faults);
@@ -73,6 +75,12 @@ pub(crate) fn of_served(config: &MeshConfig, owners: &Arc<Owners>, keys: &Keys, 
         }
         if seen_policies.insert(Arc::as_ptr(&principal.policy)) {
             search.policy("", &principal.policy.own);
+        }
+        if facts.receiver_region.is_some() {
+            let above = Membership { organisation: account.organisation.clone(), workspace: account.workspace.clone() };
+            if seen_accounts.insert((Arc::as_ptr(&principal.policy), above.clone())) {
+                search.traces("", &account, Some(&above), owners);
+            }
         }
     }
     faults
@@ -86,31 +94,42 @@ fn of_config(config: &MeshConfig, owners: &Arc<Owners>, facts: &EdgeFacts) -> Ve
     let mut search = Search::of(known, facts, Kind::Defaults, "mesh", &mut faults);
     search.preferences("preferences", &config.defaults.preferences);
     search.rules("", &config.defaults.rules);
+    if let Ok(account) = Account::of_membership(&Membership::default(), owners) {
+        search.traces("", &account, None, owners);
+    }
 
     let mut broken = HashSet::new();
     for organisation in &config.organisations {
         let mut search = Search::of(known, facts, Kind::Organisation, &organisation.name, &mut faults);
         search.level("", &organisation.allowed_models, &organisation.preferences, &organisation.limits, &organisation.rules);
         let membership = Membership { organisation: Some(organisation.name.as_str().into()), workspace: None };
-        if let Err(reason) = Account::of_membership(&membership, owners) {
-            search.rejects_keys(reason);
-            broken.insert(&organisation.name);
+        match Account::of_membership(&membership, owners) {
+            Ok(account) => search.traces("", &account, Some(&Membership::default()), owners),
+            Err(reason) => {
+                search.rejects_keys(reason);
+                broken.insert(&organisation.name);
+            }
         }
     }
     for workspace in &config.workspaces {
         let mut search = Search::of(known, facts, Kind::Workspace, &workspace.name, &mut faults);
         search.level("", &workspace.allowed_models, &workspace.preferences, &workspace.limits, &workspace.rules);
         let membership = Membership { organisation: None, workspace: Some(workspace.name.as_str().into()) };
-        if !broken.contains(&workspace.organisation)
-            && let Err(reason) = Account::of_membership(&membership, owners)
-        {
-            search.rejects_keys(reason);
+        let above = Membership { organisation: Some(workspace.organisation.as_str().into()), workspace: None };
+        match Account::of_membership(&membership, owners) {
+            Ok(account) => search.traces("", &account, Some(&above), owners),
+            Err(_) if broken.contains(&workspace.organisation) => {}
+            Err(reason) => search.rejects_keys(reason),
         }
     }
     for issuer in &config.issuers {
         let mut search = Search::of(known, facts, Kind::Issuer, &issuer.name, &mut faults);
         for (index, mapping) in issuer.mappings.iter().enumerate() {
             search.policy(&format!("mappings[{index}].policy."), &mapping.policy);
+            if let Ok(account) = Account::of_mapping(mapping, owners) {
+                let above = Membership { organisation: None, workspace: mapping.workspace.as_deref().map(Into::into) };
+                search.traces(&format!("mappings[{index}]"), &account, Some(&above), owners);
+            }
         }
     }
     for provider in config.providers.iter().chain(config.unreachable_providers()) {
@@ -194,10 +213,11 @@ fn of_key(key: &Key, owners: &Arc<Owners>, facts: &EdgeFacts) -> Vec<Fault> {
     let named = |name: &str| (!name.is_empty()).then(|| name.into());
     let membership = Membership { organisation: named(&key.organisation), workspace: named(&key.workspace) };
     // The fault of an owner is reported with that owner.
-    if Account::of_membership(&membership, owners).is_ok()
-        && let Err(reason) = Account::of(&Own::new(&key.name, &membership, &Policy::new(policy, Bytes::new())), owners)
-    {
-        search.rejects_keys(reason);
+    if Account::of_membership(&membership, owners).is_ok() {
+        match Account::of(&Own::new(&key.name, &membership, &Policy::new(policy, Bytes::new())), owners) {
+            Ok(account) => search.traces("", &account, Some(&membership), owners),
+            Err(reason) => search.rejects_keys(reason),
+        }
     }
     faults
 }
@@ -332,6 +352,26 @@ impl<'a> Search<'a> {
                 self.unmatched(&format!("{prefix}rules.mcp_tools[{index}]"), format!("no MCP server `{server}`"), help);
             }
         }
+    }
+
+    /// Reports traces with prompts that must stay in another region than the receiver's, unless the level `above` has that fault too.
+    fn traces(&mut self, path: &str, account: &Account, above: Option<&Membership>, owners: &Arc<Owners>) {
+        let Some(region) = &self.facts.receiver_region else { return };
+        let violated = |account: &Account| {
+            let preferences = &account.restrictions.preferences;
+            if preferences.zdr || !account.rules.as_ref().is_some_and(|rules| rules.trace_content) {
+                return None;
+            }
+            first_violated(region, &preferences.data_regions, &owners.jurisdictions).map(str::to_owned)
+        };
+        let Some(required) = violated(account) else { return };
+        if above.is_some_and(|above| Account::of_membership(above, owners).is_ok_and(|above| violated(&above).is_some())) {
+            return;
+        }
+        let message =
+            format!("`trace_content` is on, but the trace receiver is in `{region}`, and these prompts must stay in `{required}`");
+        let help = format!("use a receiver in `{required}`, or set `rules.trace_content: false` here");
+        self.push(path, message, vec![help], FaultEffect::Conflicts);
     }
 
     fn no_provider(&mut self, path: &str, entry: &str) {

@@ -15,7 +15,7 @@ use tidegate_journal::usage::Import;
 use tidegate_routing::Timestamp;
 use tidegate_spec::MeshConfig;
 use tidegate_spec::fault::FaultEffect;
-use tidegate_spec::residency::{Resident, first_violated};
+use tidegate_spec::residency::Resident;
 
 use super::EdgeSource;
 use crate::shared::Shared;
@@ -95,7 +95,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     })
 }
 
-/// Names each service and trace receiver that gets prompts which must stay in a region, and that is not known to be there.
+/// Names each service and trace receiver that gets prompts which must stay in a region, and that declares none.
 fn residency_notes(shared: &Shared, config: &MeshConfig) -> Vec<String> {
     let mut of_services = BTreeMap::new();
     let mut of_receiver = None;
@@ -106,17 +106,9 @@ fn residency_notes(shared: &Shared, config: &MeshConfig) -> Vec<String> {
             let note = || format!("The guardrail service `{service}` gets {}. Declare its `service_region`.", prompts());
             of_services.entry(service).or_insert_with(note);
         }
-        if !traces_content || !shared.telemetry.is_on() || of_receiver.is_some() {
-            continue;
+        if traces_content && shared.telemetry.is_on() && shared.telemetry.receiver_region().is_none() && of_receiver.is_none() {
+            of_receiver = Some(format!("The trace receiver gets {}. Declare `telemetry.receiver_region`.", prompts()));
         }
-        of_receiver = match shared.telemetry.receiver_region() {
-            None => Some(format!("The trace receiver gets {}. Declare `telemetry.receiver_region`.", prompts())),
-            // Control nodes do not know the files of edges, so they cannot reject this.
-            Some(region) if first_violated(region, &data_regions, &config.defaults.jurisdictions).is_some() => {
-                Some(format!("The trace receiver is in `{region}`, so `trace_content` has no effect for {}.", prompts()))
-            }
-            Some(_) => None,
-        };
     }
     of_services.into_values().chain(of_receiver).collect()
 }

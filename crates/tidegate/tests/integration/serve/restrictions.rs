@@ -239,6 +239,31 @@ fn a_name_that_matches_nothing_any_more_is_reported_and_stops_nothing() {
     assert!(of_stranger.contains("has a fault") && !of_stranger.contains("anthropic/*"), "{of_stranger}");
 }
 
+/// Starts a server whose traces go to the simulated provider, which is declared to be in `region`.
+fn serve_with_receiver(machine: &Machine, region: &str) -> Server {
+    let telemetry = json!({ "otlp_endpoint": machine.provider.url(), "protocol": "http", "sample_ratio": 0, "receiver_region": region });
+    machine.write("server.yaml", &json!({ "telemetry": telemetry }).to_string());
+    machine.serve("--config server.yaml")
+}
+
+#[test]
+fn a_trace_receiver_that_has_moved_out_of_a_region_is_reported_and_stops_nothing() {
+    let machine = Machine::new();
+    let server = serve_with_receiver(&machine, "eu");
+    machine.add_provider();
+    let traced = json!({ "preferences": { "data_region": "eu" }, "rules": { "trace_content": true } });
+    machine.run(apply(&machine, &json!({ "organisations": { "acme": traced } })));
+    machine.create_key(&format!("--organisation none {}", with_policy(&machine, &traced)));
+    assert!(!machine.run("status").contains("trace receiver"));
+    server.stop();
+
+    let _server = serve_with_receiver(&machine, "us");
+    let status = machine.run("status");
+    assert_eq!(status.matches("the trace receiver is in `us`").count(), 2, "the organization and the key: {status}");
+    machine.create_key(with_policy(&machine, &json!({ "allowed_models": [MODEL] })));
+    machine.run(apply(&machine, &json!({ "organisations": { "acme": traced }, "workspaces": { "legal": { "organisation": "acme" } } })));
+}
+
 #[test]
 fn a_customers_credential_needs_its_organization() {
     let machine = Machine::new();
