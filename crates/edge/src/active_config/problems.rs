@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use tidegate_spec::fault::Fault;
 
+use super::auth::Keys;
 use super::state::{RoutingState, Target};
 
 /// Troubles with which an edge can go on, and since when each lasts.
@@ -24,6 +27,15 @@ pub(crate) struct StatusProblems {
     reported: Mutex<BTreeMap<&'static str, String>>,
     /// The unknown models that a vendor has served, each with a sentence for the operator.
     new_models: Mutex<BTreeMap<String, String>>,
+    audited: Mutex<Option<Audited>>,
+}
+
+/// The faults of one configuration with one table of keys. It keeps neither alive.
+#[derive(Debug)]
+struct Audited {
+    state: Weak<RoutingState>,
+    keys: Weak<Keys>,
+    faults: Arc<[Fault]>,
 }
 
 const MOST_NEW_MODELS: usize = 16;
@@ -46,6 +58,16 @@ impl StatusProblems {
         let mut known = self.new_models.lock();
         known.retain(|slug, _| matches!(state.resolve(slug), Some((_, Some(name))) if name.is_new_model()));
         known.values().cloned().collect()
+    }
+
+    /// Calls `audit` only if the configuration or the keys have changed: it looks at every key, and anybody may ask for the status.
+    pub(crate) fn faults(&self, state: &Arc<RoutingState>, keys: &Arc<Keys>, audit: impl FnOnce() -> Vec<Fault>) -> Arc<[Fault]> {
+        let state = Arc::downgrade(state);
+        let keys = Arc::downgrade(keys);
+        let mut audited = self.audited.lock();
+        let current = audited.take().filter(|last| last.state.ptr_eq(&state) && last.keys.ptr_eq(&keys));
+        let current = current.unwrap_or_else(|| Audited { state, keys, faults: audit().into() });
+        Arc::clone(&audited.insert(current).faults)
     }
 
     /// `None` ends the problem of this kind.
@@ -97,6 +119,29 @@ const NEVER: u64 = 0;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::testing::mesh;
+    use crate::metrics::Metrics;
+
+    #[test]
+    fn keys_are_audited_once_for_each_change() {
+        let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
+        let [state, next_state] = ["old", "new"].map(|model| Arc::new(RoutingState::build(mesh(1, model), None, &metrics).unwrap()));
+        let keys = Arc::new(Keys::empty(None));
+        let next_keys = Arc::new(Keys::empty(None));
+        let problems = StatusProblems::default();
+        let is_audited = |state, keys| {
+            let mut is_called = false;
+            problems.faults(state, keys, || {
+                is_called = true;
+                Vec::new()
+            });
+            is_called
+        };
+        assert!(is_audited(&state, &keys));
+        assert!(!is_audited(&state, &keys), "nothing has changed");
+        assert!(is_audited(&state, &next_keys), "a key has changed");
+        assert!(is_audited(&next_state, &next_keys), "the configuration has changed");
+    }
 
     #[test]
     fn the_first_moment_counts_until_it_is_over() {

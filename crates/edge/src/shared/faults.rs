@@ -12,7 +12,7 @@ impl Shared {
     pub(crate) fn faults(&self) -> Arc<[Fault]> {
         let state = self.state.load_full();
         let keys = self.access.keys.load_full();
-        faults::of_served(&state.config, &state.owners, &keys, &self.facts(&state)).into()
+        self.problems.faults(&state, &keys, || faults::of_served(&state.config, &state.owners, &keys, &self.facts(&state)))
     }
 
     pub(crate) fn facts(&self, state: &RoutingState) -> EdgeFacts {
