@@ -231,6 +231,15 @@ impl Plan {
         self.candidates.iter().any(|candidate| candidate.endpoint == endpoint && candidate.rank.may_train)
     }
 
+    /// Whether an endpoint that may train on prompts ranks behind one that it would otherwise precede, or share the traffic with.
+    pub fn is_reordered_by_training(&self) -> bool {
+        let ranks = |may_train: bool| {
+            let candidates = self.candidates.iter().filter(move |candidate| candidate.rank.may_train == may_train);
+            candidates.map(|candidate| candidate.rank.value_without_training())
+        };
+        ranks(true).min().zip(ranks(false).max()).is_some_and(|(best_training, worst_private)| best_training <= worst_private)
+    }
+
     /// Decides the next attempt and takes a place for it among the endpoint's requests in flight. [`ended`](Self::ended) gives the place back, or
     /// dropping the plan does.
     pub fn next(&mut self, snapshot: &Snapshot, health: &Health, now: Timestamp) -> Next {

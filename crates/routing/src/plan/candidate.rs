@@ -95,6 +95,10 @@ impl Rank {
         }
     }
 
+    pub(super) fn value_without_training(self) -> u32 {
+        self.value(false) & !MAY_TRAIN
+    }
+
     /// Whether two [values](Self::value) differ only in what health outranks: provisioned throughput, or training on prompts.
     pub(super) fn is_alike(one: u32, other: u32) -> bool {
         let differences = one ^ other;

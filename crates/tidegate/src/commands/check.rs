@@ -1,6 +1,7 @@
 //! `tidegate check`: validates a configuration, and prints all its problems or a summary.
 
 mod probe;
+mod upgrade;
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -44,8 +45,9 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
     let is_good = !report.has_errors();
     let config = if is_good { config } else { None };
     let probes = config.as_ref().filter(|_| args.probe).map(|config| probe::all(&config.mesh)).transpose()?.unwrap_or_default();
+    let upgrade_notes = config.as_ref().map(|config| upgrade::notes(config, is_for_server)).unwrap_or_default();
     if args.json {
-        let result = CheckResult { probes: &probes, good: is_good, ..CheckResult::of(config.as_ref(), &report) };
+        let result = CheckResult { probes: &probes, upgrade_notes, good: is_good, ..CheckResult::of(config.as_ref(), &report) };
         output.line(serde_json::to_string_pretty(&result)?);
     } else {
         show_problems(&report, output);
@@ -66,6 +68,9 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
                     "{} endpoints have no known parameter restrictions, and get requests unchanged: {some}{more}",
                     unknown.len()
                 ));
+            }
+            for note in &upgrade_notes {
+                output.line(format_args!("changed since {}: {note}", upgrade::PREVIOUS));
             }
         }
         for Probe { provider, credential, good, message } in &probes {
@@ -115,6 +120,9 @@ struct CheckResult<'a> {
     /// Old prices, and models that retire soon.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     outdated: Vec<String>,
+    /// What this release changes for the file.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    upgrade_notes: Vec<String>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     probes: &'a [Probe<'a>],
     problems: Vec<Finding<'a>>,
@@ -179,6 +187,7 @@ impl<'a> CheckResult<'a> {
             warnings: report.warnings(),
             not_looked_up: config.map(not_looked_up).unwrap_or_default(),
             outdated: config.map(outdated).unwrap_or_default(),
+            upgrade_notes: Vec::new(),
             probes: &[],
             counts: config.map(Counts::of),
             problems: report.findings().collect(),

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod certs;
+mod check;
 mod control;
 mod dev;
 mod dev_mesh;

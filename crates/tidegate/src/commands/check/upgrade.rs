@@ -1,0 +1,59 @@
+//! What this release changes for a file that the previous one has served, besides what is an error or a warning in it.
+
+use std::sync::Arc;
+
+use tidegate_admin::words;
+use tidegate_config::Config;
+use tidegate_edge::config::{EdgeConfig, MeshConfig};
+use tidegate_routing::{Intent, ModelIndex, Plan, Timestamp};
+use tidegate_runtime::ops::OpsAddress;
+
+use super::SHOWN;
+
+/// The release that the notes compare with.
+pub(super) const PREVIOUS: &str = "0.6.0";
+
+/// One sentence for each change that applies. `tidegate serve` has always protected its reports.
+pub(super) fn notes(config: &Config, is_for_server: bool) -> Vec<String> {
+    let Config { edge, mesh, .. } = config;
+    let mut notes = Vec::new();
+    if !is_for_server && protects_reports(edge) {
+        notes.push("`/usage`, `/explain` and `/quota/shares` of the operations port need one of `admin.tokens`".to_owned());
+    }
+    // The rest is in the configuration of its control plane.
+    if edge.control.is_some() {
+        return notes;
+    }
+
+    if !mesh.defaults.publish_models && !mesh.defaults.anonymous {
+        notes.push("the lists of models and providers need an API key, unless `defaults.publish_models` is set".to_owned());
+    }
+    let reordered = reordered_models(mesh);
+    if !reordered.is_empty() {
+        notes.push(format!("endpoints that may train on prompts are tried after the others for {}", words::list(&reordered, SHOWN)));
+    }
+    if mesh.policies.guardrails.iter().any(|guardrail| guardrail.scan.requests()) {
+        notes.push("guardrails also scan attached text files".to_owned());
+    }
+    notes
+}
+
+fn protects_reports(edge: &EdgeConfig) -> bool {
+    match edge.operations {
+        None => false,
+        Some(OpsAddress::Default) => !edge.admin_tokens.is_empty(),
+        Some(OpsAddress::Set(address)) => !edge.admin_tokens.is_empty() || !address.ip().is_loopback(),
+    }
+}
+
+/// The models whose endpoints get another order for a request with the default preferences.
+fn reordered_models(mesh: &MeshConfig) -> Vec<&str> {
+    let Some(snapshot) = tidegate_edge::routing_snapshot(mesh) else { return Vec::new() };
+    let preferences = Arc::new(mesh.defaults.preferences.clone());
+    let is_reordered = |model: ModelIndex| {
+        let intent =
+            Intent { preferences: Arc::clone(&preferences), mode: mesh.defaults.mode, ..Intent::new(model, Timestamp(u64::MAX), 0) };
+        Plan::new(&snapshot, intent).is_ok_and(|plan| plan.is_reordered_by_training())
+    };
+    mesh.models.iter().map(|model| model.slug.as_str()).filter(|slug| snapshot.model(slug).is_some_and(is_reordered)).collect()
+}

@@ -1,0 +1,60 @@
+//! What `tidegate check` says about a file that is good.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+/// The output for a file with one endpoint and anonymous clients, whose sections `more` replaces.
+fn check(more: Value) -> String {
+    let provider = json!({ "base_url": "https://models.test/v1", "credentials": ["none"] });
+    let mut file = json!({
+        "defaults": { "anonymous": true },
+        "providers": { "a": provider, "b": provider },
+        "models": { "test/one": {} },
+        "endpoints": [endpoint("a", true)],
+    });
+    for (section, value) in more.as_object().unwrap() {
+        file[section] = value.clone();
+    }
+    let path = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&path, file.to_string()).unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_tidegate")).env_clear().arg("check").arg(path.path()).output().unwrap();
+    assert!(output.status.success(), "{more}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn endpoint(provider: &str, trains: bool) -> Value {
+    let prices = json!({ "prompt": 1, "completion": 1 });
+    json!({ "model": "test/one", "provider": provider, "prices": prices, "context_length": 1_000, "data_policy": { "trains": trains } })
+}
+
+#[test]
+fn it_names_only_the_changes_of_this_release_that_apply() {
+    let tokens = json!({ "tokens": [{ "name": "ci", "digest": format!("blake3:{}", "0a".repeat(32)), "roles": ["viewer"] }] });
+    let mixed = json!([endpoint("a", true), endpoint("b", false)]);
+    let mut provisioned = mixed.clone();
+    provisioned[1]["provisioned"] = true.into();
+    let preferring = |preferences: Value| json!({ "endpoints": mixed, "defaults": { "anonymous": true, "preferences": preferences } });
+    let guarded = |scan: &str| json!({ "guardrails": { "mail": { "action": "block", "detect": ["email"], "scan": scan } } });
+    for (more, expected) in [
+        (json!({}), None),
+        (json!({ "defaults": {} }), Some("lists of models and providers need an API key")),
+        (json!({ "defaults": { "publish_models": true } }), None),
+        (json!({ "operations": { "address": "0.0.0.0:9090" } }), Some("of the operations port need")),
+        (json!({ "admin": tokens }), Some("of the operations port need")),
+        (json!({ "operations": { "address": "127.0.0.1:9091" } }), None),
+        (json!({ "endpoints": mixed }), Some("tried after the others for test/one")),
+        (json!({ "endpoints": [endpoint("a", true), endpoint("b", true)] }), None),
+        (json!({ "endpoints": provisioned }), None),
+        (preferring(json!({ "data_collection": "allow" })), None),
+        (preferring(json!({ "order": ["b"] })), None),
+        (preferring(json!({ "ignore": ["a"] })), None),
+        (guarded("both"), Some("scan attached text files")),
+        (guarded("responses"), None),
+    ] {
+        let said = check(more.clone());
+        let notes: Vec<&str> = said.lines().filter(|line| line.starts_with("changed since 0.6.0: ")).collect();
+        assert_eq!(notes.len(), usize::from(expected.is_some()), "{more}: {said}");
+        assert!(expected.is_none_or(|expected| notes[0].contains(expected)), "{more}: {said}");
+    }
+}
