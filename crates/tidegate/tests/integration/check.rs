@@ -58,3 +58,20 @@ fn it_names_only_the_changes_of_this_release_that_apply() {
         assert!(expected.is_none_or(|expected| notes[0].contains(expected)), "{more}: {said}");
     }
 }
+
+#[test]
+fn it_warns_of_an_mcp_server_that_is_granted_to_nobody() {
+    let server = json!({ "service": "mcp", "base_url": "https://tools.test/mcp" });
+    let providers = json!({ "a": { "base_url": "https://models.test/v1", "credentials": ["none"] }, "wiki": server, "tickets": server });
+    for (rules, ungranted) in [
+        (json!({}), &["tickets", "wiki"][..]),
+        (json!({ "mcp_tools": ["wiki/search"] }), &["tickets"]),
+        (json!({ "mcp_tools": ["wiki/*", "tick*/*"] }), &[]),
+        (json!({ "mcp_tools": ["*"] }), &[]),
+    ] {
+        let said = check(json!({ "providers": providers, "organisations": { "acme": { "rules": rules } } }));
+        for name in ["tickets", "wiki"] {
+            assert_eq!(said.contains(&format!("grants the MCP server `{name}` to nobody")), ungranted.contains(&name), "{rules}: {said}");
+        }
+    }
+}

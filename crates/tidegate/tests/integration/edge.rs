@@ -156,6 +156,36 @@ fn a_reload_looks_a_model_up_in_the_list_of_its_server() {
 }
 
 #[test]
+fn commands_send_the_token_of_the_environment_to_an_operations_port() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("tidegate.yaml");
+    let token = "the token of the dashboard";
+    let digest = blake3::hash(token.as_bytes()).to_hex();
+    let admin = format!("admin: {{tokens: [{{name: dashboard, digest: 'blake3:{digest}', roles: [viewer]}}]}}");
+    std::fs::write(&path, format!("{}{admin}\norganisations: {{acme: {{allowed_models: [onne]}}}}\n", config(&["one"]))).unwrap();
+    let edge = Edge::start(&path);
+    let url = format!("http://{}", edge.operations);
+    let run = |arguments: &[&str], token: Option<&str>| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
+        command.args(arguments).args(["--url", &url]).env_clear().env("HOME", directory.path());
+        let output = command.envs(token.map(|token| ("TIDEGATE_TOKEN", token))).output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    for (arguments, expected) in
+        [(&["usage", "--json"][..], "[]"), (&["explain", "gen-1"], "does not know generation"), (&["quota", "explain", "nobody"], "nobody")]
+    {
+        for wrong in [None, Some("another token")] {
+            let said = run(arguments, wrong);
+            assert!(said.contains("set TIDEGATE_TOKEN"), "{arguments:?}: {said}");
+        }
+        let said = run(arguments, Some(token));
+        assert!(said.contains(expected), "{arguments:?}: {said}");
+    }
+    assert!(!run(&["status"], None).contains("`onne`"));
+    assert!(run(&["status"], Some(token)).contains("no model `onne`"));
+}
+
+#[test]
 fn a_file_that_is_being_written_takes_nothing_away() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("tidegate.yaml");

@@ -184,6 +184,27 @@ fn a_change_that_would_lock_keys_out_is_rejected() {
 }
 
 #[test]
+fn a_guardrail_service_does_not_move_out_of_the_region_of_a_key() {
+    let machine = Machine::new();
+    let _server = machine.serve("");
+    machine.add_provider();
+    let in_region = |region: &str| {
+        let checker = json!({ "service": "guardrail", "base_url": machine.base_url(), "service_region": region });
+        let topics = json!({ "action": "block", "service": "checker", "on_error": "fail_open" });
+        apply(&machine, &json!({ "providers": { "checker": checker }, "guardrails": { "topics": topics } }))
+    };
+    machine.run(in_region("eu-west-1"));
+    let policy = json!({ "preferences": { "data_region": "eu" }, "rules": { "guardrails": ["topics"] } });
+    let key = machine.create_key(with_policy(&machine, &policy));
+
+    let error = machine.fail(in_region("us-east-1"));
+    assert!(error.contains("outside the data region `eu`") && error.contains("this API key would stop working"), "{error}");
+    machine.run(in_region("eu-central-1"));
+    machine.run(&format!("keys revoke {} --reason test", &key[8..18]));
+    machine.run(in_region("us-east-1"));
+}
+
+#[test]
 fn the_alerts_and_the_class_of_a_key_are_looked_up() {
     let machine = Machine::new();
     let server = machine.serve("");
