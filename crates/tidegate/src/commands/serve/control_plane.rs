@@ -132,6 +132,8 @@ async fn open(setup: &Setup, admin: Option<SocketAddr>, restore: Option<&Restore
         providers: providers::offered(environment),
     };
     let embedded = EmbeddedNode::start(embedded, control::services(registry.clone())).await.context("start the control node")?;
+    let receiver_region = config.process.telemetry.as_ref().and_then(|telemetry| telemetry.receiver_region.clone());
+    embedded.node.admin().declare_trace_receiver(receiver_region);
     let cluster_id = format!("serve-{:08x}", fastrand::u32(..));
     let prepared = async {
         if let Some(restore) = restore {

@@ -268,6 +268,27 @@ fn serve_with_receiver(machine: &Machine, region: &str) -> Server {
 }
 
 #[test]
+fn content_for_a_trace_receiver_in_the_wrong_region_is_rejected() {
+    let machine = Machine::new();
+    let _server = serve_with_receiver(&machine, "us");
+    machine.add_provider();
+    let traced = |region: &str| json!({ "preferences": { "data_region": region }, "rules": { "trace_content": true } });
+    let is_rejected = |command: &str| machine.fail(command).contains("the trace receiver is in `us`");
+    assert!(is_rejected(apply(&machine, &json!({ "organisations": { "acme": traced("eu") } }))));
+    assert!(is_rejected(&format!("keys create --name wrong {}", with_policy(&machine, &traced("eu")))));
+    machine.create_key(with_policy(&machine, &traced("us")));
+
+    let in_europe = json!({ "preferences": { "data_region": "eu" } });
+    let key = machine.create_key(with_policy(&machine, &in_europe));
+    let trace_all = json!({ "defaults": { "rules": { "trace_content": true } } });
+    assert!(is_rejected(apply(&machine, &trace_all)), "the key stays in Europe");
+    machine.run(&format!("keys revoke {} --reason test", &key[8..18]));
+    machine.run(apply(&machine, &trace_all));
+    assert!(is_rejected(apply(&machine, &json!({ "defaults": trace_all["defaults"], "organisations": { "acme": in_europe } }))));
+    machine.create_key(with_policy(&machine, &json!({ "preferences": { "data_region": "eu" }, "rules": { "trace_content": false } })));
+}
+
+#[test]
 fn a_trace_receiver_that_has_moved_out_of_a_region_is_reported_and_stops_nothing() {
     let machine = Machine::new();
     let server = serve_with_receiver(&machine, "eu");
