@@ -138,10 +138,17 @@ pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environ
 
 impl ResourceFile {
     /// The places in the file of the unknown names among the `problems` that a control node found. Those are taken from the list.
-    pub fn locate<P>(&self, problems: &mut Vec<P>, message: impl Fn(&P) -> &str) -> Report {
+    /// `text` gives the message and the help of a problem. That help wins, because the control node knows more names than the file.
+    pub fn locate<P>(&self, problems: &mut Vec<P>, text: impl Fn(&P) -> (&str, &[String])) -> Report {
         let mut report = self.unknown_names.clone();
-        report.problems.retain(|located| problems.iter().any(|problem| message(problem) == located.message));
-        problems.retain(|problem| !report.problems.iter().any(|located| message(problem) == located.message));
+        report.problems.retain_mut(|located| {
+            let Some((_, help)) = problems.iter().map(&text).find(|(message, _)| *message == located.message) else { return false };
+            if !help.is_empty() {
+                located.help = help.to_vec();
+            }
+            true
+        });
+        problems.retain(|problem| !report.problems.iter().any(|located| text(problem).0 == located.message));
         report
     }
 

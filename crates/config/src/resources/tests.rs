@@ -207,9 +207,9 @@ fn a_workspace_belongs_to_an_organisation() {
     assert!(!report.has_errors(), "the control plane may have it");
     let declared = declared.unwrap();
     let mut problems = vec!["another problem", "no organisation `acne`"];
-    assert_eq!(declared.locate(&mut problems, |problem| problem).problems[0].help, ["did you mean `acme`?"]);
+    assert_eq!(declared.locate(&mut problems, |problem| (problem, &[])).problems[0].help, ["did you mean `acme`?"]);
     assert_eq!(problems, ["another problem"]);
-    assert!(!declared.locate(&mut problems, |problem| problem).has_errors());
+    assert!(!declared.locate(&mut problems, |problem| (problem, &[])).has_errors());
 }
 
 #[test]

@@ -301,7 +301,7 @@ fn plan(
 ) -> anyhow::Result<Option<Received<ChangeResponse>>> {
     request.plan(client).map(Some).or_else(|error| {
         let mut problems = error.downcast_ref::<Rejected>().map(|rejected| rejected.problems.clone()).unwrap_or_default();
-        let report = declared.locate(&mut problems, |problem| &problem.message);
+        let report = declared.locate(&mut problems, |problem| (&problem.message, &problem.help));
         if !report.has_errors() {
             return Err(error);
         }

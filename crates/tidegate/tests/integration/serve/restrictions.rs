@@ -129,7 +129,7 @@ fn the_model_of_a_server_is_looked_up_once_the_server_has_listed_its_models() {
         assert!(error.contains(expected), "{name}: {error}");
     }
     let acme = |name: &str| json!({ "organisations": { "acme": { "allowed_models": [name] } } });
-    assert!(machine.fail(apply(&machine, &acme("gpu/qwen3-23b"))).contains("no model `gpu/qwen3-23b`"));
+    assert!(machine.fail(apply(&machine, &acme("gpu/qwen3-23b"))).contains("did you mean `gpu/qwen3-32b`"));
 
     for key in [early, machine.create_key(allowing("qwen3-32b")), machine.create_key(allowing("gpu/qwen*"))] {
         ask(&server, &key, "gpu/qwen3-32b").expect(200);
