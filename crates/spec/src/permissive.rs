@@ -77,6 +77,10 @@ impl Search<'_> {
                 self.null(key, value);
             } else if key == "max_price" {
                 self.nulls(value, |_| true);
+            } else if key == "mappings" {
+                for mapping in value.items() {
+                    self.nulls(mapping, |name| name == "workspace");
+                }
             } else if key == "limits" {
                 for limit in value.items() {
                     self.nulls(limit, |_| true);
@@ -208,7 +212,7 @@ const ALLOW_LISTS: [(&str, Empty, &str); 6] = [
     ("quantizations", Empty::AllowsAll, "it allows every number format"),
 ];
 /// So is every field of a limit and of `max_price`.
-const OTHER_RESTRICTIONS: [&str; 28] = [
+const OTHER_RESTRICTIONS: [&str; 29] = [
     "allow_fallbacks",
     "cache",
     "credits",
@@ -217,6 +221,7 @@ const OTHER_RESTRICTIONS: [&str; 28] = [
     "deny_paid_tools",
     "deny_premium_tiers",
     "disabled",
+    "disabled_subjects",
     "enforce_distillable_text",
     "expires_at",
     "grace",

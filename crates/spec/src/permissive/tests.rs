@@ -24,6 +24,7 @@ fn a_file_with_an_empty_restriction_is_usable_and_gets_a_warning() {
         (issuer("claims:\n          # groups: engineering"), Some("issuers.i.mappings[0].claims")),
         (issuer("# claims: { groups: engineering }"), Some("issuers.i.mappings[0]")),
         (issuer("{}"), None),
+        (issuer("workspace: "), Some("issuers.i.mappings[0].workspace")),
         (issuer("claims: {}"), Some("issuers.i.mappings[0].claims")),
         (issuer("claims: { groups: \"a\\tb\" }"), Some("issuers.i.mappings[0].claims.groups")),
         (issuer("policy: { allowed_models: [] }"), Some("issuers.i.mappings[0].policy.allowed_models")),

@@ -328,3 +328,24 @@ fn default_groups_claim() -> String {
 fn default_scopes() -> Vec<String> {
     ["openid", "profile", "email", "offline_access"].map(str::to_owned).into()
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::{Environment, Secrets};
+
+    #[test]
+    fn a_console_with_another_url_than_a_restricting_issuer_gets_a_warning() {
+        for (url, policy, is_warned) in [
+            ("https://idp.test/", "{ deny_paid_tools: true }", false),
+            ("https://idp.test/other", "{}", false),
+            ("https://idp.test/other", "{ deny_paid_tools: true }", true),
+        ] {
+            let text = format!(
+                "console: {{ url: 'https://a', session_key: 'env:KEY', oidc: {{ issuer: 'https://idp.test', client_id: c }} }}
+issuers: {{ company: {{ issuer: '{url}', audiences: [a], mappings: [{{ policy: {policy} }}] }} }}"
+            );
+            let (_, report) = crate::tests::parse("test.yaml", &text, &Environment::default(), Secrets::Optional);
+            assert_eq!(report.problems.iter().any(|problem| problem.path == "console.oidc.issuer"), is_warned, "{text}");
+        }
+    }
+}
