@@ -51,6 +51,7 @@ fn it_names_only_the_changes_of_this_release_that_apply() {
         (preferring(json!({ "ignore": ["a"] })), None),
         (guarded("both"), Some("scan attached text files")),
         (guarded("responses"), None),
+        (json!({ "role_bindings": { "sre": { "role": "viewer", "groups": ["sre"] } } }), Some("a personal key stops")),
     ] {
         let said = check(more.clone());
         let notes: Vec<&str> = said.lines().filter(|line| line.starts_with("changed since 0.6.0: ")).collect();

@@ -35,6 +35,12 @@ pub(super) fn notes(config: &Config, is_for_server: bool) -> Vec<String> {
     if mesh.policies.guardrails.iter().any(|guardrail| guardrail.scan.requests()) {
         notes.push("guardrails also scan attached text files".to_owned());
     }
+    // A mesh has its console in the files of the control nodes.
+    let signs_people_in = config.process.console.as_ref().is_some_and(|console| console.oidc.is_some()) || !mesh.role_bindings.is_empty();
+    if signs_people_in {
+        let note = "from feature level 8 on, a personal key stops when the identity provider refuses its person, or has not confirmed them for 30 days";
+        notes.push(note.to_owned());
+    }
     notes
 }
 
