@@ -288,7 +288,20 @@ impl LockedDataDir {
             replacement.file().lock()?;
             replacement.commit()
         };
-        write().with_context(|| format!("write {}", self.join(ADDRESSES).display()))
+        // The file of the last start has its block already. Commands read it only once it is locked.
+        let overwrite = || {
+            let text = format!("{:#}\n", serde_json::json!(addresses));
+            let mut file = OpenOptions::new().write(true).open(self.join(ADDRESSES))?;
+            file.write_all(text.as_bytes())?;
+            file.set_len(text.len() as u64)?;
+            file.lock()?;
+            Ok(file)
+        };
+        let written = match write() {
+            Err(error) if tidegate_runtime::file_errors::is_full(&error) && self.has_served() => overwrite(),
+            written => written,
+        };
+        written.with_context(|| format!("write {}", self.join(ADDRESSES).display()))
     }
 }
 
