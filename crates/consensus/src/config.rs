@@ -37,7 +37,7 @@ pub struct ConsensusConfig {
     pub snapshot_every: u64,
     /// Entries kept in the log although a snapshot covers them, so that a node that was away for a moment needs no snapshot.
     pub keep_entries: u64,
-    /// Bytes set aside to be given back when the disk is full.
+    /// Bytes set aside to be given back when the disk is full. The log reserves a quarter as much for itself, besides its next growth.
     pub ballast: u64,
     /// Bytes per second of a snapshot on its way to one node.
     pub snapshot_bytes_per_second: u64,

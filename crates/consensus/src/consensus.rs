@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
+use tidegate_runtime::file_errors::is_full;
 use tidegate_runtime::mesh::Dial;
 use tidegate_runtime::tasks::Tasks;
 use tokio::runtime::{Handle, Runtime};
@@ -28,7 +29,7 @@ use crate::metrics::Metrics;
 use crate::node::{Life, Node, PeerCheck, Running, Start, flush_time, instance_uuid, log_file, tail_limits};
 use crate::region_links::{RegionLink, region_links};
 use crate::service::{RaftService, Served};
-use crate::space::{Ballast, Room, Space};
+use crate::space::{Ballast, FullDisk, Priority, Room, Space};
 use crate::state_store::{Directory, Offload, SnapshotStore, StateStore};
 
 /// A committed and applied proposal.
@@ -57,10 +58,12 @@ struct Own {
     runtime: Mutex<Option<Runtime>>,
     writer: Mutex<Option<JoinHandle<()>>>,
     tasks: Tasks,
+    full_disk: Arc<FullDisk>,
 }
 
 impl Drop for Own {
     fn drop(&mut self) {
+        self.full_disk.forbid_waiting();
         self.tasks.shutdown().request();
         if let Some(runtime) = self.runtime.lock().take() {
             // May be called on a thread of another runtime, which must not block.
@@ -86,10 +89,10 @@ impl Consensus {
         let config = &config;
         let storage = |what| move |error: io::Error| StartError::storage(what, &config.directory, &error);
         std::fs::create_dir_all(&directory).map_err(storage("the data directory"))?;
-        let ballast = Ballast::new(&directory, config.ballast);
+        let full_disk = Arc::new(FullDisk::new(Ballast::new(&directory, config.ballast)));
         // Before anything is written: the first failed write to the log would end the process.
-        let room = room_to_start(config, &ballast).map_err(storage("the data directory"))?;
-        let Opened { instance, log, writer } = open(config, &metrics).map_err(|(what, error)| storage(what)(error))?;
+        let room = room_to_start(config, &full_disk.ballast).map_err(storage("the data directory"))?;
+        let Opened { instance, log, writer } = open(config, &full_disk, &metrics).map_err(|(what, error)| storage(what)(error))?;
         let cluster_id = log.identity().map_or_else(String::new, |own| own.cluster_id);
         let snapshots = Directory::open(&directory.join("snapshots")).map(|directory| SnapshotStore::new(Box::new(directory)));
         let counted = metrics.clone();
@@ -113,15 +116,16 @@ impl Consensus {
             .map_err(StartError::Runtime)?;
         let handle = runtime.handle().clone();
         let tasks = Tasks::new();
-        let node = Arc::new(Node::new(config.clone(), instance, log, state, dial, metrics, tasks.clone(), handle.clone()));
+        let node = Node::new(config.clone(), instance, log, Arc::clone(&full_disk), state, dial, metrics, tasks.clone(), handle.clone());
+        let node = Arc::new(node);
         node.room.send_replace(room);
-        let own = Own { runtime: Mutex::new(Some(runtime)), writer: Mutex::new(Some(writer)), tasks };
+        let own = Own { runtime: Mutex::new(Some(runtime)), writer: Mutex::new(Some(writer)), tasks, full_disk };
         let this = Self { node, own: Arc::new(own) };
         if let Some(own) = this.node.log.identity() {
             let node = Arc::clone(&this.node);
             on(&handle, &this.own.tasks, async move { node.take_part(own, Start::AsFollower).await.map(drop) })?;
         }
-        this.watch_over(ballast);
+        this.watch_over();
         this.node.publish_status();
         Ok(this)
     }
@@ -132,15 +136,38 @@ impl Consensus {
     /// # Errors
     /// See [`ProposeError`]: only `Unknown` leaves the outcome open.
     pub async fn propose(&self, payload: Bytes) -> Result<Committed, ProposeError> {
+        self.propose_as(Priority::Normal, payload).await
+    }
+
+    /// Like [`Self::propose`], with a priority.
+    ///
+    /// # Errors
+    /// See [`ProposeError`]: only `Unknown` leaves the outcome open.
+    pub async fn propose_as(&self, priority: Priority, payload: Bytes) -> Result<Committed, ProposeError> {
         let running = self.node.running().filter(|running| !running.is_removed());
         let running = running.ok_or_else(|| ProposeError::Stopped(self.node.why_not()))?;
-        if *self.node.room.borrow() == Room::None {
-            return Err(ProposeError::Rejected("the disk of the leader is nearly full".to_owned()));
+        if self.node.full_disk.is_waiting() {
+            return Err(ProposeError::Rejected("the disk of the leader is full, and its reserve is used up: free some space".to_owned()));
+        }
+        if priority == Priority::Normal && *self.node.room.borrow() == Room::None {
+            let help = "free some space; until then, access can only be taken away";
+            return Err(ProposeError::Rejected(format!("the disk of the leader is nearly full: {help}")));
         }
         if payload.len() > LARGEST_PAYLOAD {
             return Err(ProposeError::TooLarge { bytes: payload.len(), most: LARGEST_PAYLOAD });
         }
-        running.propose(payload).await
+        // A proposal that is dropped goes on in openraft, and is committed when there is room.
+        tokio::select! {
+            biased;
+            outcome = running.propose(payload) => outcome,
+            () = self.node.full_disk.waits() => Err(ProposeError::Unknown),
+        }
+    }
+
+    /// From now on, a write that finds the disk full and the reserve used up waits for room, instead of stopping the node. Only for a node that is
+    /// alone: a member that stops lets the others take over, but one that waits would look healthy and fall behind.
+    pub fn wait_when_disk_is_full(&self) {
+        self.node.full_disk.allow_waiting();
     }
 
     /// Makes the reads that follow linearizable: when it returns, the application of this node has applied at least the index returned,
@@ -151,11 +178,13 @@ impl Consensus {
     pub async fn read_barrier(&self) -> Result<u64, ReadError> {
         let running = self.node.running().ok_or_else(|| ReadError::Stopped(self.node.why_not()))?;
         let mut status = self.node.status.subscribe();
-        // Both branches are cancel-safe: one only reads, the other waits for a state that lasts. The second one is needed because the leader still
+        // All branches are cancel-safe: one only reads, the others wait for a state that lasts. The second one is needed because the leader still
         // responds to a node that has stopped or was removed, which would then wait for entries that it no longer applies.
         tokio::select! {
             reached = self.reach(&running) => reached,
             _ = status.wait_for(|status| matches!(status.role, Role::Removed | Role::Stopped)) => Err(ReadError::Stopped(self.node.why_not())),
+            // openraft may wait with the log. Such a node is alone, and has applied all that it has confirmed.
+            () = self.node.full_disk.waits() => Ok(*self.node.state.applied().borrow()),
         }
     }
 
@@ -397,6 +426,7 @@ impl Consensus {
 
     /// Stops without handing anything over.
     pub(crate) async fn stop(&self, why: &str) {
+        self.node.full_disk.forbid_waiting();
         if let Some(running) = self.node.forget_running(why) {
             // Tasks that wait for a change of the status need not wait any longer.
             self.node.publish_status();
@@ -453,13 +483,18 @@ fn room_to_start(config: &ConsensusConfig, ballast: &Ballast) -> io::Result<Room
     Ok(room)
 }
 
-fn open(config: &ConsensusConfig, metrics: &Metrics) -> Result<Opened, (&'static str, io::Error)> {
+fn open(config: &ConsensusConfig, full_disk: &Arc<FullDisk>, metrics: &Metrics) -> Result<Opened, (&'static str, io::Error)> {
     let directory = &config.directory;
     let uuid = instance_uuid(directory).map_err(|error| ("the instance's number", error))?;
-    let flush = flush_time(directory).map_err(|error| ("a file to time the disk with", error))?;
-    config.timing.check_disk(flush).map_err(|text| ("the disk", io::Error::other(text)))?;
+    match flush_time(directory) {
+        Ok(flush) => config.timing.check_disk(flush).map_err(|text| ("the disk", io::Error::other(text)))?,
+        // The log has its reserve.
+        Err(error) if is_full(&error) => {}
+        Err(error) => return Err(("a file to time the disk with", error)),
+    }
     let flushed = metrics.clone();
-    let (log, writer) = log_file(directory)
+    let (log, writer) = log_file(directory, config.ballast / RESERVE_SHARE)
+        .map(|file| file.relying_on(Arc::clone(full_disk)))
         .and_then(|file| LogStore::open(file, tail_limits(), Box::new(move |time| flushed.flushed(time))))
         .map_err(|error| ("the log", error))?;
     let instance = Instance {
@@ -487,6 +522,8 @@ fn on<T: Send + 'static>(
     outcome.recv().map_err(|_| StartError::Core("the start has panicked".to_owned()))?
 }
 
+/// A quarter of the default ballast holds thousands of revocations.
+const RESERVE_SHARE: u64 = 4;
 /// Two threads, so that the core is not delayed while a message is decoded.
 const WORKERS: usize = 2;
 /// Most bytes of one proposal: half of what goes into one message, so that an entry always fits.

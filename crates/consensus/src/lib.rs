@@ -46,6 +46,7 @@ mod reach;
 mod region_links;
 mod relocation;
 mod removal;
+mod reserved_file;
 mod retiming;
 #[cfg(test)]
 mod seeds;
@@ -71,8 +72,9 @@ pub use member::{Announcement, Instance, Member, MemberStatus, Role, Status, Uui
 pub use node::PeerCheck;
 pub use placement::PlacementRule;
 pub use region_links::{LinkState, RegionLink};
+pub use reserved_file::ReservedFile;
 pub use service::{RaftService, Served};
-pub use space::Room;
+pub use space::{Priority, Room};
 pub use stored::{stored_commands, stored_sections};
 pub use timing::{Profile, Timing};
 pub use votes::Tolerance;

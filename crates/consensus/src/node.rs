@@ -11,7 +11,6 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::ForwardToLeader;
 use openraft::{Config, Instant as _, Raft, RaftMetrics, ServerState, SnapshotPolicy, StorageHelper};
 use parking_lot::{Mutex, RwLock};
-use redb::StorageBackend;
 use redb::backends::FileBackend;
 use tidegate_durable::{Readers, Replacement};
 use tidegate_proto::v1::RaftHello;
@@ -28,7 +27,8 @@ use crate::log_store::{LogStore, TailLimits};
 use crate::member::{Announcement, Instance, Member, MemberStatus, Role, Status, Uuid};
 use crate::metrics::Metrics;
 use crate::network::{Links, Network, Routes};
-use crate::space::Room;
+use crate::reserved_file::ReservedFile;
+use crate::space::{FullDisk, Room};
 use crate::state_store::StateStore;
 use crate::survey::Survey;
 use crate::timing::Timing;
@@ -49,6 +49,7 @@ pub(crate) struct Node {
     pub(crate) metrics: Metrics,
     pub(crate) status: watch::Sender<Status>,
     pub(crate) room: watch::Sender<Room>,
+    pub(crate) full_disk: Arc<FullDisk>,
     pub(crate) tasks: Tasks,
     /// The runtime of consensus: admin calls and fan-out must not starve heartbeats.
     pub(crate) handle: Handle,
@@ -114,6 +115,7 @@ impl Node {
         config: ConsensusConfig,
         instance: Instance,
         log: LogStore<Tokio>,
+        full_disk: Arc<FullDisk>,
         state: StateStore<Tokio>,
         dial: Arc<dyn Dial>,
         metrics: Metrics,
@@ -130,6 +132,7 @@ impl Node {
             metrics,
             status: watch::Sender::new(Status::default()),
             room: watch::Sender::new(Room::Plenty),
+            full_disk,
             tasks,
             handle,
             life: tokio::sync::Mutex::new(Life::On),
@@ -218,7 +221,11 @@ impl Node {
     /// The present status of this node.
     pub(crate) fn look(&self) -> Status {
         let room = *self.room.borrow();
-        let rejecting = (room == Room::None).then(|| "the disk is nearly full".to_owned());
+        let rejecting = match room {
+            _ if self.full_disk.is_waiting() => Some("the disk is full, and not even a revocation can be written".to_owned()),
+            Room::None => Some("the disk is nearly full".to_owned()),
+            Room::Low | Room::Plenty => None,
+        };
         let failed = self.log.failure();
         let placed = |why: String| format!("{why} (data directory {})", self.config.directory.display());
         let Some(running) = self.running() else {
@@ -380,19 +387,14 @@ pub(crate) fn raft_config(cluster_id: &str, config: &ConsensusConfig) -> Result<
 }
 
 /// The log file, made under another name first: a loss of power while it is made must not leave a part of one.
-pub(crate) fn log_file(directory: &Path) -> io::Result<impl StorageBackend + use<>> {
+pub(crate) fn log_file(directory: &Path, reserve: u64) -> io::Result<ReservedFile> {
     let path = directory.join("log.redb");
     if !path.exists() {
         let replacement = Replacement::begin(&path, Readers::Everybody)?;
         LogStore::<Tokio>::create(FileBackend::new(replacement.file().try_clone()?))?;
         replacement.commit()?;
     }
-    backend(&path)
-}
-
-fn backend(path: &Path) -> io::Result<FileBackend> {
-    let file = std::fs::File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-    Ok(FileBackend::new(file))
+    ReservedFile::open(&path, reserve)
 }
 
 /// The number of this instance, made at the first start. It stays with the volume.

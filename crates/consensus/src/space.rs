@@ -1,11 +1,16 @@
-//! Handles a full disk. Pure, except for [`Ballast`].
+//! Handles a full disk. Pure, except for [`Ballast`] and [`FullDisk`].
 //!
 //! Compacting the log needs a snapshot, which itself needs space. So a ballast file reserves some space, and is deleted when the space is
-//! needed: see [`Space::judge`].
+//! needed: see [`Space::judge`]. The log has a reserve of its own for what is [`Priority::Essential`]: see [`crate::ReservedFile`].
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tidegate_runtime::file_errors::is_full;
+use tokio::sync::watch;
 
 /// How much room there is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -15,8 +20,17 @@ pub enum Room {
     Plenty,
     /// Less than a twentieth of the disk: what is not essential should not be written.
     Low,
-    /// Nearly none: proposals are rejected until there is more.
+    /// Nearly none: proposals are rejected until there is more, unless they are essential.
     None,
+}
+
+/// Whether a proposal may use the log's reserve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Priority {
+    /// It is rejected while the disk is nearly full.
+    Normal,
+    /// It is small and rare, and must not wait for room.
+    Essential,
 }
 
 /// What is known of the disk.
@@ -31,7 +45,12 @@ pub(crate) struct Space {
 impl Space {
     /// Asks the file system of a directory.
     pub(crate) fn of(directory: &Path) -> io::Result<Self> {
-        let stat = rustix::fs::statvfs(directory)?;
+        Self::of_file(&File::open(directory)?)
+    }
+
+    /// Asks the file system of an open file.
+    pub(crate) fn of_file(file: &File) -> io::Result<Self> {
+        let stat = rustix::fs::fstatvfs(file)?;
         Ok(Self { free: stat.f_bavail.saturating_mul(stat.f_frsize), total: stat.f_blocks.saturating_mul(stat.f_frsize) })
     }
 
@@ -93,8 +112,65 @@ impl Ballast {
     }
 }
 
+/// Deals with a write to the log that finds no room although the log has a reserve: it is used up, or the file system keeps none.
+#[derive(Debug)]
+pub(crate) struct FullDisk {
+    pub(crate) ballast: Ballast,
+    may_wait: AtomicBool,
+    is_waiting: watch::Sender<bool>,
+}
+
+impl FullDisk {
+    pub(crate) fn new(ballast: Ballast) -> Self {
+        Self { ballast, may_wait: AtomicBool::new(false), is_waiting: watch::Sender::new(false) }
+    }
+
+    /// From now on, a write waits for room instead of failing.
+    pub(crate) fn allow_waiting(&self) {
+        self.may_wait.store(true, Ordering::Relaxed);
+    }
+
+    /// Also fails the write that waits now.
+    pub(crate) fn forbid_waiting(&self) {
+        self.may_wait.store(false, Ordering::Relaxed);
+    }
+
+    /// Whether a write waits for room.
+    pub(crate) fn is_waiting(&self) -> bool {
+        *self.is_waiting.borrow()
+    }
+
+    /// Completes when a write waits for room.
+    pub(crate) async fn waits(&self) {
+        // This cannot fail, because `self` has the sender.
+        let _ = self.is_waiting.subscribe().wait_for(|is_waiting| *is_waiting).await;
+    }
+
+    /// Repeats a write that finds no room: with the ballast's space, and then until there is room, if it may wait. Blocks.
+    pub(crate) fn retry(&self, mut write: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+        let mut outcome = write();
+        if outcome.as_ref().is_err_and(is_full) && matches!(self.ballast.release(), Ok(true)) {
+            outcome = write();
+        }
+        while outcome.as_ref().is_err_and(is_full) && self.may_wait.load(Ordering::Relaxed) {
+            if !self.is_waiting() {
+                tracing::error!("the disk is full and the Raft log has no reserve left; nothing can be changed until you free some space");
+                self.is_waiting.send_replace(true);
+            }
+            std::thread::sleep(RETRY_AFTER);
+            outcome = write();
+        }
+        if self.is_waiting() {
+            self.is_waiting.send_replace(false);
+        }
+        outcome
+    }
+}
+
 /// Room for one more snapshot and for the log until it is purged.
-const LEAST: u64 = 64 << 20;
+pub(crate) const LEAST: u64 = 64 << 20;
+/// Also how long a shutdown waits for a write that has no room.
+const RETRY_AFTER: Duration = Duration::from_millis(200);
 const LOW_SHARE: u64 = 20;
 
 #[cfg(test)]
@@ -119,6 +195,21 @@ mod tests {
         for (free, before, held, expected) in table {
             assert_eq!(space(free).judge(before, ballast, held), expected, "{free} MB free after {before:?}");
         }
+    }
+
+    #[test]
+    fn a_write_without_room_gets_the_ballast_and_then_waits_only_if_it_may() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = FullDisk::new(Ballast::new(directory.path(), MB));
+        disk.ballast.load(Space { free: 50 * MB, total: 100 * MB }).unwrap();
+        let write_if = |has_room: bool| if has_room { Ok(()) } else { Err(io::Error::from(io::ErrorKind::StorageFull)) };
+        disk.retry(|| write_if(disk.ballast.held() == 0)).unwrap();
+        assert!(disk.retry(|| write_if(disk.is_waiting())).is_err(), "it may not wait");
+
+        disk.allow_waiting();
+        disk.retry(|| write_if(disk.is_waiting())).unwrap();
+        assert!(!disk.is_waiting(), "the write has found room");
+        assert!(disk.retry(|| Err(io::Error::other("broken"))).is_err(), "waiting does not repair a disk");
     }
 
     #[test]

@@ -9,12 +9,15 @@ mod snapshots;
 use std::io;
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use openraft::type_config::TypeConfigExt as _;
 use parking_lot::Mutex;
+use tidegate_runtime::file_errors::is_full;
 use tokio::sync::watch;
 
 pub(crate) use self::files::Directory;
@@ -171,15 +174,36 @@ impl<C: Types> RaftSnapshotBuilder<C> for Builder<C> {
         let frozen = self.frozen.take().unwrap_or_else(|| self.store.freeze());
         let (snapshot, file) = self
             .store
-            .blocking(move |shared| {
-                let last = frozen.last_log_id();
+            .blocking(move |_| {
                 let snapshot = frozen.into_snapshot();
                 let file = snapshot.encode()?;
-                shared.snapshots.put(last, &file)?;
                 Ok((snapshot, file))
             })
             .await?;
+        self.put_when_there_is_room(snapshot.last_log_id, &file).await?;
         Ok(OpenraftSnapshot { meta: meta(snapshot.last_log_id, snapshot.membership), snapshot: file })
+    }
+}
+
+impl<C: Types> Builder<C> {
+    /// An error would stop the node, and the log has all that the snapshot has. Entries are applied meanwhile.
+    async fn put_when_there_is_room(&mut self, last: Option<LogId>, file: &SnapshotFile) -> io::Result<()> {
+        let mut has_warned = false;
+        loop {
+            let file = file.clone();
+            match self.store.blocking(move |shared| shared.snapshots.put(last, &file)).await {
+                Err(error) if is_full(&error) => {
+                    if !has_warned {
+                        tracing::warn!(%error, "a snapshot waits for room; the Raft log is not compacted until then");
+                        has_warned = true;
+                    }
+                    // A builder applies nothing, so a restart of openraft need not wait for it.
+                    self.store.lent = None;
+                    C::sleep(RETRY_SNAPSHOT_AFTER).await;
+                }
+                outcome => return outcome,
+            }
+        }
     }
 }
 
@@ -247,6 +271,9 @@ impl<C: Types> RaftStateMachine<C> for StateStore<C> {
 fn meta(last_log_id: Option<LogId>, last_membership: StoredMembership) -> SnapshotMeta {
     SnapshotMeta { last_log_id, last_membership }
 }
+
+/// Each attempt takes what little room there is for a moment.
+const RETRY_SNAPSHOT_AFTER: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 pub(crate) mod tests;

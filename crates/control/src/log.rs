@@ -5,6 +5,7 @@ pub(crate) mod applied;
 pub(crate) mod machine;
 pub mod ownership;
 mod packing;
+mod priority;
 pub(crate) mod proposer;
 pub(crate) mod published;
 pub(crate) mod relay;

@@ -12,12 +12,12 @@ use crate::node::Node;
 use crate::relocation;
 use crate::removal;
 use crate::retiming;
-use crate::space::{Ballast, Room, Space};
+use crate::space::{Room, Space};
 use crate::survey;
 
 impl Consensus {
     /// Starts the tasks that go with a node.
-    pub(super) fn watch_over(&self, ballast: Ballast) {
+    pub(super) fn watch_over(&self) {
         let tasks = &self.own.tasks;
         let handle = &self.node.handle;
         // These tasks hold the node weakly, so that it ends when its last handle is dropped.
@@ -92,7 +92,7 @@ impl Consensus {
                 let Some(node) = node.upgrade() else {
                     return;
                 };
-                look_at_the_disk(&node, &ballast, &mut shortened).await;
+                look_at_the_disk(&node, &mut shortened).await;
                 drop(node);
                 tokio::select! {
                     () = shutdown.requested() => return,
@@ -104,7 +104,8 @@ impl Consensus {
 }
 
 /// Says how much room there is, and makes some when there is none: once, which `shortened` remembers.
-async fn look_at_the_disk(node: &Node, ballast: &Ballast, shortened: &mut bool) {
+async fn look_at_the_disk(node: &Node, shortened: &mut bool) {
+    let ballast = &node.full_disk.ballast;
     let space = match Space::of(&node.config.directory) {
         Ok(space) => space,
         Err(error) => {
@@ -113,13 +114,14 @@ async fn look_at_the_disk(node: &Node, ballast: &Ballast, shortened: &mut bool) 
         }
     };
     let before = *node.room.borrow();
-    let room = space.judge(before, node.config.ballast, ballast.held());
+    // A quota can end the room of a disk that has free space.
+    let room = if node.full_disk.is_waiting() { Room::None } else { space.judge(before, node.config.ballast, ballast.held()) };
     if room != before {
         let free = space.free;
         match room {
             Room::Plenty => tracing::info!(?room, free, "the Raft disk has enough free space again"),
             Room::Low => tracing::warn!(?room, free, "less than 5% of the Raft disk is free; free some space, or enlarge the volume"),
-            Room::None => tracing::warn!(?room, free, "the Raft disk is full; changes are rejected until you free some space"),
+            Room::None => tracing::warn!(?room, free, "the Raft disk is full; until you free some space, access can only be taken away"),
         }
         node.room.send_replace(room);
         node.publish_status();

@@ -129,9 +129,4 @@ impl FrozenMachine {
         self.head.sections = self.application.sections();
         self.head
     }
-
-    /// How far the state goes.
-    pub(crate) fn last_log_id(&self) -> Option<LogId> {
-        self.head.last_log_id
-    }
 }

@@ -159,3 +159,44 @@ mod known_bugs {
         assert!(wrong, "the digest guards against nothing");
     }
 }
+
+/// A directory that has no room for the first writes.
+struct FullAtFirst {
+    directory: Directory,
+    failures: Mutex<Vec<io::ErrorKind>>,
+}
+
+impl Files for FullAtFirst {
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.directory.list()
+    }
+
+    fn read(&self, name: &str) -> io::Result<Bytes> {
+        self.directory.read(name)
+    }
+
+    fn write(&self, name: &str, content: &[u8]) -> io::Result<()> {
+        match self.failures.lock().pop() {
+            Some(kind) => Err(kind.into()),
+            None => self.directory.write(name, content),
+        }
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.directory.remove(name)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_waits_for_room_but_not_for_a_broken_disk() {
+    for (failure, is_written) in [(io::ErrorKind::StorageFull, true), (io::ErrorKind::Other, false)] {
+        let directory = tempfile::tempdir().unwrap();
+        let files = FullAtFirst { directory: Directory::open(directory.path()).unwrap(), failures: Mutex::new(vec![failure; 3]) };
+        let snapshots = SnapshotStore::new(Box::new(files));
+        let mut store = StateStore::open(Box::new(Kept::default()), snapshots, "north".into(), Offload::Inline, Box::new(|_| {})).unwrap();
+        apply(&mut store, 1..5).await;
+        let built = store.get_snapshot_builder().await.build_snapshot().await;
+        assert_eq!(built.is_ok(), is_written, "{failure}");
+        assert_eq!(store.get_current_snapshot().await.unwrap().is_some(), is_written, "{failure}");
+    }
+}

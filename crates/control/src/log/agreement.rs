@@ -3,7 +3,7 @@
 mod in_memory;
 
 use bytes::Bytes;
-use tidegate_consensus::{Committed, Consensus, ProposeError, ReadError, Room, Status};
+use tidegate_consensus::{Committed, Consensus, Priority, ProposeError, ReadError, Room, Status};
 use tidegate_runtime::BoxFuture;
 use tokio::sync::watch;
 
@@ -24,9 +24,13 @@ impl Agreement {
     /// # Errors
     /// See [`ProposeError`]: only `Unknown` leaves the outcome open.
     pub fn propose(&self, payload: Bytes) -> BoxFuture<'_, Result<Committed, ProposeError>> {
+        self.propose_as(Priority::Normal, payload)
+    }
+
+    pub(super) fn propose_as(&self, priority: Priority, payload: Bytes) -> BoxFuture<'_, Result<Committed, ProposeError>> {
         Box::pin(async move {
             match self {
-                Agreement::Raft(consensus) => consensus.propose(payload).await,
+                Agreement::Raft(consensus) => consensus.propose_as(priority, payload).await,
                 #[cfg(test)]
                 Agreement::Alone(alone) if alone.lose_next_response(false) => {
                     alone.propose(payload);

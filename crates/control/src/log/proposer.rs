@@ -19,6 +19,7 @@ use tracing::Span;
 
 use crate::log::agreement::Agreement;
 use crate::log::packing::{self, TooLarge};
+use crate::log::priority;
 use crate::log::published::Published;
 use crate::log::relay::Peers;
 
@@ -142,6 +143,8 @@ impl Proposer {
             status.mark_unchanged();
             let last = match self.once(command.clone()).await {
                 ProposalOutcome::Done(index, reply) => return self.finish(index, reply).await,
+                // The earlier attempt may still take effect, as when it waits for room on the disk.
+                ProposalOutcome::Stopped(why) if unknown => return Err(SubmitError::Unknown(why)),
                 ProposalOutcome::Stopped(why) => return Err(SubmitError::Stopped(why)),
                 ProposalOutcome::Removed(cluster) => return Err(SubmitError::Removed(cluster)),
                 ProposalOutcome::Outdated(node) => return Err(SubmitError::Outdated(node)),
@@ -190,7 +193,10 @@ impl Proposer {
                 Here::NotLeader(Some(leader)) => return self.there(&leader.instance.address, command).await,
                 Here::NotLeader(None) => return ProposalOutcome::NoLeader("this node has just lost the lead".to_owned()),
                 Here::NotMigrated => return ProposalOutcome::NoLeader(NOT_MIGRATED.to_owned()),
-                Here::Unknown => return ProposalOutcome::Unknown("the leader changed".to_owned()),
+                Here::Unknown => {
+                    let why = self.agreement.status().rejecting.unwrap_or_else(|| "the leader changed".to_owned());
+                    return ProposalOutcome::Unknown(why);
+                }
                 Here::Rejected(why) | Here::Stopped(why) => return ProposalOutcome::Stopped(why),
             }
         }
@@ -287,7 +293,7 @@ impl Proposer {
             return Here::NotMigrated;
         }
         command.leader_time_ms = self.clock.unix_millis();
-        match self.agreement.propose(command.encode_to_vec().into()).await {
+        match self.agreement.propose_as(priority::of(&command), command.encode_to_vec().into()).await {
             Ok(committed) => match Reply::decode(committed.response) {
                 Ok(reply) => Here::Done(Committed { index: committed.index, term: committed.term, reply: Some(reply) }),
                 Err(_) => Here::Unknown,

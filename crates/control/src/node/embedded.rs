@@ -122,7 +122,10 @@ impl EmbeddedNode {
             // For a cluster that exists, this only completes a bootstrap that a crash has interrupted.
             consensus.init(if own_id.is_empty() { new_id } else { &own_id }).await?;
             consensus.read_barrier().await.map_err(|error| failed(&error))?;
-            self.node.admin().wait_until_migrated().await.map_err(|error| InitError::Rejected(error.message))
+            self.node.admin().wait_until_migrated().await.map_err(|error| InitError::Rejected(error.message))?;
+            // The edge would stop with this node. Not earlier: a start that has no room must fail and say so.
+            consensus.wait_when_disk_is_full();
+            Ok(())
         })
     }
 }

@@ -263,17 +263,31 @@ impl MeshUsage {
                 () = self.0.arrived.notified() => {}
             }
             let next_commit = Instant::now() + COMMIT_PAUSE;
-            let (batches, clients): (Vec<_>, Vec<_>) = std::mem::take(&mut *self.0.waiting.lock()).into_iter().unzip();
-            let batches = batches.concat();
+            let (lists, clients): (Vec<_>, Vec<_>) = std::mem::take(&mut *self.0.waiting.lock()).into_iter().unzip();
             let now_ms = self.0.parts.clock.unix_millis();
             let max_bytes = self.0.parts.config.max_bytes;
             let has_room = self.0.parts.agreement.room() != Room::None;
-            let insert = move |store: &Store| (has_room && store.size()? <= max_bytes).then(|| store.insert(batches, now_ms)).transpose();
-            let outcome = self.blocking(insert).await.and_then(|position| position.ok_or(UsageError::Full));
+            let insert = move |store: &Store| {
+                // A full store takes only erasures, from its reserve. Another node copies one together with the batches before it.
+                let is_full = !has_room || store.size()? > max_bytes;
+                let is_taken = |list: &Vec<UsageBatch>| !is_full || list.iter().any(has_erasure);
+                let taken: Vec<bool> = lists.iter().map(is_taken).collect();
+                if !taken.contains(&true) {
+                    return Ok((None, taken));
+                }
+                let batches = lists.into_iter().zip(&taken).filter(|(_, is_taken)| **is_taken).flat_map(|(list, _)| list).collect();
+                Ok((Some(store.insert(batches, now_ms)?), taken))
+            };
+            let stored = self.blocking(insert).await;
             self.0.commits.send_replace(());
-            for client in clients {
+            for (at, client) in clients.into_iter().enumerate() {
+                let outcome = match &stored {
+                    Ok((Some(position), taken)) if taken[at] => Ok(*position),
+                    Ok(_) => Err(UsageError::Full),
+                    Err(error) => Err(error.clone()),
+                };
                 // A caller that has left sends its batches again.
-                let _ = client.send(outcome.clone());
+                let _ = client.send(outcome);
             }
             sleep_until(next_commit).await;
         }
@@ -327,6 +341,10 @@ impl MeshUsage {
             *self.0.problem.lock() = problem;
         }
     }
+}
+
+fn has_erasure(batch: &UsageBatch) -> bool {
+    UsageRows::unpack(&batch.rows).is_ok_and(|rows| !rows.erasures.is_empty())
 }
 
 impl From<io::Error> for UsageError {

@@ -229,7 +229,7 @@ const MEGABYTE: u64 = 1 << 20;
 fn declare_much(mesh: &Mesh, number: usize) {
     let mut text = String::from("models:\n");
     for model in 0..200 {
-        let _ = writeln!(text, "  acme/much-{model}: {{ name: \"{number:04} {}\" }}", "x".repeat(150));
+        let _ = writeln!(text, "  acme/much-{model}: {{ description: \"{number:04} {}\" }}", "x".repeat(3_000));
     }
     let path = mesh.file("much.yaml");
     std::fs::write(&path, text).unwrap();
@@ -263,8 +263,13 @@ fn a_full_disk_stops_one_node_only_and_space_brings_it_back() {
         let moved = until("somebody else leads", || says(&mesh, 1, "leader").is_some_and(|leader| leader.is_u64() && leader != id));
         let (_, gap) = write_again(&mesh, "eu", &[1, 3], "after-it-led");
         println!("full disk: it gave leadership back within {}, a write took {} then", seconds(moved), seconds(gap));
-        // Full to the last byte: the log cannot grow, and the process ends rather than go on from something that may not be there.
+        // Full to the last byte: the node follows on its log's reserve.
         disk.fill("filler-too", 0);
+        let leaked = create_key(&mesh, "eu", 1, "leaked").unwrap();
+        mesh.command("us", &mesh.admin(2), &["keys", "revoke", "leaked"]);
+        assert!(!mesh.command("us", &mesh.admin(2), &["keys", "list"]).contains("leaked"), "{leaked} is revoked");
+        assert!(mesh.ended("control-2").is_none());
+        // The reserve is used up, and the process ends rather than go on from something that may not be there.
         let mut end = None;
         for number in 0.. {
             declare_much(&mesh, number);

@@ -1,5 +1,6 @@
 //! `tidegate serve`, from an empty directory to a restored backup.
 
+mod full_disk;
 mod guide;
 mod restrictions;
 pub(crate) mod rig;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use prost::Message;
 use redb::{Database, ReadableDatabase};
+use tidegate_consensus::ReservedFile;
 use tidegate_ledger::{Facet, Period, Row, UsageTotals};
 use tidegate_proto::v1::{RollupRow, UsageBatch, UsageEdge, UsageErasure, UsageRows, UsageStoreHead};
 use tidegate_proto::{BorrowedRow, RowList, write_totals};
@@ -335,7 +336,7 @@ fn snapshot(database: &Database) -> io::Result<Arc<Snapshot>> {
 }
 
 pub(super) fn database(path: &Path) -> io::Result<Database> {
-    Database::builder().set_cache_size(CACHE_BYTES).create(path).map_err(failed)
+    Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(ReservedFile::open(path, RESERVE_BYTES)?).map_err(failed)
 }
 
 pub(super) fn require_format(head: &UsageStoreHead) -> io::Result<()> {
@@ -356,3 +357,5 @@ const CLOCK_SKEW_MS: u64 = 60_000;
 pub(super) const MAX_STAGED_ROWS: usize = 30_000;
 /// The operating system caches the rest.
 const CACHE_BYTES: usize = 32 << 20;
+/// For erasures while the disk is full.
+const RESERVE_BYTES: u64 = 4 << 20;

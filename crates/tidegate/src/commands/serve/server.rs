@@ -260,8 +260,13 @@ impl Server {
         }
     }
 
-    /// Makes a backup when one is due, and reports data that is missing.
+    /// Makes a backup when one is due, and reports a full disk and data that is missing.
     async fn look_after_data(&mut self) {
+        let rejecting = self.node.consensus().status().rejecting;
+        let disk =
+            rejecting.map(|why| format!("changes are rejected, because {why}: free some space in {}", self.directory.path().display()));
+        self.edge.report_problem("disk", disk);
+
         let empty = empty_start::problem(&self.directory);
         if let Some(backups) = &mut self.backups {
             // The backups of an empty server would displace those that have the data.
