@@ -60,7 +60,7 @@ pub(super) struct ChangeRequest {
     secrets: Vec<SecretInput>,
     /// Adds the models and endpoints that this node's catalog has for the providers among the upserts.
     catalog: Option<CatalogChoice>,
-    /// Removes the manager's resources that are not among the upserts. What other managers or API keys need stays.
+    /// Removes the manager's resources that are not among the upserts: for `file` and `serve`, those of the same `source`. What other managers or API keys need stays.
     #[serde(default)]
     prune: bool,
     /// The manager of the fields that are given. Default: `file`.
@@ -105,7 +105,7 @@ pub(super) struct ResourceName {
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct SourceQuery {
-    /// Where people can edit what is applied, such as a file name. The console shows it.
+    /// Where people can edit what is applied, such as a file's path. The console shows it, and a prune leaves what other sources wrote.
     #[serde(default)]
     source: String,
 }
@@ -171,7 +171,9 @@ pub(super) fn writer(name: String, source: &str, mode: Mode) -> Result<Writer> {
         let rule = format!("use 1 to {LONGEST_MANAGER} letters, digits and `-_./`; `{CATALOG}` is reserved");
         return Err(AdminError::bad_request(format!("not the name of a manager: {rule}")));
     }
-    let cut = source.char_indices().rev().nth(LONGEST_SOURCE).map(|(at, _)| format!("…{}", &source[at..]));
+    // Two sources may differ only in what is cut off.
+    let shorten = |(at, _): (usize, char)| format!("…{} #{:.8}", &source[at..], blake3::hash(source.as_bytes()).to_hex());
+    let cut = source.char_indices().rev().nth(LONGEST_SOURCE).map(shorten);
     Ok(Writer { name, source: cut.as_deref().unwrap_or(source).replace(char::is_control, " "), mode })
 }
 

@@ -17,6 +17,8 @@ use fields::{Child, Fields, children, is_same_node};
 
 /// The manager of `tidegate apply` and the Helm chart, unless they name another.
 pub const FILE: &str = "file";
+/// The manager of the file of `tidegate serve`.
+pub const SERVE: &str = "serve";
 /// The manager of `PUT` and `DELETE`, unless the request names another.
 pub const API: &str = "api";
 /// The manager of models and endpoints from the catalog. It gives way to every other manager.
@@ -27,7 +29,7 @@ pub const CATALOG: &str = "catalog";
 pub struct Writer {
     /// The manager's name.
     pub name: String,
-    /// For people: a file name or a Helm release.
+    /// A file's path or a Helm release. It tells apart the files that share a default manager.
     pub source: String,
     /// What the written spec means.
     pub mode: Mode,
@@ -129,6 +131,13 @@ impl Writer {
     /// The resource as this writer's alone.
     pub fn replace(&self, wanted: &Value) -> Managed {
         Managed { spec: wanted.clone(), managers: vec![FieldManager { all_fields: true, ..self.record() }] }
+    }
+
+    /// Whether this writer's source has written a manager's fields, so that it may prune them. Any file may have a default manager's name, but
+    /// a name that somebody has chosen stands for one source, wherever that is applied from.
+    pub fn has_written(&self, manager: &FieldManager) -> bool {
+        let is_shared = self.name == FILE || self.name == SERVE;
+        manager.name == self.name && (!is_shared || manager.source == self.source)
     }
 
     /// Whether taking a field from this manager is a conflict. Among updates the last one wins, as it has read what it replaces.

@@ -6,10 +6,10 @@ mod request;
 mod values;
 
 use std::io::{IsTerminal, Write};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::{Args, ValueHint};
 use http::Method;
 use tidegate_admin::api::requests::RollbackRequest;
@@ -56,7 +56,7 @@ pub(crate) struct ApplyArgs {
     /// Do not ask for confirmation.
     #[arg(long, short)]
     yes: bool,
-    /// Delete resources that are not in the file. Those of other managers, and teams that have API keys, are kept unless `--delete` names them.
+    /// Delete the resources that this file has applied and no longer has. Those of other files and managers, and teams that have API keys, are kept unless `--delete` names them.
     #[arg(long)]
     prune: bool,
     /// Delete a resource, such as `workspace/search`. Repeatable. Its keys are rejected from then on.
@@ -90,7 +90,7 @@ pub(crate) struct DiffArgs {
     /// Configuration file to compare.
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: PathBuf,
-    /// Also report resources that are not in the file.
+    /// Also report the resources that `apply --prune` would delete.
     #[arg(long)]
     prune: bool,
     #[command(flatten)]
@@ -102,15 +102,44 @@ pub(crate) struct DiffArgs {
 /// In whose name a file is applied.
 #[derive(Debug, Args)]
 struct Manager {
-    /// Name of the file's field manager. Files with different managers do not overwrite or prune each other's resources. Default: `file`.
+    /// Name of the file's field manager. Files with different managers do not overwrite each other's fields. Default: `file`.
     #[arg(long = "manager", value_name = "NAME")]
     name: Option<String>,
+    /// Name under which the file's resources are recorded, for a file whose path changes. `--prune` leaves those of other sources. Default: the absolute path.
+    #[arg(long, value_name = "NAME")]
+    source: Option<String>,
 }
 
 impl Manager {
-    fn add_to(&self, request: ChangeRequest, file: &Path) -> ChangeRequest {
-        ChangeRequest { manager: self.name.clone(), source: file.strip_prefix(".").unwrap_or(file).to_string_lossy().into(), ..request }
+    fn add_to(&self, request: ChangeRequest, file: &Path) -> anyhow::Result<ChangeRequest> {
+        let is_stream = ["/dev/stdin", "/dev/fd", "/proc"].iter().any(|streams| file.starts_with(streams));
+        if request.prune && is_stream && self.source.is_none() && self.name.is_none() {
+            bail!(
+                "`--prune` deletes what the same file has applied, and any file may come through {}: add `--source NAME`",
+                file.display()
+            );
+        }
+        let source = match &self.source {
+            Some(source) => source.clone(),
+            None => source_of(file)?,
+        };
+        Ok(ChangeRequest { manager: self.name.clone(), source, ..request })
     }
+}
+
+/// The absolute path. Symbolic links stay, because one often points to the current version, as in a mounted `ConfigMap`.
+pub(super) fn source_of(file: &Path) -> anyhow::Result<String> {
+    let absolute = std::path::absolute(file).with_context(|| format!("find the absolute path of {}", file.display()))?;
+    let mut path = PathBuf::new();
+    for component in absolute.components() {
+        if component == Component::ParentDir {
+            // Behind a link, `..` is the parent of its target.
+            path = path.join(component).canonicalize().with_context(|| format!("find the absolute path of {}", file.display()))?;
+        } else {
+            path.push(component);
+        }
+    }
+    Ok(path.to_string_lossy().into_owned())
 }
 
 /// `tidegate history`.
@@ -176,8 +205,9 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
         reason: args.reason.or(format!("tidegate apply -f {}", args.file.display())),
         expected_revision: args.expect,
         force_conflicts: args.force_conflicts,
-        ..args.manager.add_to(ChangeRequest::of(&mut declared), &args.file)
+        ..ChangeRequest::of(&mut declared)
     };
+    let request = args.manager.add_to(request, &args.file)?;
     let Some(plan) = plan(&declared, &client, &request, output)? else { return Ok(ExitCode::from(BAD_CONFIG)) };
     if !args.plane.json {
         show(&plan, LONGEST, output);
@@ -205,7 +235,7 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
 pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let Some(mut declared) = read(&args.file, output) else { return Ok(ExitCode::from(BAD_CONFIG)) };
     let client = AdminClient::new(&args.plane)?;
-    let request = ChangeRequest { prune: args.prune, ..args.manager.add_to(ChangeRequest::of(&mut declared), &args.file) };
+    let request = args.manager.add_to(ChangeRequest { prune: args.prune, ..ChangeRequest::of(&mut declared) }, &args.file)?;
     let Some(plan) = plan(&declared, &client, &request, output)? else { return Ok(ExitCode::from(BAD_CONFIG)) };
     if args.plane.json {
         output.line(&plan);

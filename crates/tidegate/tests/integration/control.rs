@@ -42,14 +42,18 @@ impl Node {
         Node { process, raft, sync, admin }
     }
 
-    fn run(&self, arguments: &[&str]) -> Output {
-        Command::new(env!("CARGO_BIN_EXE_tidegate"))
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
+        command
             .args(arguments)
             .env("TIDEGATE_CONTROL", format!("http://{}", self.admin))
             .env("TEST_PROVIDER_KEY", "sk-of-the-test")
-            .stdin(Stdio::null())
-            .output()
-            .unwrap()
+            .stdin(Stdio::null());
+        command
+    }
+
+    fn run(&self, arguments: &[&str]) -> Output {
+        self.command(arguments).output().unwrap()
     }
 
     #[track_caller]
@@ -159,7 +163,7 @@ fn what_a_file_declares_becomes_so_and_can_be_taken_back() {
     let shown = String::from_utf8_lossy(&differs.stdout);
     assert_eq!(differs.status.code(), Some(1));
     assert!(shown.contains("0.10") && shown.contains("0.15") && !shown.contains("acme/two"), "{shown}");
-    let pruned = node.json(&["apply", "-f", other, "--yes", "--prune", "--immediate", "--reason", "dearer"]);
+    let pruned = node.json(&["apply", "-f", other, "--source", mesh, "--yes", "--prune", "--immediate", "--reason", "dearer"]);
     assert_eq!(pruned["changed"], 2, "{pruned}");
     let history = node.good(&["history"]);
     assert!(history.lines().next().unwrap().contains("dearer"), "{history}");
@@ -172,7 +176,7 @@ fn what_a_file_declares_becomes_so_and_can_be_taken_back() {
     assert_eq!(node.run(&["apply", "-f", bad.to_str().unwrap(), "--yes"]).status.code(), Some(2));
     // Removing what others refer to is rejected by the rules, not by the edges.
     let dangling = write(directory.path(), "dangling.yaml", "models: { acme/one: {}, acme/two: {} }\n");
-    let rejected = node.run(&["apply", "-f", dangling.to_str().unwrap(), "--prune", "--yes", "--immediate"]);
+    let rejected = node.run(&["apply", "-f", dangling.to_str().unwrap(), "--source", mesh, "--prune", "--yes", "--immediate"]);
     assert!(rejected.status.success(), "a mesh without endpoints is a mesh: {}", String::from_utf8_lossy(&rejected.stderr));
 
     assert!(node.good(&["apply", "-f", mesh, "--yes", "--immediate"]).contains("revision"));

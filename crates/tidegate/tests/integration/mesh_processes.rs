@@ -164,8 +164,8 @@ fn an_owner_of_all_keys_goes_when_it_is_named_and_stays_when_it_is_forgotten() {
         });
         said
     };
-    let kept = apply("without.yaml", &["--prune", "--immediate"]);
-    assert!(kept.contains("= organisation acme stays") && kept.contains("= workspace dev stays"), "{kept}");
+    let kept = apply("without.yaml", &["--prune", "--immediate", "--source", &mesh.file("mesh.yaml")]);
+    assert!(kept.contains("= organisation acme stays, as keys") && kept.contains("= workspace dev stays, as keys"), "{kept}");
     assert_eq!(mesh.ask(edge, &mesh.key).status, 200);
 
     let gone = apply("without.yaml", &["--delete", "workspace/dev", "--delete", "organisation/acme"]);

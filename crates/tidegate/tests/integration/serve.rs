@@ -218,6 +218,20 @@ fn the_file_is_applied_at_each_change_and_leaves_what_others_made() {
 }
 
 #[test]
+fn another_file_does_not_prune_what_the_previous_one_wrote() {
+    let machine = Machine::new();
+    machine.write("first.yaml", "organisations: { first: {} }");
+    machine.serve("--config first.yaml").stop();
+    machine.write("second.yaml", "organisations: { second: {}, dropped: {} }");
+    machine.serve("--config second.yaml").stop();
+    machine.write("second.yaml", "organisations: { second: {} }");
+    let server = machine.serve("--config ./second.yaml");
+    let exported: Value = serde_json::from_str(&machine.run("export --json")).unwrap();
+    assert_eq!(exported["organisations"], json!({ "first": {}, "second": {} }));
+    assert!(server.log().contains("first.yaml) manages it"), "{}", server.log());
+}
+
+#[test]
 fn a_file_may_refer_to_what_it_does_not_declare() {
     let machine = Machine::new();
     let server = machine.serve("");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tidegate_proto::Kind;
 
 use super::{Planner, parse, reference};
-use crate::log::ownership::{Conflict, FILE, ROOT, describe, holds};
+use crate::log::ownership::{CATALOG, Conflict, FILE, ROOT, describe, holds};
 use crate::log::state::Id;
 
 impl Planner<'_> {
@@ -19,7 +19,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Removes what only the writer manages and no longer wants.
+    /// Removes what only the writer's source has written and no longer wants.
     pub(super) fn prune(&mut self) {
         let intent = self.intent;
         let state = self.state;
@@ -69,15 +69,18 @@ impl Planner<'_> {
     fn prune_one(&mut self, id: &Id) {
         let writer = &self.intent.writer;
         let managers = self.state.managers(id);
-        let is_own = managers.iter().any(|manager| manager.name == writer.name);
-        // The default manager stands for the files that were applied before there were managers.
-        if !is_own && writer.name != FILE {
+        if !managers.iter().any(|manager| writer.has_written(manager)) {
+            // The user may expect it to go: its file may have been moved, or be meant as the whole configuration.
+            if writer.name == FILE || managers.iter().any(|manager| manager.name == writer.name) {
+                let reason = self.reason_to_keep(id).unwrap_or_else(|| "no manager is recorded for it".to_owned());
+                self.plan.not_pruned.insert(id.clone(), reason);
+            }
             return;
         }
         // Without the writer's fields, a resource that nobody else has declared could be incomplete.
         let can_stand_alone = self.others(id).any(holds) || id.kind().is_some_and(Kind::is_singleton);
         self.prune_unless_edited(id);
-        if let Some(stored) = self.managed(id).filter(|_| is_own && can_stand_alone) {
+        if let Some(stored) = self.managed(id).filter(|_| can_stand_alone) {
             if id.kind() == Some(Kind::Preset) {
                 self.plan.managers.insert(id.clone(), self.others(id).cloned().collect());
             } else {
@@ -87,15 +90,20 @@ impl Planner<'_> {
     }
 
     fn prune_unless_edited(&mut self, id: &Id) {
-        let reason = self.others(id).max_by_key(|other| holds(other)).map(|other| match other.fields.first() {
-            Some(field) if !holds(other) => format!("{} manages `{field}`", describe(other)),
-            Some(_) | None => format!("{} manages it", describe(other)),
-        });
-        match reason {
+        match self.reason_to_keep(id) {
             Some(reason) if self.intent.prune => drop(self.plan.not_pruned.insert(id.clone(), reason)),
             Some(_) => {}
             None => self.remove(id),
         }
+    }
+
+    /// Names a manager besides the writer's source and the catalog.
+    fn reason_to_keep(&self, id: &Id) -> Option<String> {
+        let others = self.managers(id).iter().filter(|manager| manager.name != CATALOG && !self.intent.writer.has_written(manager));
+        others.max_by_key(|other| holds(other)).map(|other| match other.fields.first() {
+            Some(field) if !holds(other) => format!("{} manages `{field}`", describe(other)),
+            Some(_) | None => format!("{} manages it", describe(other)),
+        })
     }
 
     /// Leaves what would be pruned although another manager's resource of the kind `from` refers to it.

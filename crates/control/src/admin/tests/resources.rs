@@ -238,15 +238,45 @@ async fn a_file_and_the_console_share_a_workspace() {
 }
 
 #[tokio::test]
-async fn only_the_default_manager_prunes_what_has_no_owner() {
+async fn nobody_prunes_what_has_no_owner() {
     let api = Api::start().await;
     let stored = ["a/old", "a/older"].map(|name| (Id::new(Kind::Model, name), Some(Bytes::from("{}"))));
     let command = Command { body: Some(command::Body::Change(api.published.load().change_to(stored.into(), true))), ..Command::default() };
     Agreement::Alone(api.log.clone()).propose(prost::Message::encode_to_vec(&command).into()).await.unwrap();
     api.apply(json!({ "upserts": [model("a/team", json!({}))], "manager": "team", "prune": true })).await;
     assert_eq!(api.names().await, ["a/old", "a/older", "a/team"]);
-    api.apply(json!({ "upserts": [model("a/old", json!({}))], "prune": true })).await;
-    assert_eq!((api.names().await, api.managers("model/a/old").await), (vec!["a/old".into(), "a/team".into()], vec!["file".into()]));
+    let applied = api.apply(json!({ "upserts": [model("a/old", json!({}))], "prune": true })).await;
+    assert_eq!(applied["not_pruned"][0], json!({ "kind": "model", "name": "a/older", "reason": "no manager is recorded for it" }));
+    api.apply(json!({ "prune": true })).await;
+    assert_eq!(api.names().await, ["a/older", "a/team"], "the file had taken `a/old` over");
+}
+
+#[tokio::test]
+async fn a_prune_takes_only_what_its_own_source_wrote() {
+    let long = "x".repeat(200);
+    for (manager, first, second, is_pruned) in [
+        ("file", "/a/mesh.yaml", "/a/mesh.yaml", true),
+        ("file", "/a/mesh.yaml", "/b/mesh.yaml", false),
+        // As 0.6.0 has stored it.
+        ("file", "mesh.yaml", "/a/mesh.yaml", false),
+        ("file", "Helm%20values%20of%20tidegate", "/a/mesh.yaml", false),
+        ("file", &format!("/a/{long}"), &format!("/a/{long}"), true),
+        ("file", &format!("/a/{long}"), &format!("/b/{long}"), false),
+        ("serve", "/a/mesh.yaml", "/a/mesh.yaml", true),
+        ("serve", "/a/mesh.yaml", "/a/other.yaml", false),
+        ("pipeline", "/build/1/mesh.yaml", "/build/2/mesh.yaml", true),
+    ] {
+        let api = Api::start().await;
+        let apply = async |source: &str, name: &str| {
+            let file = json!({ "upserts": [model(name, json!({}))], "manager": manager, "prune": true });
+            api.ok(Method::POST, &format!("/apply?source={source}"), file).await
+        };
+        apply(first, "a/first").await;
+        let applied = apply(second, "a/second").await;
+        let expected: &[&str] = if is_pruned { &["a/second"] } else { &["a/first", "a/second"] };
+        assert_eq!(api.names().await, expected, "{manager}: {first}, then {second}");
+        assert_eq!(applied["not_pruned"].as_array().unwrap().is_empty(), is_pruned, "{applied}");
+    }
 }
 
 #[tokio::test]

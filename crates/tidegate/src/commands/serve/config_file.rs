@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, bail};
 use serde_json::Value;
-use tidegate_admin::api::{IdView, UsedOwner};
+use tidegate_admin::api::{IdView, NotPruned, UsedOwner};
 use tidegate_config::Environment;
 use tidegate_config::resources::ResourceFile;
 use tidegate_config::server::{self, Layers};
+use tidegate_control::log::ownership::SERVE;
 
 use crate::admin_client::{AdminClient, ControlPlane};
 use crate::commands::apply::{self, ChangeRequest, ownership};
@@ -62,14 +63,15 @@ impl ConfigFile {
         let Some(mut resources) = self.resources.take() else { return Ok(false) };
         let plane = plane.clone();
         let path = self.watch.config().display().to_string();
+        let source = apply::source_of(self.watch.config())?;
         let applying = tidegate_runtime::spawn_blocking(move || {
             let client = AdminClient::new(&plane)?;
             let request = ChangeRequest {
                 reason: format!("tidegate serve --config {path}"),
-                manager: Some(MANAGER.to_owned()),
+                manager: Some(SERVE.to_owned()),
                 prune: true,
                 force_conflicts,
-                source: path.clone(),
+                source,
                 ..ChangeRequest::of(&mut resources)
             };
             let plan = request.plan(&client)?;
@@ -79,6 +81,9 @@ impl ConfigFile {
             apply::replaced_secrets(&plan).for_each(|warning| tracing::warn!("{warning}"));
             for UsedOwner { id: IdView { kind, name }, .. } in &plan.plan.kept {
                 tracing::warn!(kind, name, "no longer in the file, but not deleted, because API keys belong to it");
+            }
+            for NotPruned { id: IdView { kind, name }, reason } in &plan.not_pruned {
+                tracing::warn!(kind, name, reason, "not in the file, but not deleted");
             }
             // A file that changes nothing leaves no entry in the audit log.
             if plan.is_empty() {
@@ -91,6 +96,3 @@ impl ConfigFile {
         applying.await?.with_context(|| format!("apply {}", self.watch.config().display()))
     }
 }
-
-/// The field manager of the file. It is not that of `tidegate apply`, whose resources a prune would then delete.
-const MANAGER: &str = "serve";

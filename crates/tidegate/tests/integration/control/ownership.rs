@@ -57,3 +57,36 @@ async fn apply_keeps_the_consoles_limit_until_it_is_forced() {
     assert!(apply("{ spend_per_month: 70 }", &["--force-conflicts"]).0);
     assert_eq!(limits(), json!([{ "spend_per_month": 70 }]));
 }
+
+#[test]
+fn files_do_not_prune_each_others_resources() {
+    let (node, directory) = cluster();
+    let apply_in = |folder: &str, file: &str, organisations: &str, more: &[&str]| {
+        let folder = directory.path().join(folder);
+        std::fs::create_dir_all(&folder).unwrap();
+        write(&folder, file, &format!("organisations: {{ {organisations} }}"));
+        let output = node.command(&[&["apply", "--yes", "--prune", "-f", file], more].concat()).current_dir(folder).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let names = || node.json(&["export"])["organisations"].as_object().unwrap().keys().cloned().collect::<Vec<_>>();
+    apply_in("a", "mesh.yaml", "a1: {}, a2: {}, a3: {}", &[]);
+    apply_in("b", "mesh.yaml", "b1: {}", &[]);
+    assert_eq!(names(), ["a1", "a2", "a3", "b1"], "the same name in another folder is another file");
+    apply_in("b", "../a/./mesh.yaml", "a1: {}, a2: {}", &[]);
+    assert_eq!(names(), ["a1", "a2", "b1"], "another way to the same file");
+
+    let old_path = directory.path().join("a/mesh.yaml").canonicalize().unwrap().display().to_string();
+    let plan = apply_in("a", "renamed.yaml", "a1: {}", &[]);
+    assert!(plan.contains(&format!("= organisation a2 stays, as `file` ({old_path}) manages it")), "{plan}");
+    apply_in("a", "renamed.yaml", "a1: {}", &["--source", &old_path]);
+    assert_eq!(names(), ["a1", "b1"]);
+
+    let from_stdin = |more: &[&str]| {
+        let file = std::fs::File::open(directory.path().join("a/renamed.yaml")).unwrap();
+        node.command(&[&["apply", "--yes", "--prune", "-f", "/dev/stdin"], more].concat()).stdin(file).output().unwrap()
+    };
+    assert!(String::from_utf8_lossy(&from_stdin(&[]).stderr).contains("add `--source NAME`"));
+    assert!(from_stdin(&["--source", "generated"]).status.success());
+    assert_eq!(names(), ["a1", "b1"]);
+}

@@ -48,7 +48,7 @@ impl Cluster {
     }
 
     fn apply(&self, text: &str) -> (bool, String) {
-        self.run(&["apply", "--yes", "--immediate", "--prune", "-f", write(self.directory.path(), "next.yaml", text).to_str().unwrap()])
+        self.run(&["apply", "--yes", "--immediate", "--prune", "-f", write(self.directory.path(), "mesh.yaml", text).to_str().unwrap()])
     }
 
     async fn call(&self, method: Method, path: &str, mut body: Value) -> (u16, String) {
