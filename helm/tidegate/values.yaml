@@ -500,7 +500,7 @@ identity:
 mesh: {}
 # How `mesh` is applied: by the Deployment `<fullname>-declare`, which is ready only while the current values and Secrets are applied.
 declare:
-  # -- Also delete resources that are no longer in `mesh`, and revoke keys that are no longer in `keys`. What was made in the console or through the API stays.
+  # -- Also delete resources that are no longer in `mesh`, and revoke keys that are no longer in `keys` instead of disabling them. What was made by other files, in the console or through the API stays.
   prune: false
   # -- Take over fields that the console or the API has set to other values than `mesh` or `keys` have. Otherwise a conflict in `mesh` fails
   # the release.

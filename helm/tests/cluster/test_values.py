@@ -74,7 +74,7 @@ def test_what_cannot_change_fails_the_upgrade(release, path):
     assert reason in done.stderr
 
 
-def test_operators_decisions_stay_and_a_removal_without_prune_warns(release):
+def test_operators_decisions_stay_and_a_removal_without_prune_only_disables(release):
     names = ("revoked", "disabled", "rotated")
     values = merged(BASE, {"declare": {"prune": False}, "keys": {name: {} for name in names}})
     # `k1` was pruned before.
@@ -86,11 +86,12 @@ def test_operators_decisions_stay_and_a_removal_without_prune_warns(release):
     release.admin("keys", "create", "--name=by-hand")
     policy = {"limits": [{"requests_per_minute": 5}]}
     release.write_values(merged(values, {"keys": {name: {"policy": policy} for name in names}}))
-    assert "declare.prune: keys.k1, organisations.left." in release.install(*WAIT)
+    assert "No longer in the values: keys.k1, organisations.left." in release.install(*WAIT)
     warnings = release.test()
-    for words in ("`k1` is no longer declared", "organisation `left`", "`revoked` was revoked", "`rotated` was rotated"):
+    for words in ("organisation `left`", "`revoked` was revoked", "`rotated` was rotated"):
         assert words in warnings
     after = keys(release)
+    assert after["k1"]["disabled"]
     assert (after["disabled"]["disabled"], after["disabled"]["policy"], len(after["rotated"]["secrets"])) == (True, policy, 2)
     release.write_values(BASE | {"keys": {}})
     release.install(*WAIT)

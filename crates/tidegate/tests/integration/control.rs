@@ -1,5 +1,6 @@
 //! Tests a cluster of 3 node processes through the CLI alone: configuration, keys, drains and a backup.
 
+mod declared_keys;
 mod ownership;
 mod parity;
 mod privileges;

@@ -53,7 +53,7 @@ pub(super) fn run(args: &KeysArgs, output: &mut Output) -> anyhow::Result<ExitCo
         reason: &args.reason,
         server: &server,
         control: &control,
-        prune: false,
+        undeclared: Undeclared::Keep,
         force: false,
         only_repairs: false,
     };
@@ -72,12 +72,21 @@ pub(super) struct KeyPass<'a> {
     pub(super) reason: &'a Reason,
     pub(super) server: &'a ApiServer,
     pub(super) control: &'a AdminClient,
-    /// Revokes the keys that are no longer declared.
-    pub(super) prune: bool,
+    pub(super) undeclared: Undeclared,
     /// Overwrites what operators have edited.
     pub(super) force: bool,
     /// Looks only at the keys that were last seen in another cluster.
     pub(super) only_repairs: bool,
+}
+
+/// What becomes of the keys that are no longer declared.
+#[derive(Clone, Copy)]
+pub(super) enum Undeclared {
+    /// The file may have only some of the release's keys.
+    Keep,
+    /// Until they are declared again.
+    Disable,
+    Revoke,
 }
 
 #[derive(Default)]
@@ -151,6 +160,7 @@ impl KeyPass<'_> {
         if id != key.record.id {
             key.replace_by(id)?;
         }
+        key.resume()?;
         key.update(key_in(&content).as_ref().map(ApiKey::expose), settings, cluster, self.force)
     }
 
@@ -159,13 +169,15 @@ impl KeyPass<'_> {
             return Ok(None);
         }
         if !key.record.revoked && key.exists()? {
-            if !self.prune {
-                let id = &key.record.id;
-                return Ok(Some(format!(
-                    "is no longer declared, but still works: set `declare.prune`, or run `tidegate keys revoke {id}`"
-                )));
+            let still_works = format!("is no longer declared, but still works: run `tidegate keys revoke {}`", key.record.id);
+            match self.undeclared {
+                Undeclared::Keep => return Ok(key.is_enabled()?.then_some(still_works)),
+                Undeclared::Disable => {
+                    key.suspend(cluster)?;
+                    return Ok(key.is_enabled()?.then_some(still_works));
+                }
+                Undeclared::Revoke => key.record.pruned = true,
             }
-            key.record.pruned = true;
         }
         key.revoke()?;
         key.record.cluster = Some(cluster.clone());

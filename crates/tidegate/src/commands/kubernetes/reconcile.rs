@@ -23,7 +23,7 @@ use tidegate_runtime::signals::StopSignals;
 
 use super::Cluster;
 use super::api::ApiServer;
-use super::keys::{KeyOutcome, KeyPass, Unstored};
+use super::keys::{KeyOutcome, KeyPass, Undeclared, Unstored};
 use super::lineage::Lineage;
 use crate::admin_client::{AdminClient, ControlPlane, Reason, is_unavailable};
 use crate::output::Output;
@@ -41,7 +41,7 @@ pub(crate) struct ReconcileArgs {
     /// The configuration, as `tidegate apply` takes it.
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: Option<PathBuf>,
-    /// Delete resources that are not in the configuration, and revoke the API keys that were removed from `--keys`.
+    /// Delete resources that are not in the configuration, and revoke the API keys that were removed from `--keys`. Without it, those keys are disabled.
     #[arg(long)]
     prune: bool,
     /// Take over the fields that the console or the API has set to other values.
@@ -236,7 +236,8 @@ impl<'a> Reconciler<'a> {
 
     fn apply_keys(&mut self, control: &AdminClient, force: bool, output: &mut Output) -> anyhow::Result<KeyOutcome> {
         let ReconcileArgs { keys: Some(path), cluster, reason, prune, .. } = self.args else { return Ok(KeyOutcome::default()) };
-        KeyPass { cluster, reason, server: &self.server, control, prune: *prune, force, only_repairs: false }.run(
+        let undeclared = if *prune { Undeclared::Revoke } else { Undeclared::Disable };
+        KeyPass { cluster, reason, server: &self.server, control, undeclared, force, only_repairs: false }.run(
             path,
             &mut self.unstored,
             output,
@@ -246,7 +247,8 @@ impl<'a> Reconciler<'a> {
     /// A rejected configuration must not keep alive the keys that a restore has brought back. Its error is the one to report.
     fn repair_keys(&mut self, control: &AdminClient, output: &mut Output) {
         let ReconcileArgs { keys: Some(path), cluster, reason, .. } = self.args else { return };
-        let pass = KeyPass { cluster, reason, server: &self.server, control, prune: false, force: false, only_repairs: true };
+        let pass =
+            KeyPass { cluster, reason, server: &self.server, control, undeclared: Undeclared::Disable, force: false, only_repairs: true };
         let _ = pass.run(path, &mut self.unstored, output);
     }
 

@@ -3,7 +3,8 @@
 use http::Method;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tidegate_admin::api::requests::{Edit, Reinstate, Revoke};
+use serde_json::Value;
+use tidegate_admin::api::requests::{Edit, OnlyReason, Reinstate, Revoke};
 use tidegate_admin::api::{KeyView, Received, Reinstated, SecretState, Written};
 use tidegate_spec::resource::NO_ORGANISATION;
 
@@ -35,6 +36,20 @@ pub(super) struct KeyRecord {
     pub(super) pruned: bool,
     /// The IDs of the revoked keys that had this name before.
     earlier: Vec<String>,
+    /// Present while the key is not declared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    suspension: Option<Suspension>,
+}
+
+/// How a key was left when it was no longer declared.
+#[derive(Clone, Serialize, Deserialize)]
+struct Suspension {
+    /// The cluster that has `revision`.
+    cluster: Lineage,
+    /// The key's revision once it was disabled.
+    revision: u64,
+    /// An administrator had disabled it before.
+    was_disabled: bool,
 }
 
 impl KeyRecord {
@@ -138,6 +153,40 @@ impl ManagedKey<'_> {
         Ok(())
     }
 
+    /// Disables a key that is no longer declared. It does so once, so that a later `enable` stands, and again if a restore has undone it.
+    pub(super) fn suspend(&mut self, cluster: &Lineage) -> anyhow::Result<()> {
+        if let Some(suspension) = &mut self.record.suspension
+            && cluster.has(suspension.revision, &suspension.cluster)
+        {
+            suspension.cluster = cluster.clone();
+            return Ok(());
+        }
+        let is_enabled = self.is_enabled()?;
+        if is_enabled {
+            self.send::<Value>(Method::POST, "/disable", &OnlyReason { reason: self.reason.to_owned() })?;
+            self.changes.push("disabled, as it is no longer declared".to_owned());
+        }
+        let is_behind = self.record.cluster.as_ref().is_some_and(|recorded| !cluster.has(self.record.revision, recorded));
+        let was_disabled = !is_enabled || (is_behind && self.record.disabled);
+        self.record.suspension = self.read()?.map(|key| Suspension { cluster: cluster.clone(), revision: key.revision, was_disabled });
+        Ok(())
+    }
+
+    /// Undoes [`Self::suspend`], unless an administrator has disabled the key before, or has edited it since.
+    pub(super) fn resume(&mut self) -> anyhow::Result<()> {
+        let Some(Suspension { revision, was_disabled, .. }) = self.record.suspension else { return Ok(()) };
+        if let Some(stored) = self.read()?.filter(|stored| stored.key.disabled) {
+            if was_disabled || stored.revision != revision {
+                self.changes.push("stays disabled, as an administrator has left it".to_owned());
+            } else {
+                self.send::<Value>(Method::POST, "/enable", &OnlyReason { reason: self.reason.to_owned() })?;
+                self.changes.push("enabled, as it is declared again".to_owned());
+            }
+        }
+        self.record.suspension = None;
+        Ok(())
+    }
+
     /// The Secret has another key now.
     pub(super) fn replace_by(&mut self, id: String) -> anyhow::Result<()> {
         let mut earlier = self.record.earlier.clone();
@@ -175,6 +224,10 @@ impl ManagedKey<'_> {
 
     pub(super) fn exists(&self) -> anyhow::Result<bool> {
         Ok(self.read()?.is_some())
+    }
+
+    pub(super) fn is_enabled(&self) -> anyhow::Result<bool> {
+        Ok(self.read()?.is_some_and(|stored| !stored.key.disabled))
     }
 
     fn read(&self) -> anyhow::Result<Option<KeyView>> {
