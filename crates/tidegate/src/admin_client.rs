@@ -24,6 +24,7 @@ use tidegate_runtime::mesh::{Dial, Expect, Identity, IdentityFiles, MeshMetrics,
 
 use crate::blocking_client::{BlockingClient, Chunks, is_connect_error};
 use crate::data_dir::{DataDir, LocalServer, ServerState};
+use crate::node_token;
 use crate::output::{Colour, Output};
 
 /// How every command finds a gateway on this machine, unless it is given a URL.
@@ -104,6 +105,9 @@ impl ControlPlane {
             };
         }
         loop {
+            if let Some(url) = named.and_then(node_token::url_of) {
+                return Ok((url, self.clone()));
+            }
             // Before the look at the directory, which a server locks before it listens.
             let is_default_open = named.is_none() && TcpStream::connect(DEFAULT_CONTROL.trim_start_matches("http://")).is_ok();
             let is_late = since.elapsed().as_secs() >= self.timeout;
@@ -163,6 +167,8 @@ pub(crate) struct AdminClient {
     client: BlockingClient,
     url: String,
     token: Option<SecretString>,
+    /// Where a control node on this machine may have its token.
+    data_dir: Option<PathBuf>,
     /// How long to retry while the node is unreachable or there is no leader.
     retry_for: Duration,
 }
@@ -205,6 +211,7 @@ impl AdminClient {
             client: BlockingClient::with_transport(&format!("{scheme}://{address}{PREFIX}"), transport, LIMITS)?,
             url,
             token: plane.token,
+            data_dir: plane.local.data_dir,
             retry_for: Duration::from_secs(plane.timeout),
         })
     }
@@ -267,16 +274,24 @@ impl AdminClient {
     fn with_retries<T>(&self, attempt: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
         let since = Instant::now();
         loop {
+            let had_token = self.token().is_some();
             match attempt() {
+                // The node has started during the attempt. It publishes its token before it responds.
+                Err(error) if !had_token && is_unauthorized(&error) && self.token().is_some() => {}
                 Err(error) if is_unavailable(&error) && since.elapsed() < self.retry_for => std::thread::sleep(AGAIN),
                 outcome => return outcome,
             }
         }
     }
 
+    /// That of a local node is looked for each time, because the node may start while this waits for it.
+    fn token(&self) -> Option<SecretString> {
+        self.token.clone().or_else(|| node_token::find(&self.url, self.data_dir.as_deref()))
+    }
+
     fn request(&self, method: Method) -> http::request::Builder {
         let request = Request::builder().method(method);
-        match &self.token {
+        match self.token() {
             Some(token) => request.header(header::AUTHORIZATION, format!("Bearer {}", token.expose_secret())),
             None => request,
         }
@@ -300,7 +315,9 @@ impl AdminClient {
             }
         }
         if status == StatusCode::UNAUTHORIZED && self.token.is_none() {
-            message.push_str("\nFor `tidegate serve`, name its `--data-dir`, and run this as a user who can read that directory");
+            message.push_str(
+                "\nFor `tidegate serve` or a local node, name its `--data-dir`, and run this as a user who can read that directory",
+            );
         }
         // These codes say that the control node did nothing.
         if matches!(code.as_str(), "no_leader" | "not_running") {
@@ -313,6 +330,10 @@ impl AdminClient {
 /// Whether the control node did nothing because it is unreachable or has no leader.
 pub(crate) fn is_unavailable(error: &anyhow::Error) -> bool {
     error.is::<NotYet>()
+}
+
+fn is_unauthorized(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Rejected { status: StatusCode::UNAUTHORIZED, .. }))
 }
 
 /// Turns a 404 into `None`.

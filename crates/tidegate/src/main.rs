@@ -14,6 +14,7 @@ mod console;
 mod data_dir;
 mod key;
 mod needs;
+mod node_token;
 mod open_files;
 mod output;
 mod price_jump;

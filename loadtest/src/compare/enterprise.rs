@@ -39,6 +39,7 @@ pub(super) fn start(binary: &Path, setup: &Setup<'_>, folder: &Path, more: &str)
     let tidegate = |arguments: &[&str]| {
         let mut command = Command::new(binary);
         command.args(arguments).current_dir(folder).env("TIDEGATE_CONTROL", format!("http://{admin}")).env(UPSTREAM_KEY_VARIABLE, PEER_KEY);
+        command.env("TIDEGATE_DATA_DIR", "control");
         command
     };
     output_of(&mut tidegate(&["kek", "new", "--out", "kek"]))?;

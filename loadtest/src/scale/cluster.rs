@@ -36,6 +36,8 @@ struct Node {
     raft: SocketAddr,
     sync: SocketAddr,
     admin: SocketAddr,
+    /// The admin token that the node has generated.
+    token: String,
     console: SocketAddr,
 }
 
@@ -112,13 +114,15 @@ impl Node {
         fs::write(directory.join(&file), config + &more.node)?;
         let mut process =
             Process::start(name, Command::new(binary).args(["control", "--config", &file]).current_dir(directory), directory)?;
-        process.wait_for_response(admin, request(admin, "/status").as_bytes(), TIMEOUT)?;
-        Ok(Self { process, binary: binary.to_owned(), directory: directory.to_owned(), raft, sync, admin, console })
+        process.wait_for_response(console, format!("GET /livez HTTP/1.1\r\nhost: {console}\r\n\r\n").as_bytes(), TIMEOUT)?;
+        let token = fs::read_to_string(directory.join(name).join("secrets/admin-token")).context("read the admin token")?.trim().to_owned();
+        Ok(Self { process, binary: binary.to_owned(), directory: directory.to_owned(), raft, sync, admin, token, console })
     }
 
     fn command(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(&self.binary);
         command.args(arguments).current_dir(&self.directory).env("TIDEGATE_CONTROL", format!("http://{}", self.admin));
+        command.env("TIDEGATE_TOKEN", &self.token);
         output_of(&mut command)
     }
 
@@ -130,14 +134,14 @@ impl Node {
     fn get(&self, path: &str) -> Result<Value> {
         let mut stream = std::net::TcpStream::connect(self.admin)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
-        std::io::Write::write_all(&mut stream, request(self.admin, path).as_bytes())?;
+        std::io::Write::write_all(&mut stream, request(self.admin, &self.token, path).as_bytes())?;
         let response = std::io::read_to_string(stream)?;
         Ok(serde_json::from_str(response.split_once("\r\n\r\n").context("a response without a body")?.1)?)
     }
 }
 
-fn request(admin: SocketAddr, path: &str) -> String {
-    format!("GET /admin/v1{path} HTTP/1.1\r\nhost: {admin}\r\nconnection: close\r\n\r\n")
+fn request(admin: SocketAddr, token: &str, path: &str) -> String {
+    format!("GET /admin/v1{path} HTTP/1.1\r\nhost: {admin}\r\nauthorization: Bearer {token}\r\nconnection: close\r\n\r\n")
 }
 
 /// The capacity pools, each with the name of its provider.

@@ -99,7 +99,7 @@ impl From<ControlNode> for ControlConfig {
             operations: resolved.operations,
             admin_address: resolved.admin_address,
             sync_address: resolved.sync_address,
-            access: Access { clients: resolved.clients, ..access(resolved.tokens, file.admin.certificates, resolved.identity.is_some()) },
+            access: Access { clients: resolved.clients, ..access(resolved.tokens, file.admin.certificates) },
             identity: resolved.identity,
             keyring: resolved.keyring,
             pepper: resolved.pepper,
@@ -110,17 +110,12 @@ impl From<ControlNode> for ControlConfig {
     }
 }
 
-fn access(tokens: Vec<Token>, certificates: Vec<AdminCertificate>, has_identity: bool) -> Access {
-    let all = || Role::ALL.into_iter().collect();
+fn access(tokens: Vec<Token>, certificates: Vec<AdminCertificate>) -> Access {
     let mut certificates: Vec<_> = certificates.into_iter().map(|AdminCertificate { name, roles }| Certificate { name, roles }).collect();
     if certificates.is_empty() {
-        certificates.push(Certificate { name: "*".to_owned(), roles: all() });
+        certificates.push(Certificate { name: "*".to_owned(), roles: Role::ALL.into() });
     }
-    let mut access = Access { tokens, certificates, ..Access::default() };
-    if !has_identity && access.tokens.is_empty() {
-        access.anyone = all();
-    }
-    access
+    Access { tokens, certificates, ..Access::default() }
 }
 
 /// What a node needs from its process.
@@ -211,7 +206,7 @@ mod tests {
     fn three_lines_are_enough_on_one_machine() {
         let node = config(GOOD, &Environment::default());
         assert_eq!((node.consensus.address.as_str(), node.admin_address.as_str()), ("127.0.0.1:7201", "127.0.0.1:7203"));
-        assert_eq!(node.access.anyone.len(), 4);
+        assert!(node.access.anyone.is_empty(), "a local user is no administrator");
         assert_eq!(node.audit_archive, std::path::Path::new("data/audit"));
     }
 

@@ -3,7 +3,7 @@
 // Most faults take a minute to be over, so only one runs unless TIDEGATE_WHOLE is set. TIDEGATE_FAULTS takes a regular expression of names.
 
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { BINARY, freePorts, responds, Sandbox, tidegate, waitFor } from "./processes.mjs";
@@ -17,7 +17,7 @@ let port, cookie, key;
 let served = 0;
 
 const at = (offset) => `127.0.0.1:${port + offset}`;
-const admin = (...options) => tidegate(...options, "--control", `http://${at(23)}`);
+const admin = (...options) => tidegate(...options, "--control", `http://${at(23)}`, "--data-dir", sandbox.path("c1"));
 const script = (text = "") => fetch(`http://${at(0)}/sims/brightwater/fault${text && `?script=${text}`}`, { method: "POST" });
 
 const start = {
@@ -34,7 +34,7 @@ const start = {
       sealing: { key_file: sandbox.path("kek.pub") },
       console: { listen: own(5), url: `http://${own(5)}`, session_key: "env:SESSION_KEY" },
     });
-    return sandbox.start(BINARY, ["control", "--config", config], () => responds(`http://${own(3)}/admin/v1/status`));
+    return sandbox.start(BINARY, ["control", "--config", config], () => responds(`http://${own(5)}/livez`));
   },
   edge: (n) => {
     const config = sandbox.write(`edge-${n}.yaml`, {
@@ -73,7 +73,9 @@ function applyRejected() {
 
 async function call(method, path, fields) {
   const body = JSON.stringify({ ...fields, reason: "a test" });
-  const response = await fetch(`http://${at(23)}/admin/v1${path}`, { method, headers: { "content-type": "application/json" }, body });
+  const token = readFileSync(sandbox.path("c1/secrets/admin-token"), "utf8").trim();
+  const headers = { "content-type": "application/json", authorization: `Bearer ${token}` };
+  const response = await fetch(`http://${at(23)}/admin/v1${path}`, { method, headers, body });
   assert.equal(response.status, 200, await response.text());
 }
 
@@ -167,7 +169,7 @@ before(async () => {
   processes.redis = await start.redis();
   for (const n of [1, 2, 3]) processes[`node${n}`] = await start.node(n);
   admin("control", "init", "--cluster-id", "test");
-  for (const offset of [33, 43]) tidegate("control", "join", "--control", `http://${at(offset)}`);
+  for (const name of ["c2", "c3"]) tidegate("control", "join", "--data-dir", sandbox.path(name));
   apply();
   const policy = sandbox.write("policy.json", { on_store_down: "closed", limits: [{ requests_per_minute: 100_000 }] });
   key = admin("keys", "create", "--name", "app", "--policy", policy);

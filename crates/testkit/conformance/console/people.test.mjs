@@ -14,7 +14,7 @@ const signingKey = newSigningKey("first");
 const groups = { ann: ["team-interns"], bob: ["team-staff"], cat: ["team-guests"], dan: ["team-staff"], root: ["admins"] };
 let at, identity, provider, control, edge, declared, ann, annsKey, userinfoFails;
 
-const admin = (...options) => JSON.parse(tidegate(...options, "--json", "--control", at("admin")));
+const admin = (...options) => JSON.parse(tidegate(...options, "--json", "--control", at("admin"), "--data-dir", sandbox.path("c1")));
 const status = async (key, model = "house/small") => (await chat(at("api"), key, { model, max_tokens: 10 })).status;
 const described = (key) => fetch(`${at("api")}/v1/key`, { headers: { authorization: `Bearer ${key}` } });
 const becomes = (key, expected) => waitFor(`the edge responds ${expected}`, async () => (await described(key)).status === expected);

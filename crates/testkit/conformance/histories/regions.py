@@ -24,7 +24,7 @@ class Regions:
         self.folder = folder
         self.addresses: dict[str, str] = {}
         self.processes: dict[str, Process] = {}
-        self.environment = {"PATH": os.environ["PATH"], "TIDEGATE_CONTROL": f"http://{self.address('admin')}"}
+        self.environment = {"PATH": os.environ["PATH"], "TIDEGATE_CONTROL": f"http://{self.address('admin')}", "HOME": str(folder)}
 
     def address(self, name: str) -> str:
         if name not in self.addresses:
@@ -98,6 +98,8 @@ class Regions:
         self.change("apply", "-f", "company.yaml", "--yes", "--immediate", "--prune", "--reason", "a history")
 
     def get(self, name: str, path: str, key: str | None = None) -> str:
+        if name == "admin":
+            key = (self.folder / "control/secrets/admin-token").read_text().strip()
         request = urllib.request.Request(f"http://{self.address(name)}{path}", headers={"authorization": f"Bearer {key}"} if key else {})
         with urllib.request.urlopen(request, timeout=30) as response:
             return str(response.read().decode())

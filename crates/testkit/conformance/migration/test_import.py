@@ -338,7 +338,7 @@ def test_an_existing_file_is_not_overwritten(world):
 def test_a_control_plane_takes_the_keys_once(world):
     world.imported(rows=[row("team", {"team": TEAM}, rpm_limit=100, expires="2999-01-01T00:00:00"), row("blocked", blocked=True)])
     with mesh(world.folder) as (admin, url):
-        environment = {**world.environment, "TIDEGATE_CONTROL": admin, "IMPORTED_SECRET_1": "x"}
+        environment = {**world.environment, "TIDEGATE_CONTROL": admin, "TIDEGATE_DATA_DIR": f"{world.folder}/c1", "IMPORTED_SECRET_1": "x"}
 
         def keys(*arguments):
             return tidegate("keys", *arguments, "--json", environment=environment)
@@ -379,7 +379,7 @@ def mesh(folder):
             (folder / f"{role}.yaml").write_text(json.dumps({**config, "operations": anywhere}))
             process = stack.enter_context(started([harness.find_binary(), role, "--config", f"{folder}/{role}.yaml"], {}))
             if role == "control":
-                done = tidegate("control", "init", "--cluster-id", "test", "--control", f"http://{admin}", environment={})
+                done = tidegate("control", "init", "--cluster-id", "test", "--data-dir", folder / "c1", environment={})
                 assert done.returncode == 0, done.stderr + process.log.read_text()
         process.wait_for(re.compile("listening").search)
         yield f"http://{admin}", f"http://{listener}"

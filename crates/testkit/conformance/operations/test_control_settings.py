@@ -17,7 +17,8 @@ def address(node, listener):
 
 
 def admin(server, node, path):
-    return server.client.get(f"http://{address(node, 'admin')}/admin/v1{path}").json()
+    token = (server.folder / str(node) / "secrets/admin-token").read_text().strip()
+    return server.client.get(f"http://{address(node, 'admin')}/admin/v1{path}", headers={"authorization": f"Bearer {token}"}).json()
 
 
 @pytest.fixture
@@ -30,7 +31,9 @@ def start(server):
         config |= {"name": f"node-{node}", "region": f"region-{node}", "data_dir": str(server.folder / str(node)), **more}
         config |= {"cluster": {"id": "test", "founder": "node-0"}, "operations": {"address": address(node, "operations")}}
         file = server.folder / server.write(f"{node}.yaml", config)
-        process = stack.enter_context(started([harness.find_binary(), "control", "--config", str(file)], environment or {}))
+        # Commands find the node's admin token in the same home directory.
+        environment = {"HOME": str(server.folder), **(environment or {})}
+        process = stack.enter_context(started([harness.find_binary(), "control", "--config", str(file)], environment))
         process.wait_until(lambda: admin(server, node, "/status"), httpx.TransportError)
         return process.child
 

@@ -17,12 +17,12 @@ use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueHint};
 use prometheus::Registry;
 use tidegate_config::{Environment, Secrets};
-use tidegate_control::{Node, NodeServices};
+use tidegate_control::{ControlConfig, Node, NodeError, NodeServices, migrate};
 use tidegate_edge::control_link::check_resources;
 use tidegate_runtime::ops::{BuildInfo, register_build_info, register_process_metrics};
 use tidegate_runtime::signals::{StopSignals, reload_signals};
 use tidegate_runtime::telemetry::{SpanBridge, Telemetry};
-use tidegate_runtime::{Tasks, logging};
+use tidegate_runtime::{Tasks, listen, logging};
 use tidegate_spec::fault::Audit;
 use tidegate_spec::replicated::CompileOptions;
 use tidegate_spec::replicated::{key_policy, shared_limits};
@@ -35,6 +35,7 @@ use crate::admin_client::{ControlPlane, Reason};
 use crate::cli::Global;
 use crate::config_file::ControlNode;
 use crate::console::{self, ControlSource};
+use crate::node_token::{self, PublishedToken};
 use crate::output::Output;
 use crate::watch::{POLL, Watch};
 
@@ -184,6 +185,7 @@ pub(super) fn run(args: &ControlArgs, global: &Global, output: &mut Output) -> a
     let spans = SpanBridge::default();
     let mut log = None;
     let mut admin_socket = None;
+    let mut published_token = None;
     loop {
         // The watch begins before the file is read, so that a change in between is noticed.
         let watch = Watch::new(path);
@@ -197,6 +199,7 @@ pub(super) fn run(args: &ControlArgs, global: &Global, output: &mut Output) -> a
         }
         control.node.admin_socket = admin_socket;
         control.node.migrate = args.migrate;
+        published_token = add_own_token(&mut control.node, published_token).context("start the control node")?;
         // A new one each time: its end drops every task that could still hold the node's files.
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(THREADS)
@@ -210,6 +213,33 @@ pub(super) fn run(args: &ControlArgs, global: &Global, output: &mut Output) -> a
             End::Restart(socket) => admin_socket = socket,
         }
     }
+}
+
+/// Gives a node that nobody could call a token of its own. `published` is that of the run before a restart, which has the same socket.
+fn add_own_token(config: &mut ControlConfig, published: Option<PublishedToken>) -> anyhow::Result<Option<PublishedToken>> {
+    if config.identity.is_some() || !config.access.tokens.is_empty() {
+        return Ok(None);
+    }
+    let directory = &config.consensus.directory;
+    let path = node_token::path(directory);
+    // Such data is left exactly as it is.
+    if !path.exists() && !config.migrate && migrate::is_due(directory) {
+        return Err(NodeError::NeedsMigration(directory.clone()).into());
+    }
+    config.access.tokens.push(node_token::ensure(directory)?);
+    tracing::info!(path = %path.display(), "the admin API needs the generated token");
+    if published.is_some() {
+        return Ok(published);
+    }
+
+    // The address is taken before it is published, and published before the first response.
+    let socket = match config.admin_socket.take() {
+        Some(socket) => socket,
+        None => Arc::new(listen::bind(config.admin_listen).map_err(|error| NodeError::from(error.with_setting("admin")))?),
+    };
+    let published = node_token::publish(directory, socket.local_addr().context("use the listener of admin")?);
+    config.admin_socket = Some(socket);
+    Ok(published.inspect_err(|error| tracing::warn!(%error, "commands cannot find the admin token; set TIDEGATE_TOKEN for them")).ok())
 }
 
 enum End {

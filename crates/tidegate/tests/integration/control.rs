@@ -8,6 +8,7 @@ mod rejections;
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
@@ -21,6 +22,7 @@ struct Node {
     raft: SocketAddr,
     sync: SocketAddr,
     admin: SocketAddr,
+    data_dir: PathBuf,
 }
 
 impl Node {
@@ -37,10 +39,15 @@ impl Node {
         );
         std::fs::write(&path, text).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
-        command.args(["control", "--log-format", "json", "--config"]).arg(&path);
+        command.args(["control", "--log-format", "json", "--config"]).arg(&path).env("XDG_DATA_HOME", directory);
         let listeners = [r#""listener":"raft""#, r#""listener":"sync""#, r#""listener":"admin""#];
         let (process, [raft, sync, admin]) = Process::listening(&mut command, listeners);
-        Node { process, raft, sync, admin }
+        Node { process, raft, sync, admin, data_dir: directory.join(name) }
+    }
+
+    /// The token that the node has generated.
+    fn token(&self) -> String {
+        std::fs::read_to_string(self.data_dir.join("secrets/admin-token")).unwrap().trim().to_owned()
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
@@ -48,6 +55,7 @@ impl Node {
         command
             .args(arguments)
             .env("TIDEGATE_CONTROL", format!("http://{}", self.admin))
+            .env("XDG_DATA_HOME", self.data_dir.parent().unwrap())
             .env("TEST_PROVIDER_KEY", "sk-of-the-test")
             .stdin(Stdio::null());
         command
@@ -138,6 +146,41 @@ fn three_nodes_become_a_cluster_and_stop_when_asked() {
     for node in [third, second, first] {
         assert_eq!(node.stop(), 0);
     }
+}
+
+#[test]
+fn a_node_without_identity_and_tokens_lets_in_only_who_can_read_its_token() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::start(directory.path(), "c1", "");
+    let token = node.token();
+    assert_eq!(node.data_dir.join("secrets/admin-token").metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    let as_another_user = |arguments: &[&str]| node.command(arguments).env("XDG_DATA_HOME", "/nonexistent").output().unwrap();
+    let rejected = as_another_user(&["control", "init", "--cluster-id", "test"]);
+    assert!(!rejected.status.success() && String::from_utf8_lossy(&rejected.stderr).contains("`--data-dir`"), "{rejected:?}");
+    assert!(!as_another_user(&["control", "status"]).status.success());
+
+    node.good(&["control", "init", "--cluster-id", "test"]);
+    assert!(as_another_user(&["keys", "list", "--token", &token]).status.success());
+    let data_dir = node.data_dir.to_str().unwrap();
+    assert!(as_another_user(&["keys", "list", "--data-dir", data_dir]).status.success());
+    assert!(node.command(&["keys", "list", "--data-dir", data_dir]).env_remove("TIDEGATE_CONTROL").output().unwrap().status.success());
+
+    // Whoever gets the port of a node that has stopped does not get its token.
+    let address = node.admin;
+    let mut command = node.command(&["keys", "list", "--data-dir", data_dir]);
+    assert_eq!(node.stop(), 0);
+    let stranger = std::net::TcpListener::bind(address).unwrap();
+    let caller = Process::start(&mut command);
+    let request = BufReader::new(stranger.accept().unwrap().0).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+    let request: String = request.collect();
+    assert!(request.starts_with("GET /admin/v1/keys") && !request.contains(&token), "{request}");
+    drop(caller);
+
+    assert_eq!(Node::start(directory.path(), "c1", "").token(), token, "a restart keeps it");
+    let tokens = format!("{{ listen: 127.0.0.1:0, tokens: [{{ name: ci, digest: 'blake3:{}', roles: [viewer] }}] }}", blake3::hash(b"ci"));
+    let node = Node::start_with_admin(directory.path(), "c1", &tokens, "");
+    node.good(&["control", "status", "--token", "ci"]);
+    assert!(!node.run(&["control", "status", "--token", &token]).status.success(), "configured tokens replace it");
 }
 
 #[test]

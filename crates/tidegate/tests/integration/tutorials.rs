@@ -25,8 +25,9 @@ fn the_commands_of_the_control_plane_page_run_as_pasted() {
     let program = Path::new(env!("CARGO_BIN_EXE_tidegate")).parent().unwrap().display();
     let path = format!("{program}:{}", std::env::var("PATH").unwrap());
     // `timeout` ends what the shell has started too.
-    let output =
-        Command::new("timeout").args(["100", "bash", "-c", &script]).current_dir(folder.path()).env("PATH", path).output().unwrap();
+    let mut shell = Command::new("timeout");
+    shell.args(["100", "bash", "-c", &script]).current_dir(folder.path()).env("PATH", path).env("XDG_DATA_HOME", folder.path());
+    let output = shell.output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
     let complained = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{}\n{said}\n{complained}\n{script}", output.status);

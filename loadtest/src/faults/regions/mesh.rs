@@ -55,7 +55,7 @@ impl Cli<'_> {
         std::fs::create_dir(&folder).with_context(|| format!("create {}; an earlier run's data must not be there", folder.display()))?;
         compare::write(&folder, "config.yaml", &format!("{config:#}\n"))?;
         let mut command = Command::new(self.binary);
-        command.args([role, "--config", "config.yaml"]).current_dir(&folder).env_clear();
+        command.args([role, "--config", "config.yaml"]).current_dir(&folder).env_clear().env(DATA_HOME, std::path::absolute(self.folder)?);
         command.envs(proxy.map(|proxy| ("HTTPS_PROXY", format!("http://{proxy}"))));
         Process::start(&name, &mut command, self.folder)
     }
@@ -63,7 +63,7 @@ impl Cli<'_> {
     /// Runs an admin command at the region's control node, and returns its output.
     fn run(&self, region: &Region, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(self.binary);
-        command.args(arguments).current_dir(self.folder).env_clear();
+        command.args(arguments).current_dir(self.folder).env_clear().env(DATA_HOME, std::path::absolute(self.folder)?);
         output_of(command.env("TIDEGATE_CONTROL", format!("http://{}", region.admin)).env("TIDEGATE_TIMEOUT", ADMIN_TIMEOUT_SECONDS))
     }
 }
@@ -157,3 +157,5 @@ mod tests {
         assert_eq!(providers["second"]["preferred_in"], json!(REGIONS));
     }
 }
+/// Where commands find the admin tokens of control nodes.
+const DATA_HOME: &str = "XDG_DATA_HOME";

@@ -145,7 +145,7 @@ pub struct AdminListener {
     pub listen: SocketAddr,
     /// Host name and port for operators. Default: `listen`.
     pub advertise: Option<String>,
-    /// Bearer tokens. With neither tokens nor `identity`, everyone who reaches the listener (on a loopback address) may do everything.
+    /// Bearer tokens. With neither tokens nor `identity`, the node generates one with all roles: `secrets/admin-token` in `data_dir`.
     pub tokens: Vec<AdminToken>,
     /// Roles of admin certificates. Default: all roles.
     pub certificates: Vec<AdminCertificate>,

@@ -14,7 +14,7 @@ fn cluster() -> (Node, tempfile::TempDir) {
 }
 
 async fn put(node: &Node, path: &str, body: Value) -> (u16, Value) {
-    let client = TestClient::new(node.admin).with_header("x-reason", "a test");
+    let client = TestClient::new(node.admin).with_key(&node.token()).with_header("x-reason", "a test");
     let response = client.send(Method::PUT, &format!("/admin/v1/resources/{path}"), body.to_string().into()).await;
     (response.status, response.json())
 }

@@ -139,7 +139,7 @@ async fn control_nodes_list_discovered_models_and_name_them_in_health() {
     let (_edge, client) = mesh.edge("e1", &mesh.key(), json!({})).await;
     until("the model serves", async || client.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await.status == 200).await;
 
-    let admin = TestClient::new(mesh.node.admin).without_key();
+    let admin = TestClient::new(mesh.node.admin).with_key(&mesh.node.token());
     let listed = async || admin.get("/admin/v1/models").await.json()["models"][1].clone();
     until("the model is listed", async || listed().await["slug"] == "gpu/small").await;
     let endpoint = listed().await["endpoints"][0].clone();

@@ -53,7 +53,7 @@ impl Cluster {
 
     async fn call(&self, method: Method, path: &str, mut body: Value) -> (u16, String) {
         body["reason"] = "a test".into();
-        let client = TestClient::new(self.node.admin).without_key().with_header("content-type", "application/json");
+        let client = TestClient::new(self.node.admin).with_key(&self.node.token()).with_header("content-type", "application/json");
         let response = client.send(method, &format!("/admin/v1{path}"), body.to_string().into()).await;
         (response.status, response.text())
     }

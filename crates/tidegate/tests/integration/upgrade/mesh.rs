@@ -112,7 +112,7 @@ impl Mesh {
             assert_eq!(self.exit_code(name), None, "{name} has exited");
             match name.starts_with("edge") {
                 true => self.get(name, 1, "/readyz", "").0 == 200,
-                false => self.get(name, 2, "/admin/v1/status", "").0 == 200,
+                false => self.get(name, 2, "/admin/v1/status", &self.token(name)).0 == 200,
             }
         });
     }
@@ -165,6 +165,7 @@ impl Mesh {
 
     fn run_in_background(&self, name: &str, command: &mut Command) {
         let log = File::options().create(true).append(true).open(self.path(&format!("{name}.log"))).unwrap();
+        command.env("XDG_DATA_HOME", self.directory.path());
         let process =
             Process::start(command.current_dir(self.directory.path()).stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log));
         let running = Running { process, binary: command.get_program().into() };
@@ -197,7 +198,7 @@ impl Mesh {
         let name = format!("control-{node}");
         let mut command = Command::new(&self.running.lock()[&name].binary);
         command.args(arguments).current_dir(self.directory.path()).stdin(Stdio::null());
-        command.env("TIDEGATE_CONTROL", format!("http://{}", self.address(&name, 2)));
+        command.env("TIDEGATE_CONTROL", format!("http://{}", self.address(&name, 2))).env("XDG_DATA_HOME", self.directory.path());
         // Where the cluster has the secret already, it must keep opening it.
         if !self.path("data/edge-1").exists() {
             command.env("PROVIDER_KEY", "made-up");
@@ -230,7 +231,15 @@ impl Mesh {
 
     /// The response of a control node's admin API; `null` when there is none.
     pub(crate) fn admin(&self, node: u16, path: &str) -> Value {
-        self.get(&format!("control-{node}"), 2, &format!("/admin/v1{path}"), "").1
+        let name = format!("control-{node}");
+        self.get(&name, 2, &format!("/admin/v1{path}"), &self.token(&name)).1
+    }
+
+    /// The admin token that a control node has generated. The previous release has none, and rejects any.
+    fn token(&self, name: &str) -> String {
+        let is_current = self.running.lock().get(name).is_some_and(|running| running.binary == current());
+        let token = fs::read_to_string(self.path(&format!("data/{name}/secrets/admin-token"))).ok().filter(|_| is_current);
+        token.unwrap_or_default().trim().to_owned()
     }
 
     /// The feature level at a node that runs the current binary.
@@ -264,7 +273,8 @@ impl Mesh {
 
     /// `DELETE` at a control node's admin API.
     pub(crate) fn delete(&self, node: u16, path: &str) -> (u16, Value) {
-        exchange(&self.address(&format!("control-{node}"), 2), &format!("DELETE /admin/v1{path}"), "", r#"{"reason": "a test"}"#)
+        let name = format!("control-{node}");
+        exchange(&self.address(&name, 2), &format!("DELETE /admin/v1{path}"), &self.token(&name), r#"{"reason": "a test"}"#)
     }
 
     /// `GET` at the port of a process with this offset.
