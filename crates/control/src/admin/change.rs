@@ -91,6 +91,7 @@ impl Admin {
                 None => self.is_inseparable(&state, &edges, &plan.changes, &secrets).await?.then(|| INSEPARABLE.to_owned()),
             };
             let immediate = is_at_once || not_staged.is_some();
+            review.reject_secrets_for_old_destinations(Staging::of(immediate))?;
             with_missing(missing, self.validate(&state, &edges, &plan.changes, &secrets, immediate).await)?;
             self.reject_permissive(&state, &plan.changes)?;
             self.reject_new_faults(&state, &plan.changes).await?;

@@ -63,6 +63,7 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewCredential>
         let state = admin.read(context.consistency).await?;
         admin.validate_secrets(&state, &edges, &secrets).await?;
         let review = Review { inspect: &admin.parts.inspect, state: &state, changes: &Changes::new(), secrets: &secrets };
+        review.reject_secrets_for_old_destinations(Staging::Staged)?;
         let destinations = review.destinations_of_new(&body.provider, &body.credential, Staging::Staged);
         let sealed = SealedCredential { destinations, ..seal(&admin.parts, &state, &body.provider, &body.credential, &body.secret)? };
         let version = sealed.version;

@@ -88,6 +88,23 @@ impl Review<'_> {
         })
     }
 
+    /// Fails if a new secret would also reach a destination that a running rollout is leaving.
+    pub(super) fn reject_secrets_for_old_destinations(self, staging: Staging) -> Result<()> {
+        for (provider, credential) in self.secrets.keys().filter_map(|name| name.split_once('/')) {
+            let id = Id::new(Kind::Provider, provider);
+            let [Some(newest), Some(settled)] = self.after(&id, self.in_use(&id), staging) else { continue };
+            if settled.sealed.contains(credential) && !is_same(&settled.destination, &newest.destination) {
+                let message = format!(
+                    "a rollout is changing the destination of {id}, so the secret `{credential}` would also go to the old one ({}): \
+                     store it when the rollout has ended or is reverted; `tidegate edges --wait 600` waits for that",
+                    settled.destination.address
+                );
+                return Err(AdminError::new(StatusCode::CONFLICT, "conflict", message));
+            }
+        }
+        Ok(())
+    }
+
     /// The destinations of a secret that the change seals.
     pub(super) fn destinations_of_new(self, provider: &str, credential: &str, staging: Staging) -> Vec<Destination> {
         let id = Id::new(Kind::Provider, provider);

@@ -202,6 +202,32 @@ async fn an_operator_cannot_roll_a_secret_back_to_a_destination_that_it_has_left
 }
 
 #[tokio::test]
+async fn a_secret_is_rejected_only_while_a_rollout_moves_its_provider() {
+    let cluster = Cluster::start(A).await;
+    let _canary = cluster.canary().await;
+    cluster.ok(SECRETS, "/apply", staged(with(at(A), &json!({ "name": "renamed" })))).await;
+    assert!(cluster.get("/rollouts").await["running"].is_u64());
+    cluster.ok(SECRETS, "/credentials", secret("main", "second-secret")).await;
+
+    let rollout = cluster.ok(SECRETS, "/apply", staged(at(B))).await["revision"].take();
+    let before = cluster.get("/credentials").await;
+    let new = json!({ "secrets": [secret("main", "third-secret")] });
+    for (path, body) in [
+        ("/credentials", secret("main", "third-secret")),
+        ("/apply", new.clone()),
+        ("/apply", with(staged(at(B)), &new)),
+        ("/apply", with(immediate(at(B)), &new)),
+    ] {
+        let (status, response) = cluster.post(SECRETS, path, body.clone()).await;
+        assert!(status == 409 && response.to_string().contains(&format!("also go to the old one ({A})")), "{body}: {response}");
+    }
+    assert_eq!(cluster.get("/credentials").await, before);
+
+    cluster.ok(OPERATOR, &format!("/rollouts/{rollout}/revert"), json!({})).await;
+    assert_eq!(cluster.ok(SECRETS, "/credentials", secret("main", "third-secret")).await["destinations"], json!([A]));
+}
+
+#[tokio::test]
 async fn what_is_never_staged_cannot_refer_to_what_only_some_edges_have() {
     let cluster = Cluster::start(A).await;
     let _canary = cluster.canary().await;
