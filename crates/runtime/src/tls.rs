@@ -9,6 +9,7 @@ mod describe;
 pub(crate) mod material;
 mod metrics;
 mod reload;
+mod resumption;
 mod server;
 mod store;
 mod trust;

@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rustls::client::{ClientSessionMemoryCache, Resumption};
 use rustls::{ClientConfig, RootCertStore};
 
+use super::resumption::WhileTrusted;
 use super::trust::TrustedFiles;
 use super::{ALPN_H2, ALPN_HTTP1, CertificateFiles, TlsError, material, provider};
 
@@ -87,10 +89,14 @@ pub fn client_config(options: &ClientTlsOptions, system: &SystemRoots) -> Result
     let builder = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
         .map_err(|error| TlsError::Config(error.to_string()))?;
-    let builder = match options.extra_roots.as_slice() {
+    let trust = match options.extra_roots.as_slice() {
         [] if roots.is_empty() => return Err(TlsError::NoRoots),
-        [] => builder.with_root_certificates(roots),
-        files => builder.dangerous().with_custom_certificate_verifier(TrustedFiles::open(files.to_vec(), roots)?),
+        [] => None,
+        files => Some(TrustedFiles::open(files.to_vec(), Arc::clone(&roots))?),
+    };
+    let builder = match &trust {
+        Some(trust) => builder.dangerous().with_custom_certificate_verifier(Arc::clone(trust) as _),
+        None => builder.with_root_certificates(roots),
     };
     let mut config = match &options.identity {
         None => builder.with_no_client_auth(),
@@ -102,5 +108,11 @@ pub fn client_config(options: &ClientTlsOptions, system: &SystemRoots) -> Result
         }
     };
     config.alpn_protocols.clone_from(&options.alpn);
+    if let Some(trust) = &trust {
+        config.resumption = Resumption::store(WhileTrusted::new(ClientSessionMemoryCache::new(SESSIONS), trust));
+    }
     Ok(Arc::new(config))
 }
+
+/// As many as rustls keeps by default.
+const SESSIONS: usize = 256;

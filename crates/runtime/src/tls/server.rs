@@ -7,6 +7,7 @@ use rustls::crypto::aws_lc_rs::Ticketer;
 use rustls::server::ServerSessionMemoryCache;
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 
+use super::resumption::WhileTrusted;
 use super::store::CertificateStore;
 use super::trust::TrustedFiles;
 use super::{ALPN_H2, ALPN_HTTP1, TlsError, provider};
@@ -51,8 +52,10 @@ pub fn server_config(store: &Arc<CertificateStore>, options: &ServerTlsOptions) 
         TlsVersion::Tls13 => &[&rustls::version::TLS13],
     };
     let builder = ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions).map_err(config_error)?;
-    let builder = match &options.client_ca {
-        Some(path) => builder.with_client_cert_verifier(TrustedFiles::open(vec![path.clone()], Arc::new(RootCertStore::empty()))?),
+    let trust =
+        options.client_ca.as_ref().map(|path| TrustedFiles::open(vec![path.clone()], Arc::new(RootCertStore::empty()))).transpose()?;
+    let builder = match &trust {
+        Some(trust) => builder.with_client_cert_verifier(Arc::clone(trust) as _),
         None => builder.with_no_client_auth(),
     };
     let mut config = builder.with_cert_resolver(Arc::clone(store) as _);
@@ -61,6 +64,10 @@ pub fn server_config(store: &Arc<CertificateStore>, options: &ServerTlsOptions) 
     // without ticket support.
     config.ticketer = Ticketer::new().map_err(config_error)?;
     config.session_storage = ServerSessionMemoryCache::new(options.session_cache);
+    if let Some(trust) = &trust {
+        config.ticketer = WhileTrusted::new(Arc::clone(&config.ticketer), trust);
+        config.session_storage = WhileTrusted::new(Arc::clone(&config.session_storage), trust);
+    }
     // One ticket is enough to resume; the default of two costs a second encryption and 250 bytes on every handshake.
     config.send_tls13_tickets = 1;
     Ok(Arc::new(config))

@@ -3,6 +3,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
+use rustls::client::{Resumption, Tls12Resumption};
+use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, HandshakeKind, NamedGroup, ProtocolVersion, ServerConfig};
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -154,6 +156,63 @@ async fn a_replaced_ca_file_is_read_by_clients_and_listeners() {
     let accepted = async { while connect(&server, &client, "a.test").await.is_err() {} };
     tokio::time::timeout(Duration::from_secs(20), accepted).await.expect("both sides trust the new CA");
     assert!(connect(&old_server, &client, "a.test").await.is_err(), "the old CA is no longer trusted");
+}
+
+/// Adds the CA `new` to a file that one side of a connection trusts, and then removes the CA that was there.
+async fn sessions_end_with_their_ca(
+    server: &Arc<ServerConfig>,
+    client: &Arc<ClientConfig>,
+    file: &Path,
+    new: &Path,
+    has_read: impl AsyncFn() -> bool,
+) {
+    connect(server, client, "a.test").await.unwrap();
+    fs::write(file, [fs::read(file).unwrap(), fs::read(new).unwrap()].concat()).unwrap();
+    let read = async { while !has_read().await {} };
+    tokio::time::timeout(Duration::from_secs(20), read).await.expect("the new CA is trusted");
+    assert_eq!(connect(server, client, "a.test").await.unwrap().kind, Some(HandshakeKind::Resumed), "its CA is still trusted");
+
+    fs::copy(new, file).unwrap();
+    let rejected = async { while connect(server, client, "a.test").await.is_ok() {} };
+    tokio::time::timeout(Duration::from_secs(20), rejected).await.expect("the session is not resumed for ever");
+    assert!(has_read().await, "the new CA stays trusted");
+}
+
+#[tokio::test]
+async fn a_listener_resumes_no_session_of_a_ca_that_has_left_its_file() {
+    let with_tickets = Tls12Resumption::SessionIdOrTickets;
+    for (version, tls12) in [(&TLS13, with_tickets), (&TLS12, with_tickets), (&TLS12, Tls12Resumption::SessionIdOnly)] {
+        let [own, old, new] = [Setup::new(), Setup::new(), Setup::new()];
+        let store = CertificateStore::load(vec![own.pair("server", &["a.test"])], NOW).unwrap();
+        let options = ServerTlsOptions { client_ca: Some(old.ca.pem.clone()), ..ServerTlsOptions::default() };
+        let server = server_config(&store, &options).unwrap();
+        let files = old.pair("client", &["client.test"]);
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add(material::read_certificates(&own.ca.pem).unwrap().remove(0)).unwrap();
+        let builder =
+            ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[version]).unwrap().with_root_certificates(roots);
+        let chain = material::read_certificates(&files.cert).unwrap();
+        let mut client = builder.with_client_auth_cert(chain, material::read_key(&files.key).unwrap()).unwrap();
+        client.resumption = Resumption::default().tls12_resumption(tls12);
+        let new_client = own.client(Some(new.pair("client", &["client.test"])));
+        let has_read = async || connect(&server, &new_client, "a.test").await.is_ok();
+        sessions_end_with_their_ca(&server, &Arc::new(client), &old.ca.pem, &new.ca.pem, has_read).await;
+    }
+}
+
+#[tokio::test]
+async fn a_client_resumes_no_session_of_a_ca_that_has_left_its_file() {
+    for version in [&TLS13, &TLS12] {
+        let [old, new] = [Setup::new(), Setup::new()];
+        let store = CertificateStore::load(vec![old.pair("server", &["a.test"])], NOW).unwrap();
+        let builder = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[version]).unwrap();
+        let server = Arc::new(builder.with_no_client_auth().with_cert_resolver(store));
+        let store = CertificateStore::load(vec![new.pair("server", &["b.test"])], NOW).unwrap();
+        let new_server = server_config(&store, &ServerTlsOptions::default()).unwrap();
+        let client = old.client(None);
+        let has_read = async || connect(&new_server, &client, "b.test").await.is_ok();
+        sessions_end_with_their_ca(&server, &client, &old.ca.pem, &new.ca.pem, has_read).await;
+    }
 }
 
 #[tokio::test]

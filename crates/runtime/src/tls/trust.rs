@@ -1,7 +1,7 @@
 //! Verifies peers by the certificates in files that the configuration names, and follows those files when they are replaced.
 //!
-//! The files are looked at in a handshake, at most once a second, so a client needs no task for it. Open connections and resumed sessions are not
-//! verified again.
+//! The files are looked at in a handshake, at most once a second, so a client needs no task for it. Open connections are not verified again.
+//! For resumed sessions, see `resumption`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -33,6 +33,7 @@ struct State {
     trusted: Arc<Trusted>,
     versions: Vec<Option<Version>>,
     checked_at: Instant,
+    has_lost_certificate: bool,
 }
 
 /// A file's time of modification and length.
@@ -56,8 +57,14 @@ impl TrustedFiles {
     pub(super) fn open(paths: Vec<PathBuf>, others: Arc<RootCertStore>) -> Result<Arc<Self>, TlsError> {
         let versions = versions(&paths);
         let trusted = Arc::new(Trusted::read(&paths, &others)?);
-        let state = Mutex::new(State { trusted, versions, checked_at: Instant::now() });
+        let state = Mutex::new(State { trusted, versions, checked_at: Instant::now(), has_lost_certificate: false });
         Ok(Arc::new(Self { paths, others, algorithms: provider().signature_verification_algorithms, state }))
+    }
+
+    /// Whether a certificate has left the files since they were opened.
+    pub(super) fn has_lost_certificate(&self) -> bool {
+        drop(self.current());
+        self.state.lock().has_lost_certificate
     }
 
     fn current(&self) -> Arc<Trusted> {
@@ -72,6 +79,7 @@ impl TrustedFiles {
             match Trusted::read(&self.paths, &self.others) {
                 Ok(trusted) => {
                     tracing::info!(paths = ?self.paths, "the replaced CA file is in use");
+                    state.has_lost_certificate |= !trusted.includes(&state.trusted);
                     state.trusted = Arc::new(trusted);
                 }
                 Err(error) => tracing::error!(%error, "cannot read the replaced CA file; its previous certificates stay in use"),
@@ -94,6 +102,11 @@ impl Trusted {
             }
         }
         Ok(Self { roots: Arc::new(roots), named, subjects: std::sync::OnceLock::new() })
+    }
+
+    fn includes(&self, earlier: &Self) -> bool {
+        let is_named = |old: &Named| self.named.iter().any(|named| named.certificate == old.certificate);
+        earlier.roots.roots.iter().all(|root| self.roots.roots.contains(root)) && earlier.named.iter().all(is_named)
     }
 }
 
