@@ -58,6 +58,9 @@ pub struct ChangeResponse {
     pub not_pruned: Vec<NotPruned>,
     /// Organisations and workspaces that are removed by name although keys belong to them. These keys stop working.
     pub orphaned: Vec<UsedOwner>,
+    /// Whether these keys are revoked for good, as they are from feature level 8. Otherwise they work again when the name returns.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub revokes_orphaned: bool,
     /// Providers with `native_batches` that are removed, lose a credential, or get another address or dialect. A batch that waits there may need that.
     pub needed_by_batches: Vec<IdView>,
     /// Secrets that are new or changed.

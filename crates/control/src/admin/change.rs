@@ -10,7 +10,7 @@ use serde::Deserialize;
 use tidegate_admin::api::{ChangeResponse, ConflictView, CredentialName, NotPruned, PlanView, UsedOwner};
 use tidegate_admin::{AdminError, Result};
 use tidegate_proto::v1::{Change, RejectionCode, SealedCredential, command};
-use tidegate_proto::{Kind, Problem};
+use tidegate_proto::{FeatureLevel, Kind, Problem};
 
 use super::Admin;
 use super::credentials::{fingerprint, seal};
@@ -170,6 +170,10 @@ pub(super) fn plan_view(
     }
 }
 
+pub(super) fn revokes_keys_of_removed_owners(state: &State) -> bool {
+    state.feature_level() >= FeatureLevel::V8
+}
+
 fn may_strand_batches(state: &State, id: &Id, after: Option<&[u8]>) -> bool {
     let read = |body: &[u8]| serde_json::from_slice::<serde_json::Value>(body).unwrap_or_default();
     let Some(before) = state.newest().get(id).filter(|_| id.kind() == Some(Kind::Provider)).map(|stored| read(&stored.body)) else {
@@ -184,11 +188,13 @@ fn may_strand_batches(state: &State, id: &Id, after: Option<&[u8]>) -> bool {
 
 fn response_of(state: &State, plan: &Plan, dry_run: bool) -> ChangeResponse {
     let conflict = |(id, Conflict { field, manager }): (Id, Conflict)| ConflictView { id: (&id).into(), field, manager };
+    let orphaned = with_keys(&state.keys_of_removed_owners(&plan.changes));
     ChangeResponse {
         plan: plan_view(state, &plan.changes, &plan.managers, &plan.kept_for_keys, dry_run),
         conflicts: plan.conflicts.iter().cloned().map(conflict).collect(),
         not_pruned: plan.not_pruned.iter().map(|(id, reason)| NotPruned { id: id.into(), reason: reason.clone() }).collect(),
-        orphaned: with_keys(&state.keys_of_removed_owners(&plan.changes)),
+        revokes_orphaned: !orphaned.is_empty() && revokes_keys_of_removed_owners(state),
+        orphaned,
         needed_by_batches: plan
             .changes
             .iter()

@@ -220,7 +220,8 @@ impl Request<'_> {
             self.precondition.check(state, self.id)?;
             let keys = state.keys_of_removed_owners(&[(self.id.clone(), None)].into());
             let Some(keys) = keys.get(self.id).filter(|_| !self.query.force) else { return Ok(()) };
-            let message = format!("{} has API keys ({keys}), which would stop working: move or revoke them, or add `?force=true`", self.id);
+            let effect = if super::change::revokes_keys_of_removed_owners(state) { "be revoked for good" } else { "stop working" };
+            let message = format!("{} has API keys ({keys}), which would {effect}: move or revoke them, or add `?force=true`", self.id);
             Err(AdminError::new(StatusCode::CONFLICT, "in_use", message))
         };
         self.admin.change(&self.context, &intent, self.options(), precondition).await

@@ -59,7 +59,7 @@ pub(crate) struct ApplyArgs {
     /// Delete the resources that this file has applied and no longer has. Those of other files and managers, and teams that have API keys, are kept unless `--delete` names them.
     #[arg(long)]
     prune: bool,
-    /// Delete a resource, such as `workspace/search`. Repeatable. Its keys are rejected from then on.
+    /// Delete a resource, such as `workspace/search`. Repeatable. Its API keys are revoked for good.
     #[arg(long, value_name = "KIND/NAME")]
     delete: Vec<String>,
     /// Apply to all edges immediately, without a staged rollout.
@@ -373,7 +373,8 @@ pub(super) fn show(response: &ChangeResponse, longest: usize, output: &mut Outpu
         };
         output.line(format_args!("{sign} {}", resource(id)));
         if let Some(owner) = response.orphaned.iter().find(|owner| owner.id == *id) {
-            output.line(format_args!("    its keys, which will be rejected: {}", owner.keys));
+            let effect = if response.revokes_orphaned { "revoked for good" } else { "rejected" };
+            output.line(format_args!("    its keys, which will be {effect}: {}", owner.keys));
         }
         if *action == ChangeAction::Update {
             for changed in values::between(before, after) {

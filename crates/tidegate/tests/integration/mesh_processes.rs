@@ -169,7 +169,7 @@ fn an_owner_of_all_keys_goes_when_it_is_named_and_stays_when_it_is_forgotten() {
     assert_eq!(mesh.ask(edge, &mesh.key).status, 200);
 
     let gone = apply("without.yaml", &["--delete", "workspace/dev", "--delete", "organisation/acme"]);
-    let logged = "\n    its keys, which will be rejected: 1\n";
+    let logged = "\n    its keys, which will be revoked for good: 1\n";
     assert!(["organisation acme", "workspace dev"].iter().all(|owner| gone.contains(&format!("- {owner}{logged}"))), "{gone}");
     until("its keys refused", || mesh.ask(edge, &mesh.key).status == 403);
 

@@ -90,3 +90,17 @@ fn files_do_not_prune_each_others_resources() {
     assert!(from_stdin(&["--source", "generated"]).status.success());
     assert_eq!(names(), ["a1", "b1"]);
 }
+
+#[test]
+fn a_plan_says_how_many_keys_a_deletion_revokes() {
+    let (node, directory) = cluster();
+    let teams = "organisations: { acme: {} }\nworkspaces: { used: { organisation: acme }, unused: { organisation: acme } }";
+    node.good(&["apply", "--yes", "-f", write(directory.path(), "mesh.yaml", teams).to_str().unwrap()]);
+    for name in ["one", "two"] {
+        node.good(&["keys", "create", "--name", name, "--workspace", "used"]);
+    }
+    let file = write(directory.path(), "mesh.yaml", "organisations: { acme: {} }");
+    let plan = |removed: &str| node.good(&["apply", "--dry-run", "-f", file.to_str().unwrap(), "--delete", removed]);
+    assert!(plan("workspace/used").contains("- workspace used\n    its keys, which will be revoked for good: 2\n"));
+    assert!(!plan("workspace/unused").contains("revoked"));
+}
