@@ -74,6 +74,7 @@ pub use placement::PlacementRule;
 pub use region_links::{LinkState, RegionLink};
 pub use reserved_file::ReservedFile;
 pub use service::{RaftService, Served};
+pub use snapshot::snapshot_section;
 pub use space::{Priority, Room};
 pub use stored::{stored_commands, stored_sections};
 pub use timing::{Profile, Timing};

@@ -4,6 +4,8 @@
 //! "TGSNAP01" | format u32 | head length u32 | head (protobuf) | sections, each compressed by zstd | BLAKE3 of all before
 //! ```
 
+use std::io::{self, Read};
+
 use bytes::Bytes;
 use prost::Message as _;
 use tidegate_proto::v1;
@@ -107,6 +109,35 @@ impl Snapshot {
             sections,
         })
     }
+}
+
+/// One section of a snapshot file, without holding the others in memory. It does not check the digest.
+///
+/// # Errors
+/// Those of `file`, and `InvalidData` or `UnexpectedEof` if it is no snapshot.
+pub fn snapshot_section(mut file: impl Read, name: &str) -> io::Result<Option<Vec<u8>>> {
+    let mut fixed = [0; FIXED];
+    file.read_exact(&mut fixed)?;
+    if !fixed.starts_with(MAGIC) || number(&fixed, MAGIC.len())? != FORMAT {
+        return Err(SnapshotError::Damaged("it does not begin like one").into());
+    }
+    let mut head = Vec::new();
+    file.by_ref().take(number(&fixed, MAGIC.len() + 4)?.into()).read_to_end(&mut head)?;
+    let head = v1::RaftSnapshotHead::decode(head.as_slice()).map_err(|_| SnapshotError::Damaged("its head is malformed"))?;
+
+    for section in head.sections {
+        let mut stored = file.by_ref().take(section.stored);
+        if section.name != name {
+            io::copy(&mut stored, &mut io::sink())?;
+            continue;
+        }
+        let mut packed = Vec::new();
+        stored.read_to_end(&mut packed)?;
+        let length = usize::try_from(section.length).unwrap_or(usize::MAX).min(LARGEST_SECTION);
+        let content = zstd::bulk::decompress(&packed, length);
+        return Ok(Some(content.map_err(|source| SnapshotError::Compression { section: section.name, source })?));
+    }
+    Ok(None)
 }
 
 /// Looks at the digest only.

@@ -27,6 +27,7 @@ mod store;
 
 use tidegate_runtime::Tasks;
 
+pub use backup::BackupOrigin;
 pub(crate) use backup::{Backup, StagedRestore, WriteBackup};
 pub use node::{MeshUsage, UsageConfig, UsageError, UsageParts};
 pub(crate) use progress::regions;

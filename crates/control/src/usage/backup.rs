@@ -12,6 +12,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use prost::Message;
+use tidegate_consensus::snapshot_section;
+use tidegate_proto::v1::FeatureLevelSection;
 use tokio::time::{Instant, sleep};
 
 use super::node::{MeshUsage, UsageError};
@@ -20,6 +23,14 @@ use super::node::{MeshUsage, UsageError};
 pub(crate) struct Backup {
     pub(crate) snapshot: Bytes,
     pub(crate) usage: Option<BufReader<File>>,
+}
+
+/// The cluster that made a backup. Its name says nothing, because a cluster that starts empty again has the same one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackupOrigin {
+    cluster_uid: u64,
+    /// The clusters that it was restored or recovered from.
+    predecessor_uids: Vec<u64>,
 }
 
 /// Writes a backup file. It blocks.
@@ -37,6 +48,39 @@ impl Backup {
         let mut snapshot = Vec::new();
         file.by_ref().take(length.unwrap_or(u64::MAX).min(LARGEST_SNAPSHOT)).read_to_end(&mut snapshot)?;
         Ok(Self { snapshot: snapshot.into(), usage: length.map(|_| file) })
+    }
+}
+
+impl BackupOrigin {
+    /// `None` if the file is no backup, or is from before clusters had UIDs.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn read(mut file: impl Read) -> io::Result<Option<Self>> {
+        let mut start = Vec::new();
+        file.by_ref().take((MAGIC.len() + size_of::<u64>()) as u64).read_to_end(&mut start)?;
+        if start.starts_with(MAGIC) {
+            start.clear();
+        }
+        let section = match snapshot_section(start.as_slice().chain(file), CLUSTER_SECTION) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) => None,
+            read => read?,
+        };
+        let stored = section.and_then(|section| FeatureLevelSection::decode(section.as_slice()).ok());
+        Ok(stored.filter(|stored| stored.cluster_uid != 0).map(|stored| Self {
+            cluster_uid: stored.cluster_uid,
+            predecessor_uids: stored.cluster.unwrap_or_default().predecessors.iter().map(|earlier| earlier.uid).collect(),
+        }))
+    }
+
+    /// Whether this is the cluster of `other`, or has replaced it.
+    pub fn continues(&self, other: &Self) -> bool {
+        self.cluster_uid == other.cluster_uid || self.predecessor_uids.contains(&other.cluster_uid)
+    }
+
+    /// Whether the cluster was bootstrapped, and not restored or recovered.
+    pub fn started_empty(&self) -> bool {
+        self.predecessor_uids.is_empty()
     }
 }
 
@@ -82,6 +126,8 @@ impl Drop for StagedRestore {
 }
 
 const MAGIC: &[u8] = b"TGBACK03";
+/// The section of a snapshot that has the cluster's UID and predecessors.
+const CLUSTER_SECTION: &str = "feature_level";
 /// Enough for a million keys.
 const LARGEST_SNAPSHOT: u64 = 1 << 30;
 /// A node that has just joined catches up within this time, unless the store is large.

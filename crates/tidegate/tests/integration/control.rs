@@ -1,5 +1,6 @@
 //! Tests a cluster of 3 node processes through the CLI alone: configuration, keys, drains and a backup.
 
+mod backups;
 mod declared_keys;
 mod ownership;
 mod parity;

@@ -2,6 +2,7 @@
 
 mod bucket;
 pub(in crate::commands) mod files;
+mod origin;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -14,6 +15,7 @@ use tidegate_admin::api::Restored;
 use tidegate_admin::api::requests::OnlyReason;
 
 use self::bucket::Location;
+use self::origin::Retention;
 use super::cluster::done;
 use super::restore_report::{self, Installation};
 use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
@@ -32,7 +34,7 @@ pub(crate) struct BackupArgs {
     /// Output file, or `s3://BUCKET/NAME`.
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     output: PathBuf,
-    /// Number of backups to keep. The oldest files with the same suffix in the output directory are deleted.
+    /// Number of backups to keep. The cluster's oldest backups with the same suffix in the output directory are deleted.
     #[arg(long, value_name = "NUMBER")]
     keep: Option<NonZeroUsize>,
     /// Take what the target node knows, without a quorum. The newest changes may be missing.
@@ -47,7 +49,7 @@ pub(super) fn create(BackupArgs { output: path, keep, stale, plane }: &BackupArg
     let bucket = Location::parse(path)?;
     let client = AdminClient::new(plane)?;
     let backup = client.download(if *stale { "/cluster/backup?stale=true" } else { "/cluster/backup" })?;
-    let (bytes, deleted) = match &bucket {
+    let (bytes, retention) = match &bucket {
         Some(bucket) => (bucket.write(backup)?, keep.map(|(ending, most)| bucket.keep(ending, most))),
         None => (files::write(path, backup)?, keep.map(|(_, most)| files::keep(path, most))),
     };
@@ -57,7 +59,11 @@ pub(super) fn create(BackupArgs { output: path, keep, stale, plane }: &BackupArg
     {
         output.note(format_args!("warning: the cluster has not recorded the time of this backup: {error:#}"));
     }
-    let response = json!({ "file": path, "bytes": bytes, "deleted": deleted.transpose().context("delete older backups")?.unwrap_or(0) });
+    let Retention { deleted, foreign } = retention.transpose().context("delete older backups")?.unwrap_or_default();
+    if foreign > 0 {
+        output.note(format_args!("warning: files beside it that are not backups of this cluster, and are never deleted: {foreign}"));
+    }
+    let response = json!({ "file": path, "bytes": bytes, "deleted": deleted });
     if path != Path::new("/dev/stdout") {
         done(output, plane, &response, |_| format!("{bytes} bytes in {}", path.display()));
     }
@@ -73,7 +79,7 @@ A bucket takes the same variables as for `tidegate control backup`.
 Example:
   tidegate control fetch-backup s3://backups/tidegate --output mesh.backup")]
 pub(crate) struct FetchArgs {
-    /// A file or `s3://BUCKET/NAME`. Of a directory or a prefix, the newest `*.backup` is taken.
+    /// A file or `s3://BUCKET/NAME`. Of a directory or a prefix, the newest `*.backup` is taken, unless it would hide another cluster's.
     #[arg(value_name = "SOURCE", env = "TIDEGATE_BACKUPS", value_hint = ValueHint::AnyPath)]
     source: PathBuf,
     /// Output file, or `/dev/stdout`.
@@ -86,7 +92,11 @@ pub(super) fn fetch(FetchArgs { source, output: path }: &FetchArgs, output: &mut
     let (name, backup) = if let Some(bucket) = &bucket {
         bucket.read()?
     } else {
-        let file = if source.is_dir() { files::list(source, EXTENSION)?.pop() } else { Some(source.clone()) };
+        let file = if source.is_dir() {
+            origin::newest(files::list(source, EXTENSION)?)?.map(|newest| newest.place)
+        } else {
+            Some(source.clone())
+        };
         let file = file.with_context(|| format!("{} has no `*.{EXTENSION}`", source.display()))?;
         (file.display().to_string(), files::read(&file)?)
     };

@@ -13,12 +13,14 @@ use tidegate_runtime::Clock;
 use tokio::runtime::Runtime;
 
 use super::EXTENSION;
+use super::origin::{self, Retention, Stored};
 use crate::blocking_client::Chunks;
 
 /// What an `s3://` URL names: an object, or a prefix.
 pub(super) struct Location {
     runtime: Runtime,
     store: AmazonS3,
+    bucket: String,
     key: String,
 }
 
@@ -36,7 +38,7 @@ impl Location {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("start the async runtime")?;
         let retry = RetryConfig { max_retries: 3, ..RetryConfig::default() };
         let store = tidegate_journal::objects::client(&config, bucket, Clock::start(), retry, PART_BYTES)?;
-        Ok(Some(Self { runtime, store, key: key.to_owned() }))
+        Ok(Some(Self { runtime, store, bucket: bucket.to_owned(), key: key.to_owned() }))
     }
 
     /// The object appears only when it is complete. Returns its size.
@@ -70,14 +72,11 @@ impl Location {
     }
 
     /// As [`super::files::keep`].
-    pub(super) fn keep(&self, ending: &str, most: NonZeroUsize) -> anyhow::Result<usize> {
+    pub(super) fn keep(&self, ending: &str, most: NonZeroUsize) -> anyhow::Result<Retention> {
+        let new = self.stored(self.runtime.block_on(self.store.head(&Path::parse(&self.key)?)).map_err(failed)?)?;
         let mut others = self.list(self.key.rsplit_once('/').map_or("", |(prefix, _)| prefix), ending)?;
-        others.retain(|other| other.location.as_ref() != self.key.trim_start_matches('/'));
-        others.truncate((others.len() + 1).saturating_sub(most.get()));
-        for old in &others {
-            self.runtime.block_on(self.store.delete(&old.location)).map_err(failed)?;
-        }
-        Ok(others.len())
+        others.retain(|other| other.place.location != new.place.location);
+        origin::keep(&new, &others, most, |old| self.runtime.block_on(self.store.delete(&old.location)).map_err(failed))
     }
 
     /// The name and content of the object, or of the newest backup below the prefix.
@@ -85,27 +84,35 @@ impl Location {
         let path = Path::parse(&self.key)?;
         let named = (!self.key.is_empty() && !self.key.ends_with('/')).then(|| self.runtime.block_on(self.store.head(&path)));
         let object = match named {
-            None | Some(Err(object_store::Error::NotFound { .. })) => self
-                .list(&self.key, EXTENSION)?
-                .pop()
-                .with_context(|| format!("the bucket has no `{path}`, and no `{path}/*.{EXTENSION}`"))?,
+            None | Some(Err(object_store::Error::NotFound { .. })) => {
+                let newest = origin::newest(self.list(&self.key, EXTENSION)?)?;
+                newest.with_context(|| format!("the bucket has no `{path}`, and no `{path}/*.{EXTENSION}`"))?.place
+            }
             Some(found) => found.map_err(failed)?,
         };
-        let name = object.location.to_string();
+        Ok((object.location.to_string(), self.content(object)))
+    }
+
+    fn stored(&self, object: ObjectMeta) -> anyhow::Result<Stored<ObjectMeta>> {
+        Stored::read(object.clone(), format!("s3://{}/{}", self.bucket, object.location), self.content(object))
+    }
+
+    /// Each part is fetched when it is read.
+    fn content(&self, object: ObjectMeta) -> Chunks<'_> {
         let parts = (0..object.size).step_by(PART_BYTES).map(move |start| {
             let range = start..object.size.min(start + PART_BYTES as u64);
             let options = GetOptions { range: Some(range.into()), if_match: object.e_tag.clone(), ..GetOptions::default() };
             self.runtime.block_on(async { self.store.get_opts(&object.location, options).await?.bytes().await }).map_err(io::Error::other)
         });
-        Ok((name, Box::new(parts)))
+        Box::new(parts)
     }
 
     /// Oldest first.
-    fn list(&self, prefix: &str, ending: &str) -> anyhow::Result<Vec<ObjectMeta>> {
+    fn list(&self, prefix: &str, ending: &str) -> anyhow::Result<Vec<Stored<ObjectMeta>>> {
         let mut all = self.runtime.block_on(self.store.list_with_delimiter(Some(&Path::parse(prefix)?))).map_err(failed)?.objects;
         all.retain(|object| object.location.extension() == Some(ending));
         all.sort_by(|a, b| (a.last_modified, &a.location).cmp(&(b.last_modified, &b.location)));
-        Ok(all)
+        all.into_iter().map(|object| self.stored(object)).collect()
     }
 }
 

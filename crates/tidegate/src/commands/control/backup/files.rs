@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use anyhow::{Context, bail};
 use tidegate_durable::{Readers, Replacement};
 
+use super::origin::{self, Retention, Stored};
 use crate::blocking_client::Chunks;
 
 /// Writes a backup that only its owner can read. An older file of the same name stays until the new one is on the disk. Returns its size.
@@ -46,7 +47,7 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Chunks<'static>> {
 const CHUNK_BYTES: u64 = 256 << 10;
 
 /// The files of a directory with this extension, oldest first.
-pub(super) fn list(folder: &Path, ending: &str) -> anyhow::Result<Vec<PathBuf>> {
+pub(super) fn list(folder: &Path, ending: &str) -> anyhow::Result<Vec<Stored<PathBuf>>> {
     let mut all: Vec<(SystemTime, PathBuf)> = Vec::new();
     for entry in fs::read_dir(folder).with_context(|| format!("look into {}", folder.display()))? {
         let entry = entry.with_context(|| format!("look into {}", folder.display()))?;
@@ -56,20 +57,20 @@ pub(super) fn list(folder: &Path, ending: &str) -> anyhow::Result<Vec<PathBuf>> 
         }
     }
     all.sort();
-    Ok(all.into_iter().map(|(_, path)| path).collect())
+    all.into_iter().map(|(_, path)| stored(&path)).collect()
 }
 
-/// Deletes the oldest files that lie beside `path` and end like it, until `most` are left. Returns how many it has deleted.
-pub(super) fn keep(path: &Path, most: NonZeroUsize) -> anyhow::Result<usize> {
+fn stored(path: &Path) -> anyhow::Result<Stored<PathBuf>> {
+    Stored::read(path.to_owned(), path.display().to_string(), read(path)?)
+}
+
+/// Applies [`origin::keep`] to the files that lie beside `path` and end like it.
+pub(super) fn keep(path: &Path, most: NonZeroUsize) -> anyhow::Result<Retention> {
     let ending = ending(path)?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let mut others = list(folder, ending)?;
-    others.retain(|other| other.file_name() != path.file_name());
-    let old = (others.len() + 1).saturating_sub(most.get());
-    for path in &others[..old] {
-        fs::remove_file(path).with_context(|| format!("delete {}", path.display()))?;
-    }
-    Ok(old)
+    others.retain(|other| other.place.file_name() != path.file_name());
+    origin::keep(&stored(path)?, &others, most, |old| fs::remove_file(old).with_context(|| format!("delete {}", old.display())))
 }
 
 /// The extension that distinguishes backups from other files.
@@ -82,31 +83,10 @@ pub(super) fn ending(path: &Path) -> anyhow::Result<&str> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     fn write(path: &Path, backup: &'static [u8]) -> anyhow::Result<usize> {
         super::write(path, Box::new(backup.chunks(2).map(|chunk| Ok(chunk.into()))))
-    }
-
-    #[test]
-    fn the_oldest_backups_go_and_nothing_else() {
-        let folder = tempfile::tempdir().unwrap();
-        let place = |name: &str| folder.path().join(name);
-        for (age, name) in ["notes.txt", "b.backup", "a.backup", "c.backup", "new.backup"].iter().enumerate() {
-            write(&place(name), name.as_bytes()).unwrap();
-            // Sorted by name, the files have another order than by age.
-            let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000 + age as u64);
-            fs::File::options().write(true).open(place(name)).unwrap().set_modified(time).unwrap();
-        }
-        assert_eq!(keep(&place("new.backup"), NonZeroUsize::new(2).unwrap()).unwrap(), 2);
-        let mut left: Vec<_> =
-            fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
-        left.sort();
-        assert_eq!(left, ["c.backup", "new.backup", "notes.txt"]);
-        assert_eq!(keep(&place("new.backup"), NonZeroUsize::new(9).unwrap()).unwrap(), 0);
-        assert!(keep(&place("new"), NonZeroUsize::MIN).unwrap_err().to_string().contains("give it an ending"));
     }
 
     #[test]
