@@ -9,6 +9,7 @@
 mod changes;
 mod cluster;
 mod credits;
+mod directories;
 mod edge_status;
 mod edges;
 mod generation;
@@ -28,6 +29,7 @@ mod tests;
 pub use changes::*;
 pub use cluster::*;
 pub use credits::*;
+pub use directories::*;
 pub use edge_status::*;
 pub use edges::*;
 pub use generation::*;
