@@ -33,6 +33,7 @@ mod request;
 mod resources;
 mod rollouts;
 mod routes;
+mod scim;
 mod sign_ins;
 mod status;
 #[cfg(test)]

@@ -60,6 +60,7 @@ impl Command {
             Some(Body::Expire(expire)) => !expire.records.is_empty(),
             Some(Body::PutMember(put)) => put.member.as_ref().is_some_and(|member| !member.data_directory.is_empty()),
             Some(Body::ReturnRecords(_) | Body::RecordErasures(_) | Body::TakeRefreshTokens(_) | Body::RecordRefreshes(_)) => true,
+            Some(Body::EditDirectory(_)) => true,
             _ => false,
         };
         if needs_v8 { FeatureLevel::V8 } else { FeatureLevel::OLDEST }

@@ -56,6 +56,9 @@ struct Done {
 impl Admin {
     /// Handles a request that a management key sent through the edge `through`.
     pub(crate) async fn manage(&self, through: &str, asked: ManageRequest) -> ManageReply {
+        if let Some(request) = asked.scim {
+            return self.scim(through, request).await;
+        }
         let operation = asked.operation();
         let actor = asked.public_id.clone();
         let outcome = self.managed(through, asked).await;
@@ -68,13 +71,13 @@ impl Admin {
                 status: done.status.as_u16().into(),
                 body: done.body.to_string().into(),
                 revision: done.revision,
-                retry_after: 0,
+                ..ManageReply::default()
             },
             Err(error) => ManageReply {
                 status: error.status.as_u16().into(),
                 body: error.message.into(),
-                revision: 0,
                 retry_after: error.retry_after.unwrap_or(0),
+                ..ManageReply::default()
             },
         }
     }

@@ -2,7 +2,7 @@
 
 use tidegate_consensus::Priority;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Change, Command, EditKey, command};
+use tidegate_proto::v1::{Change, Command, DirectoryAction, EditKey, command};
 
 use crate::log::state::Id;
 
@@ -25,6 +25,7 @@ fn only_takes_access_away(body: &command::Body) -> bool {
         }
         command::Body::SetPersonDisabled(asked) => asked.disabled,
         command::Body::EditKey(asked) => only_disables(asked),
+        command::Body::EditDirectory(asked) => asked.active == Some(false) || asked.action() == DirectoryAction::Delete,
         command::Body::Change(asked) => only_removes_grants(asked),
         command::Body::Rollback(_)
         | command::Body::CreateKey(_)
@@ -73,7 +74,7 @@ fn only_removes_grants(change: &Change) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tidegate_proto::v1::{CreateKey, ErasePerson, Resource, RevokeKeys, RotateKey, SetPersonDisabled};
+    use tidegate_proto::v1::{CreateKey, EditDirectory, ErasePerson, Resource, RevokeKeys, RotateKey, SetPersonDisabled};
 
     use super::*;
 
@@ -89,6 +90,7 @@ mod tests {
             command::Body::ErasePerson(ErasePerson::default()),
             command::Body::SetPersonDisabled(SetPersonDisabled { disabled: true, ..SetPersonDisabled::default() }),
             command::Body::EditKey(EditKey { disabled: Some(true), expected_revision: Some(7), ..EditKey::default() }),
+            command::Body::EditDirectory(EditDirectory { active: Some(false), ..EditDirectory::default() }),
             command::Body::Change(removal_of(Kind::Workspace)),
             command::Body::Change(removal_of(Kind::RoleBinding)),
         ] {
@@ -104,6 +106,7 @@ mod tests {
             command::Body::SetPersonDisabled(SetPersonDisabled::default()),
             command::Body::EditKey(EditKey { disabled: Some(false), ..EditKey::default() }),
             command::Body::EditKey(EditKey { disabled: Some(true), policy: Some("{}".into()), ..EditKey::default() }),
+            command::Body::EditDirectory(EditDirectory { active: Some(true), ..EditDirectory::default() }),
             command::Body::Change(Change::default()),
             command::Body::Change(removal_of(Kind::Guardrail)),
             command::Body::Change(Change { upserts: vec![Resource::default()], ..removal_of(Kind::Workspace) }),

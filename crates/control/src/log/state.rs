@@ -10,6 +10,7 @@ mod changes;
 mod cluster;
 mod credentials;
 mod credits;
+mod directory;
 mod draft;
 mod feature_level;
 mod final_records;
@@ -44,6 +45,7 @@ pub use audit::{AUDIT_KEPT, Audit, BrokenChain, verify as verify_audit};
 pub use changes::{Changed, Digests, REMEMBERED_CHANGES};
 pub use credits::CreditEntries;
 pub(crate) use credits::usd;
+pub(crate) use directory::{Directory, attributes_of};
 pub use feature_level::raise_feature_level;
 pub use final_records::{FINAL_RECORDS_KEPT, record_name};
 pub use grants::Grants;
@@ -92,6 +94,7 @@ pub struct State {
     grants: Grants,
     credit_entries: CreditEntries,
     refresh_tokens: RefreshTokens,
+    directories: directory::Directories,
 }
 
 impl State {

@@ -87,7 +87,7 @@ impl Management {
     pub(crate) async fn ask(&self, request: ManageRequest) -> Result<ManageReply, ManageError> {
         self.follows()?;
         let channel = self.channel.load_full().ok_or(ManageError::Away)?;
-        let mut client = SyncClient::new(Channel::clone(&channel));
+        let mut client = SyncClient::new(Channel::clone(&channel)).max_decoding_message_size(LARGEST_REPLY);
         let reply = match timeout(TIMEOUT, client.manage(request)).await {
             Ok(Ok(reply)) => reply.into_inner(),
             Ok(Err(status)) => {
@@ -110,5 +110,7 @@ impl Management {
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(6);
 /// Longer than a control node looks for a leader.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// A page of SCIM groups with their members.
+const LARGEST_REPLY: usize = 64 << 20;
 /// A change reaches a connected edge within milliseconds.
 const TAKE_IN: Duration = Duration::from_secs(2);

@@ -115,6 +115,7 @@ fn action(body: &command::Body) -> &'static str {
         command::Body::TakeRefreshTokens(_) => "take_refresh_tokens",
         command::Body::RecordRefreshes(_) => "record_refreshes",
         command::Body::Note(_) => "note",
+        command::Body::EditDirectory(_) => "edit_directory",
         command::Body::GrantBatch(_) => "grant_batch",
         command::Body::Packed(_) => "packed",
         command::Body::SetFeatureLevel(_) => "set_feature_level",
@@ -152,6 +153,7 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
             let now = draft.now_ms;
             draft.state.grants.apply(batch, now);
         }
+        command::Body::EditDirectory(asked) => super::directory::edit(&mut draft, asked)?,
         command::Body::AdvanceRollout(asked) => rollouts::advance(&mut draft, asked)?,
         command::Body::RevertRollout(asked) => rollouts::revert(&mut draft, asked)?,
         command::Body::PutMember(asked) => put_member(&mut draft, asked.member.as_ref())?,

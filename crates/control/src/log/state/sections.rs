@@ -14,6 +14,7 @@ use tidegate_proto::v1::{
     MetaSection, OwnershipSection, PricesSection, RefreshTokensSection, RequestsSection, ResourcesSection, RolloutsSection,
 };
 
+use super::directory::Directories;
 use super::{Audit, BrokenChain, Changes, CreditEntries, Grants, Health, History, Managers, Prices, Requests, Resources, Rollouts, State};
 
 /// Number of the format of the sections together; goes up when an older build could not read a newer snapshot.
@@ -86,6 +87,9 @@ impl State {
         if !self.grants.is_empty() {
             sections.push(section(GRANTS, &|| self.grants.to_section().encode_to_vec()));
         }
+        if !self.directories.is_empty() {
+            sections.push(section(DIRECTORIES, &|| self.directories.to_section().encode_to_vec()));
+        }
         if !self.credit_entries.is_empty() {
             sections.push(section(CREDITS, &|| self.credit_entries.to_section().encode_to_vec()));
         }
@@ -133,6 +137,7 @@ impl State {
         let changes: ChangesSection = take(&mut sections, CHANGES)?;
         let health: HealthSection = take(&mut sections, HEALTH)?;
         let grants: GrantsSection = take_optional(&mut sections, GRANTS)?;
+        let directories = take_optional(&mut sections, DIRECTORIES)?;
         let credits: CreditsSection = take_optional(&mut sections, CREDITS)?;
         let ownership: OwnershipSection = take_optional(&mut sections, OWNERSHIP)?;
         let refresh_tokens: RefreshTokensSection = take_optional(&mut sections, REFRESH_TOKENS)?;
@@ -168,6 +173,7 @@ impl State {
             changes: Changes::from_wire(&meta.change_floor.unwrap_or_default(), &changes.records).ok_or(SectionError::Digest(CHANGES))?,
             health: Health::from_section(health).ok_or(SectionError::Digest(HEALTH))?,
             grants: Grants::from_section(grants).ok_or(SectionError::Digest(GRANTS))?,
+            directories: Directories::from_section(directories),
             credit_entries: CreditEntries::from_section(credits),
             refresh_tokens: refresh_tokens.tokens.into_iter().map(|token| (token.person.clone(), token)).collect(),
         })
@@ -225,6 +231,7 @@ const MEMBERS: &str = "members_meta";
 const CHANGES: &str = "changes";
 const HEALTH: &str = "health";
 const GRANTS: &str = "grants";
+const DIRECTORIES: &str = "directories";
 const CREDITS: &str = "credits";
 const OWNERSHIP: &str = "ownership";
 const FEATURE_LEVEL: &str = "feature_level";

@@ -60,6 +60,7 @@ pub(super) async fn respond(
         offset: offset(query)?,
         include_disabled: query.get("include_disabled").is_some_and(|value| value != "false" && value != "0"),
         workspace: query.get("workspace_id").unwrap_or_default(),
+        scim: None,
     };
     let reply = shared.link.management.ask(asked).await.map_err(EdgeError::Management)?;
     let status = u16::try_from(reply.status).ok().and_then(|status| StatusCode::from_u16(status).ok());
