@@ -4,7 +4,7 @@ use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
 use super::{
     Admin, backup, builtin_providers, cluster, configuration, credentials, credits, declared_keys, edge_queries, feature_level, history,
-    keys, overrides, people, recovery, regions, resources, rollouts, status, usage,
+    keys, overrides, people, recovery, regions, resources, rollouts, scim, status, usage,
 };
 
 const READ: Permission = Permission::Read;
@@ -77,6 +77,7 @@ pub(super) fn api() -> Routes<Admin> {
         .post("/people/{id}/enable", people::enable, KEYS.to("enablePerson", "Enable a person and the keys that were disabled with them"))
         .post("/people/{id}/erase", people::erase, KEYS.to("erasePerson", "Erase the name and claims of a disabled person"))
         .put("/people/{id}/grant", people::grants::put, KEYS.to("grantPerson", "Raise a budget per user for one person, until a date"))
+        .get("/directories", scim::report::list, READ.to("listDirectories", "The SCIM directories, and the people who match no user"))
         .get("/credentials", credentials::list, READ.to("listCredentials", "List provider credentials, without their secrets"))
         .put("/credentials", credentials::put, SECRETS.to("putCredential", "Encrypt and store a provider's secret. It cannot be read back"))
         .get(

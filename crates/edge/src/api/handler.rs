@@ -19,6 +19,7 @@ mod public_path;
 mod responses;
 mod responses_socket;
 mod schemas;
+mod scim;
 mod service;
 mod stored_work;
 mod table;
@@ -209,6 +210,9 @@ async fn respond(
         (None, Some(below)) => find(method, path, below),
         // Health checks are many, and would fill the access log and count as failed requests.
         (None, None) if path == service::REGION_HEALTH_PATH => return root(shared, connection, &request.head),
+        (None, None) if scim::below(path).is_some() => {
+            return Ok(served(shared, id, arrived.stamp(), Box::pin(scim::respond(shared, connection, request)).await));
+        }
         (None, None) => return Ok(served(shared, id, arrived.stamp(), root(shared, connection, &request.head)?)),
     };
     let (action, mut segments) = found.map_err(|error| match error {

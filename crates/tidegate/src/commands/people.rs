@@ -8,8 +8,9 @@ use http::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tidegate_admin::api::requests::{Disable, NewGrant, OnlyReason};
-use tidegate_admin::api::{PeopleList, PersonDisabled, PersonErased, PersonView, Received, Written};
+use tidegate_admin::api::{DirectoryList, PeopleList, PersonDisabled, PersonErased, PersonView, Received, Written};
 use tidegate_config::visible;
+use tidegate_ledger::UnixMillis;
 
 use super::apply::confirmed;
 use super::keys::report_revocation;
@@ -32,6 +33,8 @@ pub(crate) enum PeopleCommand {
     },
     /// Show a person with the claims of their last sign-in.
     Show(Person),
+    /// Show when each SCIM directory last called, and who matches none of its users.
+    Directory(ControlPlane),
     /// End a person's console sessions, and reject their tokens and keys.
     #[command(after_help = "Example:\n  tidegate people disable ann@example.org --wait --kill-streams")]
     Disable {
@@ -106,6 +109,7 @@ pub(super) fn run(command: &PeopleCommand, output: &mut Output) -> anyhow::Resul
         PeopleCommand::Show(person) => {
             output.line(serde_json::to_string_pretty(&AdminClient::new(&person.plane)?.get::<PersonView>(&person.path(""))?)?)
         }
+        PeopleCommand::Directory(plane) => directories(plane, output)?,
         PeopleCommand::Disable { person, wait, kill_streams, keep_team_keys, reason } => {
             let keep_team_keys = *keep_team_keys || offer_to_keep(person, output)?;
             let body = Disable { kill_streams: *kill_streams, keep_team_keys, reason: reason.or("tidegate people disable") };
@@ -195,6 +199,33 @@ fn list(search: &str, limit: Option<usize>, plane: &ControlPlane, output: &mut O
     output.text(table(&["ID", "NAME", "STATE", "MEMBER OF", "KEYS"], rows));
     if response.more {
         output.note("there are more people: raise `--limit`");
+    }
+    Ok(())
+}
+
+fn directories(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
+    let response = AdminClient::new(plane)?.get::<DirectoryList>("/directories")?;
+    if plane.json {
+        output.line(&response);
+        return Ok(());
+    }
+    if response.directories.is_empty() {
+        output.note("no entry of `issuers` has `scim`: see docs/guides/scim.md");
+        return Ok(());
+    }
+    let rows = response.directories.iter().map(|directory| {
+        let last_call = directory.last_call_ms.map_or_else(|| "never".to_owned(), |time| UnixMillis(time).to_string());
+        let counts = [directory.users, directory.active_users, directory.groups, directory.unmatched_count];
+        [directory.name.clone(), last_call].into_iter().chain(counts.map(|count| count.to_string())).collect()
+    });
+    output.text(table(&["ISSUER", "LAST CALL", "USERS", "ACTIVE", "GROUPS", "UNMATCHED"], rows));
+
+    let unmatched = response.directories.iter().flat_map(|directory| &directory.unmatched);
+    let rows: Vec<Vec<String>> =
+        unmatched.map(|person| vec![person.id.clone(), or_dash(Some(&person.name).filter(|name| !name.is_empty()))]).collect();
+    if !rows.is_empty() {
+        output.line("\nNo user matches the stored claims of these people. The directory can stop only those whom it matches.");
+        output.text(table(&["ID", "NAME"], rows.into_iter()));
     }
     Ok(())
 }

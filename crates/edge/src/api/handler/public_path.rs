@@ -6,6 +6,7 @@ use tidegate_runtime::paths::matched;
 use tidegate_wire::Api;
 
 use super::find::{below, find_of_sdk};
+use super::scim;
 use super::table::ROOT_ROUTES;
 use crate::mcp::protected_resource::METADATA_PATH;
 
@@ -26,6 +27,7 @@ fn stripped(method: &Method, path: &str, public_path: &str) -> Option<String> {
         || find_of_sdk(method, &rest).is_some()
         || rest.starts_with(Api::Mcp.path())
         || rest.starts_with(METADATA_PATH)
+        || scim::below(&rest).is_some()
         || ROOT_ROUTES.iter().any(|route| route.path == rest || matched(route.path, &rest).is_some());
     is_route.then_some(rest)
 }
@@ -40,6 +42,7 @@ mod tests {
             ("/llm", "/llm/v1/chat/completions", "/v1/chat/completions"),
             ("/llm", "/v1/chat/completions", "/v1/chat/completions"),
             ("/a/b", "/a/b/mcp/wiki", "/mcp/wiki"),
+            ("/llm", "/llm/scim/v2/Users", "/scim/v2/Users"),
             ("/llm", "/llm", "/"),
             ("/llm", "/llm/health/region", "/health/region"),
             ("/llm", "/llmx/v1/models", "/llmx/v1/models"),
