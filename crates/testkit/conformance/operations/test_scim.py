@@ -1,0 +1,229 @@
+"""The SCIM server, judged by `scim2-tester`, and called as Entra's and Okta's documentation shows."""
+
+import json
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import httpx
+import httpx2
+import jwt
+import pytest
+from scim2_client.engines.httpx2 import SyncSCIMClient
+from scim2_tester import Status, check_server
+
+from conftest import API, until
+
+SCIM = f"{API}/scim/v2"
+USER = "urn:ietf:params:scim:schemas:core:2.0:User"
+ENTERPRISE = "urn:ietf:params:scim:schemas:extension:enterprise:2.0:User"
+GROUP = "urn:ietf:params:scim:schemas:core:2.0:Group"
+
+
+class Directory:
+    """The identity provider: it calls the SCIM server, and signs tokens. Engineers may use `acme/alpha`, and interns `acme/beta`."""
+
+    def __init__(self, server):
+        self.server = server
+        self.issuer = f"{server.world.url}/login"
+        words = server.run("key", "new").replace('"', " ").split()
+        self.token = next(word for word in words if word.startswith("tg_"))
+        self.digest = next(word for word in words if word.startswith("blake3:"))
+        self.headers = {"authorization": f"Bearer {self.token}"}
+        self.client = httpx.Client(base_url=SCIM, headers=self.headers | {"content-type": "application/scim+json"}, timeout=30)
+
+    def start(self, name="company", scim=None, **settings):
+        mappings = [
+            {"claims": {"groups": group}, "policy": {"allowed_models": [model]}}
+            for group, model in [("engineers", "acme/alpha"), ("interns", "acme/beta")]
+        ]
+        scim = {"token_digest": self.digest} | (scim or {})
+        issuer = {"issuer": self.issuer, "audiences": ["tidegate"], "mappings": mappings, "scim": scim}
+        file = self.server.resources("alpha", "beta") | {"issuers": {name: issuer}, "log": {"security_file": "security.log"}} | settings
+        self.server.start("--config", self.server.write("server.yaml", file))
+        until(lambda: self.client.get("/ServiceProviderConfig").status_code == 200)
+
+    def send(self, method, path, body=None, status=200, **parameters):
+        response = self.client.request(method, path, json=body, params=parameters or None)
+        assert response.status_code == status, response.text
+        if status == 204:
+            return None
+        assert response.headers["content-type"] == "application/scim+json"
+        return response.json()
+
+    def create(self, endpoint, **attributes):
+        return self.send("POST", endpoint, {"schemas": [USER if endpoint == "/Users" else GROUP], **attributes}, 201)["id"]
+
+    def patch(self, path, *operations, status=200):
+        return self.send("PATCH", path, {"schemas": ["urn:ietf:params:scim:api:messages:2.0:PatchOp"], "Operations": operations}, status)
+
+    def find(self, endpoint, condition, **parameters):
+        return [resource["id"] for resource in self.send("GET", endpoint, filter=condition, **parameters)["Resources"]]
+
+    def members(self, group):
+        return {member["value"] for member in self.send("GET", f"/Groups/{group}")["members"]}
+
+    def sign(self, sub, **claims):
+        now = int(time.time())
+        claims |= {"iss": self.issuer, "aud": "tidegate", "sub": sub, "iat": now, "exp": now + 600}
+        return jwt.encode(claims, self.server.world.signing_key, "ES256")
+
+    def models(self, token):
+        """The models that answer the holder of a token or key."""
+        return [name for name in ("alpha", "beta") if self.server.chat(token, f"acme/{name}").status_code == 200]
+
+    def events(self, kind):
+        lines = map(json.loads, (self.server.folder / "security.log").read_text().splitlines())
+        return [line for line in lines if line["event"] == kind]
+
+
+@pytest.fixture
+def directory(server):
+    return Directory(server)
+
+
+@pytest.mark.timeout(180)
+def test_scim2_tester_finds_no_error_or_deviation(directory):
+    directory.start()
+    results = check_server(SyncSCIMClient(httpx2.Client(base_url=SCIM, headers=directory.headers, timeout=30)), seed=1)
+    faults = [result for result in results if result.status not in (Status.SUCCESS, Status.COMPLIANT)]
+    assert [(fault.status, fault.title, fault.reason) for fault in faults] == []
+    assert {result.resource_type for result in results} >= {"User", "Group"}
+    print(len(results), "checks")
+
+
+def test_entra_provisions_a_user_and_a_group(directory):
+    directory.start()
+    nobody = directory.send("GET", "/Users?aadOptscim062020&filter=userName+eq+%227f1e%22")
+    assert (nobody["totalResults"], nobody["startIndex"], nobody["Resources"]) == (0, 1, [])
+    assert directory.find("/Groups", 'displayName eq "7f1e"', excludedAttributes="members") == []
+
+    sent = {
+        "schemas": [USER, ENTERPRISE],
+        "externalId": "ann",
+        "userName": "Ann+AI@Example.org",
+        "active": True,
+        "emails": [{"primary": True, "type": "work", "value": "Ann@example.org"}],
+        "name": {"formatted": "Ann Lee", "familyName": "Lee", "givenName": "Ann"},
+        ENTERPRISE: {"department": "Research"},
+    }
+    created = directory.client.post("/Users", json=sent | {"roles": [], "meta": {"resourceType": "User"}})
+    ann = created.json()["id"]
+    assert (created.status_code, created.headers["location"]) == (201, f"{SCIM}/Users/{ann}")
+    assert {name: created.json()[name] for name in sent} == sent
+    for condition in ['userName eq "ann+ai@example.org"', 'externalId eq "ann"', 'emails[type eq "work"].value eq "ann@example.org"']:
+        assert directory.find("/Users", condition) == [ann], condition
+    assert directory.send("GET", '/Users?filter=userName%20eq%20"ann+ai@example.org"')["totalResults"] == 1
+
+    bob = directory.create("/Users", userName="bob@example.org")
+    changed = directory.patch(
+        f"/Users/{ann}",
+        {"op": "Replace", "path": 'emails[type eq "work"].value', "value": "lee@example.org"},
+        {"op": "Add", "path": 'phoneNumbers[type eq "mobile"].value', "value": "555"},
+        {"op": "Add", "path": f"{ENTERPRISE}:manager", "value": bob},
+        {"op": "replace", "value": {"name.givenName": "Anne"}},
+        {"op": "Replace", "path": "active", "value": "False"},
+    )
+    assert (changed["emails"][0]["value"], changed["name"]["givenName"], changed["active"]) == ("lee@example.org", "Anne", False)
+    assert directory.find("/Users", f'id eq "{ann}" and manager eq "{bob}"', attributes="id") == [ann], "an inactive user stays visible"
+    assert directory.find("/Users", 'emails[type eq "work"].value eq "ann@example.org"') == []
+
+    nested = directory.create("/Groups", displayName="Nested")
+    group = directory.create("/Groups", displayName="Staff", externalId="8aa1", members=[])
+    values = [{"$ref": None, "value": member} for member in (ann, bob, nested, "unknown")]
+    directory.patch(f"/Groups/{group}", {"op": "Add", "path": "members", "value": values})
+    assert directory.members(group) == {ann, bob}
+    assert directory.send("GET", "/Users")["totalResults"] == 2
+    directory.patch(f"/Groups/{group}", {"op": "Remove", "path": "members", "value": values[:1]})
+    assert directory.members(group) == {bob}
+    assert directory.find("/Groups", f'id eq "{group}" and members[value eq "{bob}"]') == [group]
+    assert "members" not in directory.send("GET", f"/Groups/{group}", excludedAttributes="members")
+    assert directory.send("POST", "/Groups", {"displayName": "staff"}, 409)["scimType"] == "uniqueness"
+
+    directory.send("DELETE", f"/Users/{bob}", status=204)
+    assert directory.send("GET", f"/Users/{bob}", status=404)["status"] == "404"
+    assert directory.members(group) == set()
+
+
+def test_okta_provisions_users_and_pushes_a_group(directory):
+    directory.start()
+    assert directory.send("GET", "/Users", startIndex=1, count=2)["totalResults"] == 0
+    profile = {"schemas": [USER], "userName": "ann@example.org", "externalId": "00u1", "locale": "en-US", "groups": [], "active": True}
+    ann = directory.create("/Users", **profile, password="1mz050nq")
+    assert directory.send("POST", "/Users", profile | {"locale": "de-DE"}, 409)["scimType"] == "uniqueness"
+    stored = directory.send("GET", f"/Users/{ann}")
+    assert (stored["locale"], "password" in stored) == ("en-US", False)
+    files = [path for path in directory.server.folder.rglob("*") if path.is_file()]
+    assert [path for path in files if b"1mz050nq" in path.read_bytes() or directory.token.encode() in path.read_bytes()] == []
+
+    assert directory.send("PUT", f"/Users/{ann}", stored | {"active": False})["active"] is False
+    replaced = directory.send("PUT", f"/Users/{ann}", {"schemas": [USER], "userName": "ann@example.org"})
+    assert (replaced["active"], "locale" in replaced) == (False, False)
+    assert directory.patch(f"/Users/{ann}", {"op": "replace", "value": {"active": True}})["active"] is True
+
+    users = [ann] + [directory.create("/Users", userName=f"user{number}") for number in range(4)]
+    pages = [directory.send("GET", "/Users", startIndex=start, count=2) for start in (1, 3, 5)]
+    assert [user["id"] for page in pages for user in page["Resources"]] == users
+    assert [(page["totalResults"], page["itemsPerPage"]) for page in pages] == [(5, 2), (5, 2), (5, 1)]
+
+    group = directory.create("/Groups", displayName="Staff", members=[])
+    path = f"/Groups/{group}"
+    assert directory.patch(path, {"op": "replace", "value": {"id": group, "displayName": "Everyone"}})["displayName"] == "Everyone"
+    directory.patch(path, {"op": "replace", "path": "members", "value": [{"value": user, "display": "x"} for user in users[:2]]})
+    directory.patch(path, {"op": "remove", "path": f'members[value eq "{ann}"]'}, {"op": "add", "path": "members", "value": [{"value": users[2]}]})
+    assert directory.members(group) == set(users[1:3])
+    directory.send("PUT", path, {"schemas": [GROUP], "id": group, "displayName": "Everyone", "members": [{"value": ann}]})
+    assert directory.members(group) == {ann}
+    directory.send("DELETE", path, status=204)
+    assert directory.send("GET", f"/Users/{ann}")["groups"] == []
+
+
+def test_concurrent_requests_for_one_group_all_count(directory):
+    directory.start()
+    group = directory.create("/Groups", displayName="Staff")
+
+    def join(number):
+        user = directory.create("/Users", userName=f"user{number}")
+        operation = {"op": "add", "path": "members", "value": [{"value": user}]}
+        directory.client.patch(f"/Groups/{group}", json={"Operations": [operation]}).raise_for_status()
+        return user
+
+    with ThreadPoolExecutor(8) as pool:
+        users = set(pool.map(join, range(104)))
+    assert directory.members(group) == users
+    # The response does not list the members of a large group.
+    directory.patch(f"/Groups/{group}", {"op": "remove", "path": f'members[value eq "{users.pop()}"]'}, status=204)
+    assert directory.members(group) == users
+
+
+def test_only_the_token_of_the_directory_opens_it_and_opens_nothing_else(directory, server):
+    directory.start(public_url=f"{API}/llm")
+    assert directory.send("GET", SCIM)["totalResults"] == 2, "the base URL responds"
+    ann = directory.send("POST", f"{API}/llm/scim/v2/Users", {"userName": "ann"}, 201)
+    assert ann["meta"]["location"] == f"{API}/llm/scim/v2/Users/{ann['id']}"
+    assert [event["actor"] for event in until(lambda: directory.events("change")) if event["source"] == "api"] == ["scim:company"]
+    assert server.chat(directory.token, "acme/alpha").status_code == 401
+
+    for headers in [{}, {"authorization": f"Bearer {server.new_key()}"}, {"authorization": f"Bearer {directory.digest}"}]:
+        response = server.client.get(f"{SCIM}/Users", headers=headers)
+        assert (response.status_code, response.json()["status"], response.headers["www-authenticate"]) == (401, "401", "Bearer")
+    until(lambda: [event for event in directory.events("authentication_failed") if "scim.token_digest" in event["reason"]])
+    assert any(server.client.get(f"{SCIM}/Users", headers={"authorization": "Bearer guess"}).status_code == 429 for _ in range(500))
+    assert directory.send("GET", "/Users")["totalResults"] == 1, "guesses from its address do not lock the directory out"
+
+
+def test_operators_see_the_last_call_and_who_matches_nobody(directory, server):
+    directory.start()
+    directory.create("/Users", userName="ann@example.org")
+    directory.create("/Users", userName="cy@example.org", active=False)
+    for name in ("ann", "bob"):
+        until(lambda name=name: directory.models(directory.sign(name, email=f"{name}@example.org", groups=["engineers"])))
+    until(lambda: len(json.loads(server.run("people", "list", "--json"))["people"]) == 2)
+
+    # Neither a restart nor a new name of the issuer loses anything.
+    directory.start("renamed")
+    [report] = json.loads(server.run("people", "directory", "--json"))["directories"]
+    assert 0 <= time.time() - report.pop("last_call_ms") / 1000 < 120
+    unmatched = [{"id": f"{directory.issuer}#bob", "name": "bob@example.org"}]
+    counts = {"users": 2, "active_users": 1, "groups": 0, "unmatched_count": 1}
+    assert report == {"name": "renamed", "issuer": directory.issuer, "unmatched": unmatched} | counts
+    assert "bob@example.org" in server.run("people", "directory")
