@@ -1,6 +1,7 @@
 """The SCIM server, judged by `scim2-tester`, and called as Entra's and Okta's documentation shows."""
 
 import json
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -11,7 +12,7 @@ import pytest
 from scim2_client.engines.httpx2 import SyncSCIMClient
 from scim2_tester import Status, check_server
 
-from conftest import API, until
+from conftest import API, Console, until
 
 SCIM = f"{API}/scim/v2"
 USER = "urn:ietf:params:scim:schemas:core:2.0:User"
@@ -25,20 +26,28 @@ class Directory:
     def __init__(self, server):
         self.server = server
         self.issuer = f"{server.world.url}/login"
-        words = server.run("key", "new").replace('"', " ").split()
-        self.token = next(word for word in words if word.startswith("tg_"))
-        self.digest = next(word for word in words if word.startswith("blake3:"))
+        made = server.attempt("key", "new")
+        self.token = made.stdout.strip()
+        self.digest = re.search(r"blake3:\w+", made.stderr)[0]
         self.headers = {"authorization": f"Bearer {self.token}"}
         self.client = httpx.Client(base_url=SCIM, headers=self.headers | {"content-type": "application/scim+json"}, timeout=30)
 
     def start(self, name="company", scim=None, **settings):
         mappings = [
-            {"claims": {"groups": group}, "policy": {"allowed_models": [model]}}
+            {"claims": {"groups": group}, "workspace": "staff", "policy": {"allowed_models": [model]}}
             for group, model in [("engineers", "acme/alpha"), ("interns", "acme/beta")]
         ]
         scim = {"token_digest": self.digest} | (scim or {})
         issuer = {"issuer": self.issuer, "audiences": ["tidegate"], "mappings": mappings, "scim": scim}
-        file = self.server.resources("alpha", "beta") | {"issuers": {name: issuer}, "log": {"security_file": "security.log"}} | settings
+        file = {
+            "organisations": {"acme": {}},
+            "workspaces": {"staff": {"organisation": "acme"}},
+            "issuers": {name: issuer},
+            "console": {"oidc": {"issuer": self.issuer, "client_id": "tidegate"}},
+            "role_bindings": {"engineers": {"role": "viewer", "groups": ["engineers"]}},
+            "log": {"security_file": "security.log"},
+        }
+        file |= self.server.resources("alpha", "beta") | settings
         self.server.start("--config", self.server.write("server.yaml", file))
         until(lambda: self.client.get("/ServiceProviderConfig").status_code == 200)
 
@@ -71,6 +80,12 @@ class Directory:
         """The models that answer the holder of a token or key."""
         return [name for name in ("alpha", "beta") if self.server.chat(token, f"acme/{name}").status_code == 200]
 
+    def sign_in(self, name):
+        """A session, a token and a personal key of somebody whom the issuer calls an engineer."""
+        console = Console().sign_in(name, "engineers")
+        key = self.server.run("keys", "create", "--name", name, "--person", f"{name}@example.org", "--workspace", "staff")
+        return console, self.sign(name, email=f"{name}@example.org", groups=["engineers"]), key
+
     def events(self, kind):
         lines = map(json.loads, (self.server.folder / "security.log").read_text().splitlines())
         return [line for line in lines if line["event"] == kind]
@@ -88,7 +103,6 @@ def test_scim2_tester_finds_no_error_or_deviation(directory):
     faults = [result for result in results if result.status not in (Status.SUCCESS, Status.COMPLIANT)]
     assert [(fault.status, fault.title, fault.reason) for fault in faults] == []
     assert {result.resource_type for result in results} >= {"User", "Group"}
-    print(len(results), "checks")
 
 
 def test_entra_provisions_a_user_and_a_group(directory):
@@ -169,12 +183,28 @@ def test_okta_provisions_users_and_pushes_a_group(directory):
     path = f"/Groups/{group}"
     assert directory.patch(path, {"op": "replace", "value": {"id": group, "displayName": "Everyone"}})["displayName"] == "Everyone"
     directory.patch(path, {"op": "replace", "path": "members", "value": [{"value": user, "display": "x"} for user in users[:2]]})
-    directory.patch(path, {"op": "remove", "path": f'members[value eq "{ann}"]'}, {"op": "add", "path": "members", "value": [{"value": users[2]}]})
+    directory.patch(
+        path, {"op": "remove", "path": f'members[value eq "{ann}"]'}, {"op": "add", "path": "members", "value": [{"value": users[2]}]}
+    )
     assert directory.members(group) == set(users[1:3])
     directory.send("PUT", path, {"schemas": [GROUP], "id": group, "displayName": "Everyone", "members": [{"value": ann}]})
     assert directory.members(group) == {ann}
     directory.send("DELETE", path, status=204)
     assert directory.send("GET", f"/Users/{ann}")["groups"] == []
+
+
+def test_a_rejected_request_changes_nothing_and_says_why(directory):
+    directory.start()
+    ann = "/Users/" + directory.create("/Users", userName="ann", title="Editor")
+    title = {"op": "replace", "path": "title", "value": "Author"}
+    assert (
+        directory.patch(ann, title, {"op": "add", "path": 'emails[type sw "w"].value', "value": "a"}, status=400)["scimType"] == "noTarget"
+    )
+    assert "512 bytes" in directory.patch(ann, title, {"op": "add", "path": "externalId", "value": "a" * 513}, status=400)["detail"]
+    assert directory.patch(ann, title | {"value": "a" * (3 << 20)}, status=413)["status"] == "413"
+    assert directory.send("GET", "/Users", status=400, filter='login eq "ann"')["scimType"] == "invalidFilter"
+    directory.patch("/Users/unknown", title, status=404)
+    assert directory.send("GET", ann)["title"] == "Editor"
 
 
 def test_concurrent_requests_for_one_group_all_count(directory):
@@ -227,3 +257,68 @@ def test_operators_see_the_last_call_and_who_matches_nobody(directory, server):
     counts = {"users": 2, "active_users": 1, "groups": 0, "unmatched_count": 1}
     assert report == {"name": "renamed", "issuer": directory.issuer, "unmatched": unmatched} | counts
     assert "bob@example.org" in server.run("people", "directory")
+
+
+def is_signed_in(console):
+    return console.client.get("/models").status_code == 200
+
+
+@pytest.mark.parametrize("authority", ["directory", "token"])
+def test_a_leaver_is_stopped_when_the_request_returns(directory, authority):
+    directory.start(scim={"authority": authority})
+    ann = "/Users/" + directory.create("/Users", userName="Ann@example.org")
+    console, token, key = directory.sign_in("ann")
+    stranger = directory.sign("bob", groups=["engineers"])
+    until(lambda: directory.models(token) == directory.models(key) == ["alpha"])
+    assert is_signed_in(console)
+
+    rename = {"op": "Replace", "path": "userName", "value": "0f3aAnn@example.org"}
+    directory.patch(ann, rename, {"op": "Replace", "path": "active", "value": "False"})
+    assert (directory.models(token), directory.models(key), is_signed_in(console)) == ([], [], False)
+    assert not is_signed_in(Console().sign_in("ann", "engineers"))
+    assert directory.models(stranger) == ["alpha"], "somebody whom the directory does not have is judged by their token"
+
+    directory.patch(ann, {"op": "Replace", "path": "active", "value": "True"})
+    assert (directory.models(token), directory.models(key), is_signed_in(console)) == (["alpha"], ["alpha"], False)
+
+    directory.send("DELETE", ann, status=204)
+    assert (directory.models(token), directory.models(key)) == ([], [])
+    directory.start(scim={"authority": authority})
+    until(lambda: directory.models(stranger))
+    assert (directory.models(token), directory.models(key)) == ([], []), "also after a restart"
+
+
+def test_a_reactivation_revives_nothing_that_an_administrator_has_blocked(directory, server):
+    directory.start()
+    users = [directory.create("/Users", userName=f"{name}@example.org") for name in ("ann", "bob")]
+    _, anns_token, anns_key = directory.sign_in("ann")
+    _, bobs_token, bobs_key = directory.sign_in("bob")
+    until(lambda: directory.models(anns_token) and directory.models(anns_key) and directory.models(bobs_key))
+    [anns_key_id] = json.loads(server.run("people", "show", "ann@example.org"))["keys"]
+    server.run("keys", "disable", anns_key_id)
+    server.run("people", "disable", "bob@example.org")
+    for active in (False, True):
+        for user in users:
+            directory.patch(f"/Users/{user}", {"op": "replace", "value": {"active": active}})
+    assert [directory.models(credential) for credential in (anns_token, anns_key, bobs_token, bobs_key)] == [["alpha"], [], [], []]
+
+
+@pytest.mark.parametrize(("authority", "moved", "without_groups"), [("directory", ["beta"], []), ("token", ["alpha"], ["alpha"])])
+def test_a_change_of_group_moves_a_person_if_the_directory_decides(directory, authority, moved, without_groups):
+    directory.start(scim={"authority": authority})
+    ann = directory.create("/Users", userName="lee", externalId="ann")
+    engineers = directory.create("/Groups", displayName="engineers", members=[{"value": ann}])
+    interns = directory.create("/Groups", displayName="Summer", externalId="interns")
+    _, token, key = directory.sign_in("ann")
+    until(lambda: directory.models(token) == directory.models(key) == ["alpha"])
+
+    directory.patch(f"/Groups/{interns}", {"op": "add", "path": "members", "value": [{"value": ann}]})
+    directory.patch(f"/Groups/{engineers}", {"op": "remove", "path": f'members[value eq "{ann}"]'})
+    assert directory.models(token) == directory.models(key) == moved
+
+    Console().sign_in("ann", "engineers")
+    assert directory.models(token) == directory.models(key) == moved, "a sign-in overwrites nothing that the directory has set"
+    assert (directory.members(engineers), directory.members(interns)) == (set(), {ann})
+
+    directory.send("DELETE", f"/Groups/{interns}", status=204)
+    assert directory.models(token) == directory.models(key) == without_groups

@@ -4,8 +4,8 @@ use http::Method;
 use serde_json::{Value, json};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::sync_client::SyncClient;
-use tidegate_proto::v1::{CreateKey, KeyRole, ManageOperation, ManageRequest, command};
-use tidegate_testkit::control::{Body, Following, FollowingEdge, key_of};
+use tidegate_proto::v1::{Change, CreateKey, KeyRole, ManageOperation, ManageRequest, Resource, ScimRequest, command};
+use tidegate_testkit::control::{Body, Following, FollowingEdge, id, key_of};
 use tidegate_testkit::wait::until;
 use tidegate_testkit::{TestClient, TestResponse, Topology, chat};
 
@@ -240,6 +240,22 @@ async fn an_edge_cannot_act_for_a_key_that_it_was_not_sent() {
     edge.edge.shutdown().await;
 }
 
+/// The same holds for the token of a SCIM directory.
+#[tokio::test]
+async fn an_edge_cannot_act_for_a_directory_that_has_not_called_it() {
+    let following = one();
+    let digest = format!("blake3:{}", blake3::hash(b"scim-token").to_hex());
+    let issuer = json!({ "issuer": "https://idp.test", "audiences": ["a"], "mappings": [{}], "scim": { "token_digest": digest } });
+    let upserts = vec![Resource { id: Some(id(Kind::Issuer, "company")), body: issuer.to_string().into(), revision: 0 }];
+    following.node.agree(command::Body::Change(Change { upserts, immediate: true, ..Change::default() }));
+    let mut client = SyncClient::connect(format!("http://{}", following.node.address())).await.expect("the node listens");
+    for (token, status) in [("scim-token", 200), ("", 401), (&digest, 401)] {
+        let scim = ScimRequest { token: token.to_owned().into(), method: "GET".into(), path: "/Users".into(), ..ScimRequest::default() };
+        let reply = client.manage(ManageRequest { scim: Some(scim), ..ManageRequest::default() }).await.expect("an answer");
+        assert_eq!(reply.into_inner().status, status, "{token}");
+    }
+}
+
 #[tokio::test]
 async fn a_new_key_is_bound_by_the_policy_of_its_management_key() {
     let following = one();
@@ -259,6 +275,9 @@ async fn without_a_control_plane_the_response_says_so() {
     let response = mesh.get(KEYS).await;
     assert_eq!(response.status, 404);
     assert!(response.text().contains("no control plane"), "{}", response.text());
+    let response = mesh.get("/scim/v2/Users").await;
+    assert_eq!(response.status, 501);
+    assert!(response.text().contains("SCIM needs a control plane"), "{}", response.text());
 
     let following = one();
     let edge = following.ready_edge("e").await;
