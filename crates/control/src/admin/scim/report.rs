@@ -4,7 +4,6 @@ use serde_json::json;
 use tidegate_admin::api::{DirectoryList, DirectoryView, UnmatchedPerson};
 use tidegate_admin::{Json, Result};
 use tidegate_identity::Claims;
-use tidegate_proto::Kind;
 
 use super::{ScimIssuer, scim_issuers};
 use crate::admin::Admin;
@@ -28,8 +27,8 @@ fn view(state: &State, name: &str, issuer: &ScimIssuer) -> DirectoryView {
         } else {
             claims
         };
-        let names = id.directory_names(&claims);
-        if names.iter().all(|name| state.get(Kind::DirectoryEntry, name).is_none()) {
+        // After a restore, an active entry may be of a user whom the directory has to create again.
+        if state.listing(&id, &claims).is_none_or(|entry| entry.active && directory.user(&entry.user).is_none()) {
             unmatched.push(UnmatchedPerson { id: id.to_string(), name: person.name });
         }
     }
