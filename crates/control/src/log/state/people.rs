@@ -179,6 +179,10 @@ pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Re
         return Err(reject(RejectionCode::Conflict, "their next sign-in would store the name again: disable the person first"));
     }
     for (id, person) in people {
+        let names = PersonId::parse(id).map(|id| id.directory_names(&Claims::parse(&person.claims).unwrap_or_default()));
+        if let Some(name) = names.iter().flatten().find(|name| draft.state.get(Kind::DirectoryEntry, name).is_some()) {
+            super::directory::erase(draft, name);
+        }
         let claims = Claims::parse(&person.claims).map(|claims| claims.withheld().to_stored().into()).unwrap_or_default();
         put(draft, id, &Person { name: String::new(), claims, erased: true, ..person })?;
         draft.state.refresh_tokens.remove(id);
