@@ -303,6 +303,39 @@ def test_a_reactivation_revives_nothing_that_an_administrator_has_blocked(direct
     assert [directory.models(credential) for credential in (anns_token, anns_key, bobs_token, bobs_key)] == [["alpha"], [], [], []]
 
 
+def test_a_restore_brings_no_leaver_back(directory, server):
+    directory.start()
+    ann = "/Users/" + directory.create("/Users", userName="ann@example.org")
+    server.run("control", "backup", "--output=night.backup")
+    bob = "/Users/" + directory.create("/Users", userName="bob@example.org")
+    for user in (ann, bob):
+        directory.patch(user, {"op": "replace", "value": {"active": False}})
+    server.stop()
+
+    server.environment["TIDEGATE_DATA_DIR"] = str(server.folder / "restored")
+    server.start("--config", "server.yaml", "--restore=night.backup", "--sealing-key=data/secrets/sealing-key")
+    tokens = [directory.sign(name, email=f"{name}@example.org", groups=["engineers"]) for name in ("ann", "bob", "cy")]
+    until(lambda: directory.models(tokens[2]))
+    assert [directory.models(token) for token in tokens] == [[], [], ["alpha"]]
+    assert directory.send("GET", ann)["active"] is False
+
+    directory.patch(ann, {"op": "replace", "value": {"active": True}})
+    directory.send("GET", bob, status=404)
+    directory.create("/Users", userName="bob@example.org")
+    until(lambda: directory.models(directory.sign("bob", email="bob@example.org", groups=["engineers"])))
+    assert directory.models(tokens[0]) == ["alpha"]
+
+
+def test_erasing_a_leaver_drops_their_attributes(directory, server):
+    directory.start()
+    ann = "/Users/" + directory.create("/Users", userName="ann@example.org", title="Editor")
+    directory.sign_in("ann")
+    directory.patch(ann, {"op": "replace", "value": {"active": False}})
+    server.run("people", "disable", "ann@example.org")
+    server.run("people", "erase", "ann@example.org")
+    directory.send("GET", ann, status=404)
+
+
 @pytest.mark.parametrize(("authority", "moved", "without_groups"), [("directory", ["beta"], []), ("token", ["alpha"], ["alpha"])])
 def test_a_change_of_group_moves_a_person_if_the_directory_decides(directory, authority, moved, without_groups):
     directory.start(scim={"authority": authority})
