@@ -171,11 +171,11 @@ fn an_owner_of_all_keys_goes_when_it_is_named_and_stays_when_it_is_forgotten() {
     let gone = apply("without.yaml", &["--delete", "workspace/dev", "--delete", "organisation/acme"]);
     let logged = "\n    its keys, which will be revoked for good: 1\n";
     assert!(["organisation acme", "workspace dev"].iter().all(|owner| gone.contains(&format!("- {owner}{logged}"))), "{gone}");
-    until("its keys refused", || mesh.ask(edge, &mesh.key).status == 403);
+    until("its keys refused", || mesh.ask(edge, &mesh.key).status == 401);
 
     // Edges take what comes next, too.
     apply("mesh.yaml", &[]);
-    until("its keys served again", || mesh.ask(edge, &mesh.key).status == 200);
+    assert_eq!(mesh.ask(edge, &mesh.key).status, 401, "the same names are another owner");
 }
 
 /// What `tidegate health` says of `near`, asked at a node.
