@@ -73,7 +73,7 @@ async fn start(config: ControlConfig) -> Node {
         registry: prometheus::Registry::new(),
         validate: Arc::new(|_| Ok(())),
         inspect: Arc::new(|_, _| Default::default()),
-        audit: |_| None,
+        audit: |_, _| None,
         validate_policy: Arc::new(|_| Ok(())),
         read_limits: Arc::new(read_limits),
         build: "test".into(),

@@ -56,9 +56,6 @@ pub struct EdgeFacts {
     pub receiver_region: Option<String>,
 }
 
-/// Finds the faults of a compiled configuration.
-pub type Audit = Box<dyn FnOnce(&EdgeFacts) -> Findings + Send>;
-
 /// The faults of a configuration, as the code of edges finds them.
 pub struct Findings {
     /// Those of its own resources.
@@ -69,8 +66,8 @@ pub struct Findings {
 
 type AuditKey = dyn Fn(&Key) -> Vec<Fault> + Send + Sync;
 
-/// Compiles a set of resources for an audit. `None` if edges would reject it as a whole.
-pub type AuditResources = fn(&[Resource]) -> Option<Audit>;
+/// Audits a set of resources. `None` if edges would reject it as a whole.
+pub type AuditResources = fn(&[Resource], &EdgeFacts) -> Option<Findings>;
 
 /// Those of `after` that `before` lacks. A fault that has only moved within its resource is not new.
 pub fn introduced(before: &[Fault], mut after: Vec<Fault>) -> Vec<Fault> {

@@ -371,7 +371,7 @@ pub(crate) fn leading(agreement: Agreement, published: &Published, followers: &F
         access: Access::default(),
         validate: Arc::new(|_| Ok(())),
         inspect: Arc::new(|_, _| Default::default()),
-        audit: |_| None,
+        audit: |_, _| None,
         validate_policy: Arc::new(|policy| {
             let problem = |message| Problem { resource: None, path: String::new(), message, help: Vec::new() };
             read_policy(policy).map(drop).map_err(|message| vec![problem(message)])

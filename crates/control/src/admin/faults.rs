@@ -58,11 +58,10 @@ impl Admin {
         let state = Arc::clone(state);
         let changes = changes.clone();
         let faults = in_background(move || {
-            let Some(after) = audit(&with(state.newest(), &changes)) else { return Vec::new() };
             // A server that changes may have other models.
             let mut lasting = facts.clone();
             lasting.discovered.retain(|server, _| !changes.contains_key(&Id::new(Kind::Provider, server)));
-            let after = after(&lasting);
+            let Some(after) = audit(&with(state.newest(), &changes), &lasting) else { return Vec::new() };
             let before = last.of(&state, &facts, audit);
             let is_written = |fault: &Fault| fault.problem.resource.as_ref().is_some_and(|id| written.contains(&Id::from(id)));
             let mut faults = introduced(before.as_ref().map_or(&[], |before| &before.faults), after.faults.clone());
@@ -121,7 +120,7 @@ impl LastAudit {
         let mut last = self.audited.lock();
         if last.as_ref().is_none_or(|last| last.revisions != revisions || last.facts != *facts) {
             let resources: Vec<_> = resources().map(|resource| resource.as_ref().clone()).collect();
-            *last = audit(&resources).map(|audit| Audited { revisions, facts: facts.clone(), findings: Arc::new(audit(facts)) });
+            *last = audit(&resources, facts).map(|findings| Audited { revisions, facts: facts.clone(), findings: Arc::new(findings) });
         }
         last.as_ref().map(|last| Arc::clone(&last.findings))
     }

@@ -106,7 +106,7 @@ impl Api {
                 destination: Destination { address: "https://a.test".into(), digest: "a".into() },
                 ..Inspection::default()
             }),
-            audit: |_| None,
+            audit: |_, _| None,
             validate_policy: Arc::new(|policy| {
                 let problem = Problem { resource: None, path: String::new(), message: "not so".into(), help: Vec::new() };
                 if policy.starts_with(br#"{"no"#) { Err(vec![problem]) } else { Ok(()) }

@@ -42,7 +42,7 @@ pub use admission::KeyAdmission;
 pub(crate) use credential::key_of;
 pub(crate) use credential::{CLIENT_SECRET_PREFIX, GOOGLES_KEY, choose};
 pub(crate) use failure_limiter::{FailureLimiter, WINDOW};
-pub use faults::{audit, find_faults};
+pub use faults::find_faults;
 pub(crate) use freshness::Freshness;
 pub(crate) use keys::Keys;
 pub(crate) use people::{People, Person};

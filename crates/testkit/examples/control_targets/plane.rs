@@ -55,7 +55,7 @@ pub(crate) async fn node(directory: &Path, place: NodeSetup<'_>) -> (Node, prome
         registry: registry.clone(),
         validate: Arc::new(|_| Ok(())),
         inspect: Arc::new(|_, _| Default::default()),
-        audit: |_| None,
+        audit: |_, _| None,
         validate_policy: Arc::new(|_| Ok(())),
         read_limits: Arc::new(|_, _| tidegate_control::usage::shares::Declared::default()),
         build: "measured".into(),

@@ -23,7 +23,7 @@ use tidegate_runtime::ops::{BuildInfo, register_build_info, register_process_met
 use tidegate_runtime::signals::{StopSignals, reload_signals};
 use tidegate_runtime::telemetry::{SpanBridge, Telemetry};
 use tidegate_runtime::{Tasks, listen, logging};
-use tidegate_spec::fault::Audit;
+use tidegate_spec::fault::{EdgeFacts, Findings};
 use tidegate_spec::replicated::CompileOptions;
 use tidegate_spec::replicated::{key_policy, shared_limits};
 use tidegate_spec::resource::provider::inspect;
@@ -330,10 +330,10 @@ pub(super) fn services(registry: Registry) -> NodeServices {
     }
 }
 
-fn audit(resources: &[tidegate_proto::v1::Resource]) -> Option<Audit> {
+fn audit(resources: &[tidegate_proto::v1::Resource], facts: &EdgeFacts) -> Option<Findings> {
     let options = CompileOptions { revision: 1, region: None, open: None, pepper: None, edge: None };
     let config = tidegate_spec::replicated::compile_resources(resources.iter(), options, |_| Ok(())).ok()?;
-    Some(tidegate_edge::auth::audit(&config))
+    Some(tidegate_edge::auth::find_faults(&config, facts))
 }
 
 /// Reloads `raft.peers`, which changes whenever a region is resized. Every other setting needs a restart.

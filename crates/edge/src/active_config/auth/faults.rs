@@ -15,7 +15,7 @@ use tidegate_proto::{Kind, Problem};
 use tidegate_quota::Limit;
 use tidegate_routing::Preferences;
 use tidegate_spec::document::suggest::nearest;
-use tidegate_spec::fault::{Audit, EdgeFacts, Fault, FaultEffect, Findings};
+use tidegate_spec::fault::{EdgeFacts, Fault, FaultEffect, Findings};
 use tidegate_spec::replicated::key_policy;
 use tidegate_spec::residency::first_violated;
 use tidegate_wire::ProviderCatalog;
@@ -25,13 +25,6 @@ use super::policy::Policy;
 use super::{AuthFailure, Keys};
 use crate::active_config::known_names::{KnownNames, bare, without_variant};
 use crate::config::{EndpointConfig, KeyPolicy, MeshConfig, ModelConfig, PoolConfig, Rules};
-
-/// [`find_faults`] for a control node, which adds what it knows of its edges.
-#[must_use]
-pub fn audit(config: &MeshConfig) -> Audit {
-    let config = config.clone();
-    Box::new(move |facts| find_faults(&config, facts))
-}
 
 /// The faults of a configuration that no edge serves yet, with those of the keys in it.
 #[must_use]
