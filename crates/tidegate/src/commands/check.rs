@@ -92,15 +92,18 @@ fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::R
     let (control, mut report) = crate::config_file::load_control(&args.file, &Environment::of_process(), secrets);
     report.deny_faults(Scope::Whole);
     let control = if report.has_errors() { None } else { control };
+    let upgrade_notes = control.as_ref().map(upgrade::notes_of_control).unwrap_or_default();
     if args.json {
-        let mut response = CheckResult::of(None, &report);
-        response.good = control.is_some();
+        let response = CheckResult { good: control.is_some(), upgrade_notes, ..CheckResult::of(None, &report) };
         output.line(serde_json::to_string_pretty(&response)?);
     } else {
         show_problems(&report, output);
         if let Some(control) = &control {
             let name = &control.node.consensus.name;
             output.good(args.file.display(), format_args!("control node `{name}` at {}", control.node.consensus.address));
+        }
+        for note in &upgrade_notes {
+            output.line(format_args!("changed since {}: {note}", upgrade::PREVIOUS));
         }
     }
     Ok(if control.is_some() { ExitCode::SUCCESS } else { ExitCode::from(BAD_CONFIG) })

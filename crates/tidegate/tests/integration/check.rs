@@ -76,3 +76,16 @@ fn it_warns_of_an_mcp_server_that_is_granted_to_nobody() {
         }
     }
 }
+
+#[test]
+fn it_announces_the_token_of_a_control_node_that_has_none() {
+    let token = json!({ "name": "ci", "digest": format!("blake3:{}", "0a".repeat(32)), "roles": ["viewer"] });
+    for (admin, is_announced) in [(json!({}), true), (json!({ "tokens": [token] }), false)] {
+        let file = json!({ "name": "c1", "data_dir": "data", "raft": { "listen": "127.0.0.1:7201" }, "admin": admin });
+        let path = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&path, file.to_string()).unwrap();
+        let output = Command::new(env!("CARGO_BIN_EXE_tidegate")).env_clear().arg("check").arg(path.path()).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert_eq!(String::from_utf8_lossy(&output.stdout).contains("secrets/admin-token"), is_announced, "{admin}");
+    }
+}

@@ -9,6 +9,7 @@ use tidegate_routing::{Intent, ModelIndex, Plan, Timestamp};
 use tidegate_runtime::ops::OpsAddress;
 
 use super::SHOWN;
+use crate::config_file::ControlNode;
 
 /// The release that the notes compare with.
 pub(super) const PREVIOUS: &str = "0.6.0";
@@ -38,8 +39,19 @@ pub(super) fn notes(config: &Config, is_for_server: bool) -> Vec<String> {
     // A mesh has its console in the files of the control nodes.
     let signs_people_in = config.process.console.as_ref().is_some_and(|console| console.oidc.is_some()) || !mesh.role_bindings.is_empty();
     if signs_people_in {
-        let note = "from feature level 8 on, a personal key stops when the identity provider refuses its person, or has not confirmed them for 30 days";
-        notes.push(note.to_owned());
+        notes.push(PERSONAL_KEYS.to_owned());
+    }
+    notes
+}
+
+/// As [`notes`], for the file of a control node.
+pub(super) fn notes_of_control(control: &ControlNode) -> Vec<String> {
+    let mut notes = Vec::new();
+    if control.node.identity.is_none() && control.node.access.tokens.is_empty() {
+        notes.push("the admin API needs the token that the node writes to `secrets/admin-token` in its `data_dir`".to_owned());
+    }
+    if control.console.as_ref().is_some_and(|console| console.oidc.is_some()) {
+        notes.push(PERSONAL_KEYS.to_owned());
     }
     notes
 }
@@ -63,3 +75,6 @@ fn reordered_models(mesh: &MeshConfig) -> Vec<&str> {
     };
     mesh.models.iter().map(|model| model.slug.as_str()).filter(|slug| snapshot.model(slug).is_some_and(is_reordered)).collect()
 }
+
+const PERSONAL_KEYS: &str =
+    "from feature level 8 on, a personal key stops when the identity provider refuses its person, or has not confirmed them for 30 days";
