@@ -11,6 +11,7 @@ import jwt
 import pytest
 from scim2_client.engines.httpx2 import SyncSCIMClient
 from scim2_tester import Status, check_server
+from test_recovery import mesh  # noqa: F401
 
 from conftest import API, Console, until
 
@@ -32,22 +33,26 @@ class Directory:
         self.headers = {"authorization": f"Bearer {self.token}"}
         self.client = httpx.Client(base_url=SCIM, headers=self.headers | {"content-type": "application/scim+json"}, timeout=30)
 
-    def start(self, name="company", scim=None, **settings):
+    def resources(self, name="company", scim=None):
         mappings = [
             {"claims": {"groups": group}, "workspace": "staff", "policy": {"allowed_models": [model]}}
             for group, model in [("engineers", "acme/alpha"), ("interns", "acme/beta")]
         ]
         scim = {"token_digest": self.digest} | (scim or {})
         issuer = {"issuer": self.issuer, "audiences": ["tidegate"], "mappings": mappings, "scim": scim}
-        file = {
+        return {
             "organisations": {"acme": {}},
             "workspaces": {"staff": {"organisation": "acme"}},
             "issuers": {name: issuer},
+        }
+
+    def start(self, name="company", scim=None, **settings):
+        console = {
             "console": {"oidc": {"issuer": self.issuer, "client_id": "tidegate"}},
             "role_bindings": {"engineers": {"role": "viewer", "groups": ["engineers"]}},
-            "log": {"security_file": "security.log"},
         }
-        file |= self.server.resources("alpha", "beta") | settings
+        log = {"log": {"security_file": "security.log"}}
+        file = self.server.resources("alpha", "beta") | self.resources(name, scim) | console | log | settings
         self.server.start("--config", self.server.write("server.yaml", file))
         until(lambda: self.client.get("/ServiceProviderConfig").status_code == 200)
 
@@ -355,3 +360,24 @@ def test_a_change_of_group_moves_a_person_if_the_directory_decides(directory, au
 
     directory.send("DELETE", f"/Groups/{interns}", status=204)
     assert directory.models(token) == directory.models(key) == without_groups
+
+
+@pytest.mark.timeout(120)
+def test_an_edge_of_a_mesh_serves_it_and_asks_for_a_retry_without_a_quorum(mesh, directory, server):  # noqa: F811
+    file = server.resources("alpha", "beta") | directory.resources()
+    for provider in file["providers"].values():
+        provider["credentials"] = ["none"]
+    mesh.run("eu", f"apply --yes -f {server.write('mesh.yaml', file)}")
+    mesh.start_edge()
+    until(lambda: directory.client.get("/Users").status_code == 200)
+    ann = "/Users/" + directory.create("/Users", userName="ann")
+    token = directory.sign("ann", groups=["engineers"])
+    until(lambda: directory.models(token))
+    directory.patch(ann, {"op": "replace", "value": {"active": False}})
+    assert directory.models(token) == []
+    assert json.loads(mesh.run("ap", "people directory --json"))["directories"][0]["users"] == 1
+
+    mesh.kill("us", "ap")
+    response = directory.client.patch(ann, json={"Operations": [{"op": "replace", "value": {"active": True}}]})
+    assert (response.status_code, response.json()["status"], response.headers["retry-after"]) == (503, "503", "5")
+    assert directory.models(token) == []
