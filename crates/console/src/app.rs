@@ -20,8 +20,8 @@ use crate::config::ConsoleConfig;
 use crate::data::Data;
 use crate::demo::Demo;
 use crate::failure_log::FailureLog;
+use crate::issuers::Issuers;
 use crate::oidc::Oidc;
-use crate::people::Issuers;
 use crate::session::{self, Identity, Purpose, Sealer, Session, fingerprint};
 use crate::source::{Listing, Source};
 

@@ -29,6 +29,7 @@ mod data;
 pub mod demo;
 mod failure_log;
 mod form;
+mod issuers;
 mod latest;
 pub mod market;
 mod oidc;

@@ -1,54 +1,20 @@
 //! What the console knows and stores about a person.
 //!
-//! The console's identity provider may also be in `issuers`. A person then has the same subject here as on the API, and edges choose the
-//! mapping of their personal keys by the claims that are stored at each sign-in and refresh.
+//! Edges choose the mapping of their personal keys by the claims that are stored at each sign-in and refresh.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use tidegate_admin::Result;
-use tidegate_identity::{Claims, PersonId, TokenError, Undecided};
+use tidegate_identity::{Claims, PersonId, Undecided};
 
 use crate::access::{Right, Role, Scope, Viewer};
 use crate::app::App;
-use crate::catalog::IssuerInfo;
+use crate::issuers::Issuers;
 use crate::oidc::{Oidc, SignedIn};
 use crate::refresh;
 use crate::source::{KeyInfo, PersonInfo, SignIn, Source};
-
-/// The entries of `issuers` for one identity provider.
-pub(crate) struct Issuers<'a> {
-    issuer: &'a str,
-    entries: Vec<&'a IssuerInfo>,
-}
-
-impl<'a> Issuers<'a> {
-    pub(crate) fn of(issuer: &'a str, all: &'a [IssuerInfo]) -> Self {
-        Self { issuer, entries: all.iter().filter(|entry| PersonId::is_same_issuer(&entry.issuer, issuer)).collect() }
-    }
-
-    /// The claims that they read.
-    pub(crate) fn claims(&self) -> impl Iterator<Item = &'a str> {
-        let tested = |entry: &&'a IssuerInfo| entry.mappings.iter().flatten().map(|(claim, _)| claim).chain([&entry.subject_claim]);
-        self.entries.iter().flat_map(tested).map(String::as_str).filter(|claim| Claims::is_about_person(claim))
-    }
-
-    /// Who has these claims. The error has the claim that should say it.
-    pub(crate) fn identify(&self, claims: &Claims) -> std::result::Result<PersonId, (&'a str, TokenError)> {
-        let entry = self.deciding(claims).or(self.entries.first().copied());
-        let claim = entry.map_or("sub", |entry| &entry.subject_claim);
-        claims.subject(claim).map(|subject| PersonId::new(self.issuer, subject)).map_err(|error| (claim, error))
-    }
-
-    pub(crate) fn disable(&self, person: &PersonId) -> bool {
-        self.entries.iter().flat_map(|entry| &entry.disabled_subjects).any(|subject| subject == person.subject())
-    }
-
-    fn deciding(&self, claims: &Claims) -> Option<&'a IssuerInfo> {
-        self.entries.iter().copied().find(|entry| claims.select_for_key(&entry.mappings) != Ok(None))
-    }
-}
 
 /// Whether the subject is an e-mail address under which another account has keys. Addresses are reassigned, and `sub` is not.
 pub(crate) fn is_taken(person: &PersonId, known: Option<PersonInfo>, sub: &str) -> bool {
@@ -86,7 +52,7 @@ pub(crate) fn sign_in_of(app: &App, oidc: &Oidc, issuers: &Issuers<'_>, person: 
         refresh_token: Vec::new(),
         keys: Vec::new(),
         other_ids: Vec::new(),
-        has_issuer: !issuers.entries.is_empty(),
+        has_issuer: !issuers.is_empty(),
     }
 }
 

@@ -8,8 +8,9 @@ use futures_util::future::join_all;
 use tidegate_identity::{Claims, PersonId};
 
 use crate::app::App;
+use crate::issuers::Issuers;
 use crate::oidc::{Oidc, Refreshed};
-use crate::people::{self, Issuers};
+use crate::people;
 use crate::session::{Purpose, random};
 use crate::source::{RefreshResult, RefreshTokens, StoredSignIn};
 

@@ -14,9 +14,10 @@ use tidegate_runtime::security::{Event, Kind};
 use crate::access::Role;
 use crate::app::SIGN_OUT;
 use crate::context::{Visit, forbidden};
+use crate::issuers::Issuers;
 use crate::oidc::{Attempt, Oidc, Scopes};
 use crate::params::Link;
-use crate::people::{self, Issuers};
+use crate::people;
 use crate::session::{self, Identity, Purpose, Session, SignInLink, set_cookie};
 use crate::ui;
 

@@ -185,19 +185,8 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
     Ok((state, Applied { revision, changed, replayed: false, name }))
 }
 
-pub(super) fn expect_revision(draft: &Draft<'_>, expected: Option<u64>) -> Result<(), Rejected> {
-    let revision = draft.state.revision;
-    match expected {
-        Some(expected) if expected != revision => {
-            let message = format!("revision {expected} was expected, the state is at revision {revision}: read it again and retry");
-            Err(reject(RejectionCode::Conflict, message))
-        }
-        Some(_) | None => Ok(()),
-    }
-}
-
 fn change(draft: &mut Draft<'_>, asked: &Change) -> Result<(), Rejected> {
-    expect_revision(draft, asked.expected_revision)?;
+    draft.expect_revision(asked.expected_revision)?;
     if asked.upserts.len() + asked.removes.len() + asked.credentials.len() > CHANGE_ENTRIES {
         let help = "declare it in parts, each without `--prune`: what a part does not name stays";
         return Err(reject(RejectionCode::Limit, format!("more than {CHANGE_ENTRIES} entries in one change: {help}")));
@@ -242,7 +231,7 @@ fn declared(id: Option<&ResourceId>) -> Result<Id, Rejected> {
 }
 
 fn rollback(draft: &mut Draft<'_>, asked: &Rollback) -> Result<(), Rejected> {
-    expect_revision(draft, asked.expected_revision)?;
+    draft.expect_revision(asked.expected_revision)?;
     if asked.to > draft.state.revision {
         return Err(reject(RejectionCode::NotFound, format!("revision {} is yet to come", asked.to)));
     }

@@ -65,6 +65,18 @@ impl<'a> Draft<'a> {
         &self.command.reason
     }
 
+    /// Rejects the command unless the state still has that revision.
+    pub(super) fn expect_revision(&self, expected: Option<u64>) -> Result<(), Rejected> {
+        let revision = self.state.revision;
+        match expected {
+            Some(expected) if expected != revision => {
+                let message = format!("revision {expected} was expected, the state is at revision {revision}: read it again and retry");
+                Err(reject(RejectionCode::Conflict, message))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// The revision that has last changed a resource; 0 when it was never there.
     pub(super) fn revision_of(&self, id: &Id) -> u64 {
         self.state.resources.newest().get(id).map_or(0, |resource| resource.revision)

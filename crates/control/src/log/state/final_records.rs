@@ -46,6 +46,15 @@ impl State {
             && self.has_signed(record)
     }
 
+    /// A key that a restore has lost comes back with what was decided about it.
+    pub(super) fn apply_records_to_new_key(&self, key: &mut Key) {
+        for fact in Key::ALL {
+            if let Some(record) = self.final_record(*fact, &key.public_id) {
+                key.copy(*fact, &Key::read(record.value));
+            }
+        }
+    }
+
     fn final_record(&self, fact: FinalFact, target: &str) -> Option<FinalRecord> {
         FinalRecord::decode(self.get(Kind::FinalRecord, &record_name(fact, target))?.body.clone()).ok()
     }
@@ -145,15 +154,6 @@ pub(super) fn take_back(draft: &mut Draft<'_>, records: &[FinalRecord]) {
             FinalFact::EndUserErased | FinalFact::Unspecified => {}
         }
         store(draft, record);
-    }
-}
-
-/// A key that a restore has lost comes back with what was decided about it.
-pub(super) fn apply_to_new_key(state: &State, key: &mut Key) {
-    for fact in Key::ALL {
-        if let Some(record) = state.final_record(*fact, &key.public_id) {
-            key.copy(*fact, &Key::read(record.value));
-        }
     }
 }
 

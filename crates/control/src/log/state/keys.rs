@@ -4,10 +4,9 @@ use prost::Message;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{CreateKey, EditKey, Key, KeySecret, Rejected, RejectionCode, RevokeKeys, RotateKey};
 
-use super::apply::expect_revision;
 use super::draft::{Draft, reject};
 use super::resources::Reach;
-use super::{Id, final_records, people};
+use super::{Id, people};
 
 /// Time that an expired key stays known, seconds: its client is told that it has expired, not that it does not exist.
 pub const KEY_TOMBSTONE_SECONDS: u64 = 30 * 24 * 3600;
@@ -18,7 +17,7 @@ const NAME_BYTES: usize = 256;
 const POLICY_BYTES: usize = 64 << 10;
 
 pub(super) fn create(draft: &mut Draft<'_>, asked: &CreateKey) -> Result<String, Rejected> {
-    expect_revision(draft, asked.expected_revision)?;
+    draft.expect_revision(asked.expected_revision)?;
     let Some(key) = &asked.key else { return Err(reject(RejectionCode::Malformed, "the key is missing")) };
     let id = Id::new(Kind::Key, &key.public_id);
     if draft.body(&id).is_some() {
@@ -33,7 +32,7 @@ pub(super) fn create(draft: &mut Draft<'_>, asked: &CreateKey) -> Result<String,
     for secret in &mut key.secrets {
         secret.created_at = key.created_at;
     }
-    final_records::apply_to_new_key(&draft.state, &mut key);
+    draft.state.apply_records_to_new_key(&mut key);
     if !key.person.is_empty() {
         people::add_key(draft, &key.person, &key.public_id)?;
     }
