@@ -2,7 +2,7 @@
 
 use tidegate_consensus::Priority;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Change, Command, DirectoryAction, EditKey, command};
+use tidegate_proto::v1::{Change, Command, DirectoryAction, EditDirectory, EditKey, command};
 
 use crate::log::state::Id;
 
@@ -25,7 +25,7 @@ fn only_takes_access_away(body: &command::Body) -> bool {
         }
         command::Body::SetPersonDisabled(asked) => asked.disabled,
         command::Body::EditKey(asked) => only_disables(asked),
-        command::Body::EditDirectory(asked) => asked.active == Some(false) || asked.action() == DirectoryAction::Delete,
+        command::Body::EditDirectory(asked) => removes_from_directory(asked),
         command::Body::Change(asked) => only_removes_grants(asked),
         command::Body::Rollback(_)
         | command::Body::CreateKey(_)
@@ -65,6 +65,18 @@ fn only_disables(edit: &EditKey) -> bool {
     *edit == disabling
 }
 
+/// Entra renames a leaver in the same request, so other changes may come with it.
+fn removes_from_directory(edit: &EditDirectory) -> bool {
+    match edit.action() {
+        DirectoryAction::Delete => true,
+        DirectoryAction::Patch | DirectoryAction::Replace if edit.is_group => {
+            edit.added_members.is_empty() && (edit.replaces_members || !edit.removed_members.is_empty())
+        }
+        DirectoryAction::Patch | DirectoryAction::Replace => edit.active == Some(false),
+        DirectoryAction::Create | DirectoryAction::RecordCall | DirectoryAction::Unspecified => false,
+    }
+}
+
 /// Other removals can give access, such as that of a guardrail.
 fn only_removes_grants(change: &Change) -> bool {
     let is_grant = |id: Id| matches!(id.kind(), Some(Kind::Organisation | Kind::Workspace | Kind::Issuer | Kind::RoleBinding));
@@ -74,9 +86,13 @@ fn only_removes_grants(change: &Change) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tidegate_proto::v1::{CreateKey, EditDirectory, ErasePerson, Resource, RevokeKeys, RotateKey, SetPersonDisabled};
+    use tidegate_proto::v1::{CreateKey, ErasePerson, Resource, RevokeKeys, RotateKey, SetPersonDisabled};
 
     use super::*;
+
+    fn patch() -> EditDirectory {
+        EditDirectory { action: DirectoryAction::Patch.into(), ..EditDirectory::default() }
+    }
 
     fn removal_of(kind: Kind) -> Change {
         Change { removes: vec![(&Id::new(kind, "name")).into()], ..Change::default() }
@@ -90,7 +106,8 @@ mod tests {
             command::Body::ErasePerson(ErasePerson::default()),
             command::Body::SetPersonDisabled(SetPersonDisabled { disabled: true, ..SetPersonDisabled::default() }),
             command::Body::EditKey(EditKey { disabled: Some(true), expected_revision: Some(7), ..EditKey::default() }),
-            command::Body::EditDirectory(EditDirectory { active: Some(false), ..EditDirectory::default() }),
+            command::Body::EditDirectory(EditDirectory { active: Some(false), ..patch() }),
+            command::Body::EditDirectory(EditDirectory { is_group: true, removed_members: vec!["ann".into()], ..patch() }),
             command::Body::Change(removal_of(Kind::Workspace)),
             command::Body::Change(removal_of(Kind::RoleBinding)),
         ] {
@@ -106,7 +123,8 @@ mod tests {
             command::Body::SetPersonDisabled(SetPersonDisabled::default()),
             command::Body::EditKey(EditKey { disabled: Some(false), ..EditKey::default() }),
             command::Body::EditKey(EditKey { disabled: Some(true), policy: Some("{}".into()), ..EditKey::default() }),
-            command::Body::EditDirectory(EditDirectory { active: Some(true), ..EditDirectory::default() }),
+            command::Body::EditDirectory(EditDirectory { active: Some(true), ..patch() }),
+            command::Body::EditDirectory(EditDirectory { is_group: true, added_members: vec!["ann".into()], ..patch() }),
             command::Body::Change(Change::default()),
             command::Body::Change(removal_of(Kind::Guardrail)),
             command::Body::Change(Change { upserts: vec![Resource::default()], ..removal_of(Kind::Workspace) }),
