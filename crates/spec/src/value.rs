@@ -54,6 +54,11 @@ pub(crate) struct Date(String);
 #[serde(transparent)]
 pub(crate) struct Digest(String);
 
+/// The digest of a bearer token.
+#[derive(serde::Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub(crate) struct TokenDigest(String);
+
 /// A mapping from names to values in the order of the file.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Named<T>(pub Vec<(String, T)>);
@@ -310,6 +315,13 @@ impl Convert<SocketAddr> for Address {
 impl Convert<u64> for Date {
     fn convert(self) -> Result<u64, String> {
         unix_seconds(&self.0).ok_or_else(|| format!("`{}` is not a date\nwrite `2027-01-31` or `2027-01-31T18:00:00Z`", self.0))
+    }
+}
+
+impl Convert<[u8; 32]> for TokenDigest {
+    fn convert(self) -> Result<[u8; 32], String> {
+        let help = "write `blake3:` and 64 hex digits, as printed by `tidegate key new`; never the token itself";
+        parse_digest(&self.0).ok_or_else(|| format!("not the digest of a token\n{help}"))
     }
 }
 

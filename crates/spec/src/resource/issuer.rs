@@ -11,7 +11,7 @@ use super::WorkspaceConfig;
 use super::key::KeyPolicy;
 use crate::document::Place;
 use crate::validator::{Names, Validator};
-use crate::value::{As, Convert, Digest, Named};
+use crate::value::{As, Convert, Named, TokenDigest};
 
 /// An identity provider or Kubernetes cluster whose JWTs are accepted in place of API keys.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -135,7 +135,7 @@ pub struct DirectoryGroups<'a> {
 #[schemars(rename = "Scim")]
 pub struct ScimConfig {
     /// The digest of the directory's bearer token. `tidegate key new` makes a token and its digest.
-    #[serde(with = "As::<Digest>")]
+    #[serde(with = "As::<TokenDigest>")]
     pub token_digest: [u8; 32],
     /// Who says which groups a person is in.
     #[serde(default)]
@@ -332,6 +332,16 @@ fn default_scopes() -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use crate::{Environment, Secrets};
+
+    #[test]
+    fn a_directorys_token_has_no_imported_digest() {
+        for (algorithm, is_valid) in [("blake3", true), ("sha256", false)] {
+            let scim = format!("scim: {{ token_digest: '{algorithm}:{}' }}", "0a".repeat(32));
+            let text = format!("issuers: {{ company: {{ issuer: 'https://idp.test', audiences: [a], mappings: [{{}}], {scim} }} }}");
+            let (_, report) = crate::tests::parse("test.yaml", &text, &Environment::default(), Secrets::Optional);
+            assert_eq!(!report.has_errors(), is_valid, "{algorithm}");
+        }
+    }
 
     #[test]
     fn a_console_with_another_url_than_a_restricting_issuer_gets_a_warning() {
