@@ -18,6 +18,7 @@ checks_of() {
     crates/wire/* | crates/wire-core/* | crates/json/*) echo sdk recordings ;;
     crates/edge/* | crates/net/* | crates/http/*) echo --crate=testkit sdk ;;
     crates/spec/* | crates/config/* | crates/monitoring/*) echo chart ;;
+    crates/scim/* | crates/identity/*) echo operations ;;
     crates/cloud/*) echo clouds ;;
     crates/catalog/*) echo catalog ;;
     helm/* | k8s/*) echo scripts chart ;;
