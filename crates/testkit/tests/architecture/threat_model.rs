@@ -6,12 +6,13 @@ use std::fs;
 use super::{TestResult, root, rust_files};
 
 /// How each claim begins, in the order of the table, and the tests that prove it.
-const PROOFS: [(&str, &[&str]); 19] = [
+const PROOFS: [(&str, &[&str]); 21] = [
     ("Call or list models", &["clients_without_a_good_key_are_told_what_is_wrong_with_it", "a_sign_of_life_needs_no_key"]),
     ("Read another key's usage", &["one_key_does_not_see_anothers_generations", "a_key_describes_itself_without_showing_itself"]),
     ("loosen the key's routing policy", &["a_request_narrows_a_policy_and_never_widens_it"]),
     ("choose an upstream address", &["a_request_cannot_choose_an_upstream_address", "redirects_of_a_provider_are_not_followed"]),
     ("Change the configuration", &["the_certificate_of_an_edge_has_no_role", "what_a_client_may_not_do_is_said_on_both_sides"]),
+    ("forge a top-up", &["a_payment_counts_once_and_an_edge_cannot_make_one_up", "the_records_of_another_cluster_change_nothing"]),
     ("take an endpoint", &["a_faulty_edge_takes_no_healthy_endpoint_from_the_others"]),
     ("Change anything", &["operations_have_names_of_their_own_and_changes_need_a_role", "roles_are_needed_and_so_is_a_reason"]),
     ("learn about the files of a control node", &["a_control_node_reads_no_file"]),
@@ -40,6 +41,7 @@ const PROOFS: [(&str, &[&str]); 19] = [
         &["not_even_the_session_key_sends_a_stored_secret_to_a_new_address", "the_table_has_every_route_and_only_sign_in_is_public"],
     ),
     ("Recover API keys or provider credentials", &[NO_SECRET_ON_A_NODE, "secrets_are_sealed_compared_and_never_shown"]),
+    ("Enable somebody", &["the_directory_enables_nobody_whom_an_administrator_has_disabled"]),
     ("Read or forge them", &[REDIS]),
     ("Read secrets or prompts", &[REDIS]),
     ("Decrypt stored credentials without the sealing key", &[OTHER_SEALING_KEY]),

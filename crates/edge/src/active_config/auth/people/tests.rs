@@ -264,3 +264,11 @@ fn the_directory_decides_about_a_key_as_far_as_it_is_the_authority() {
         assert_eq!(keys.by_id("k").unwrap().charged(&owners).err(), expected, "{authority:?} {entry:?}");
     }
 }
+
+#[test]
+fn the_directory_enables_nobody_whom_an_administrator_has_disabled() {
+    let ann = person("ann", &json!({ "groups": ["interns"] }), &[]);
+    let listing = Some(Arc::new(DirectoryEntry { active: true, ..DirectoryEntry::default() }));
+    let ann = Person { listing, ..Person::new(ann.id.clone(), v1::Person { disabled: true, ..ann.record.clone() }, 1) };
+    assert_eq!(ann.grant(&config(Some("eng")).issuers, Some("eng"), 0).err(), Some(AuthFailure::PersonDisabled));
+}
