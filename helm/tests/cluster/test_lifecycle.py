@@ -1,5 +1,6 @@
 """The life of one release of the demo, under load. The scenarios run in order, and each leaves the release healthy."""
 
+import json
 import re
 import socket
 from contextlib import contextmanager
@@ -159,7 +160,9 @@ def test_a_new_install_continues_with_the_kept_volumes_backups_and_keys(release)
 
 def test_edges_serve_while_all_control_volumes_are_lost_and_restored(release):
     namespace = release.namespace
+    leaked = json.loads(release.admin("keys", "create", "--name=leaked", "--json"))
     fetch_a_new_backup(release)
+    release.admin("keys", "revoke", leaked["id"], "--wait")
     old_edges = release.containers("edge")
 
     def asks_for_a_backup():
@@ -176,6 +179,7 @@ def test_edges_serve_while_all_control_volumes_are_lost_and_restored(release):
         release.wait_for_voters(3)
     assert not old_edges.keys() & release.containers("edge").keys()
     release.client(release.admin("keys", "create", "--name=after-restore").strip()).wait_until_served()
+    assert release.client(leaked["key"]).chat().startswith("401"), "the old edges knew that it was revoked"
 
 
 @pytest.mark.brief
