@@ -175,7 +175,7 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
         command::Body::RecordErasures(_) => {}
         command::Body::Packed(_) => return Err(reject(RejectionCode::Malformed, "the body is packed twice")),
     }
-    owners::revoke_keys_of_removed(&mut draft);
+    owners::update_keys(&mut draft);
     final_records::record(&mut draft, body);
     if draft.state.resources.newest().len() > RESOURCES {
         return Err(reject(RejectionCode::Limit, format!("more than {RESOURCES} resources")));

@@ -46,7 +46,7 @@ pub(super) fn set(draft: &mut Draft<'_>, set: &SetFeatureLevel) -> Result<(), Re
     if level >= FeatureLevel::V8 && draft.state.feature_level < FeatureLevel::V8 {
         draft.state.record_key = set.record_key.clone();
         people::confirm_all(draft);
-        owners::revoke_keys_without_owner(draft);
+        owners::update_all_keys(draft);
         final_records::record_audited_revocations(draft);
     }
     if level > draft.state.feature_level {

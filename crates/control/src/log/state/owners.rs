@@ -108,27 +108,48 @@ impl State {
     }
 }
 
-/// Revokes the keys of the owners that a command has removed.
-pub(super) fn revoke_keys_of_removed(draft: &mut Draft<'_>) {
-    let removed: BTreeSet<Id> = draft.touched().filter(|id| is_owner(id) && draft.body(id).is_none()).cloned().collect();
-    // Replay: 0.6.0 keeps them.
-    if !removed.is_empty() && draft.state.feature_level >= FeatureLevel::V8 {
-        revoke_keys(draft, |_, owner| removed.contains(owner));
+/// Revokes the keys of the owners that a command has removed, and lets keys follow a workspace that it has moved.
+pub(super) fn update_keys(draft: &mut Draft<'_>) {
+    // Replay: 0.6.0 leaves them as they are.
+    if draft.state.feature_level < FeatureLevel::V8 || !draft.touched().any(is_owner) {
+        return;
+    }
+    let mut changed = BTreeSet::new();
+    for (id, before) in draft.earlier_bodies() {
+        if let Some(before) = before.filter(|_| is_owner(&id))
+            && draft.body(&id).is_none_or(|after| organisation_in(after) != organisation_in(&before))
+        {
+            changed.insert(id);
+        }
+    }
+    if !changed.is_empty() {
+        update_keys_of(draft, |owner| changed.contains(owner));
     }
 }
 
-/// Revokes the keys of the owners that were removed below feature level 8.
-pub(super) fn revoke_keys_without_owner(draft: &mut Draft<'_>) {
-    revoke_keys(draft, |state, owner| state.newest().get(owner).is_none());
+/// The same for what was removed or moved below feature level 8.
+pub(super) fn update_all_keys(draft: &mut Draft<'_>) {
+    update_keys_of(draft, |_| true);
 }
 
-fn revoke_keys(draft: &mut Draft<'_>, is_gone: impl Fn(&State, &Id) -> bool) {
+fn update_keys_of(draft: &mut Draft<'_>, is_changed: impl Fn(&Id) -> bool) {
     let state = draft.state.clone();
+    let organisations = state.organisations_of_workspaces();
     for (id, resource) in state.newest().of_kind(Kind::Key) {
         let Ok(key) = Key::decode(resource.body.clone()) else { continue };
-        let owners = [(Kind::Organisation, &key.organisation), (Kind::Workspace, &key.workspace)];
-        if owners.into_iter().any(|(kind, name)| !name.is_empty() && is_gone(&state, &Id::new(kind, name))) {
+        let owner = if key.workspace.is_empty() {
+            Id::new(Kind::Organisation, &key.organisation)
+        } else {
+            Id::new(Kind::Workspace, &key.workspace)
+        };
+        if owner.name().is_empty() || !is_changed(&owner) {
+            continue;
+        }
+        let organisation = organisation_of(&organisations, &key).to_owned();
+        if state.newest().get(&owner).is_none() {
             draft.put(id, None, Reach::All);
+        } else if !key.organisation.is_empty() && key.organisation != organisation {
+            draft.put(id, Some(Key { organisation, ..key }.encode_to_vec().into()), Reach::All);
         }
     }
 }

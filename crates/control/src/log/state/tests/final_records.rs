@@ -209,3 +209,16 @@ fn a_rollback_keeps_disabled_subjects_and_undoes_the_rest() {
     assert!(cluster.state.keep_disabled_subjects(&mut wanted, &mut ManagerChanges::new()));
     assert_eq!(wanted[&Id::new(Kind::Issuer, "company")].as_deref(), Some(&br#"{"disabled_subjects":["bob"],"issuer":"old"}"#[..]));
 }
+
+#[test]
+fn keys_follow_their_workspace_to_another_organization() {
+    for level in [FeatureLevel::V7, FeatureLevel::V8] {
+        let mut cluster = Cluster::company(level);
+        cluster.run(create(Key { organisation: "acme".into(), workspace: "eng".into(), ..key("both") }));
+        let renamed = [(Kind::Organisation, "acme-inc", "{}"), (Kind::Workspace, "eng", r#"{"organisation":"acme-inc"}"#)];
+        cluster.done(&change(&renamed, &[(Kind::Organisation, "acme")], true));
+        cluster.run(raise_feature_level(FeatureLevel::V8, 1, b"secret"));
+        assert_eq!(cluster.stored_key("both").unwrap().organisation, "acme-inc", "level {level}");
+        assert!(cluster.stored_key("b").is_some());
+    }
+}
