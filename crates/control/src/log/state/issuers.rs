@@ -1,10 +1,12 @@
 //! The `disabled_subjects` of issuers. They are configuration, but going back to an earlier one must enable nobody.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use tidegate_proto::Kind;
+use tidegate_proto::v1::Resource;
 
 use super::draft::Draft;
 use super::managers::ManagerChanges;
@@ -15,27 +17,26 @@ impl State {
     /// Makes changes that go back to an earlier configuration keep everybody disabled. Returns whether that altered them.
     pub fn keep_disabled_subjects(&self, changes: &mut BTreeMap<Id, Option<Bytes>>, managers: &mut ManagerChanges) -> bool {
         let mut is_altered = false;
-        for (id, now) in self.newest().of_kind(Kind::Issuer) {
-            let Some(Some(wanted)) = changes.get(id) else { continue };
+        changes.retain(|id, wanted| {
+            let Some(wanted) = wanted.as_mut().filter(|_| id.kind() == Some(Kind::Issuer)) else { return true };
             let earlier = disabled_subjects(wanted);
-            let mut subjects = disabled_subjects(&now.body);
+            // An entry may have had another name.
+            let is_same =
+                |(other, now): &(&Id, &Arc<Resource>)| *other == id || fields(&now.body).get("issuer") == fields(wanted).get("issuer");
+            let mut subjects: Vec<_> =
+                self.newest().of_kind(Kind::Issuer).filter(is_same).flat_map(|(_, now)| disabled_subjects(&now.body)).collect();
             if subjects.iter().all(|subject| earlier.contains(subject)) {
-                continue;
+                return true;
             }
-            for subject in earlier {
-                if !subjects.contains(&subject) {
-                    subjects.push(subject);
-                }
-            }
-            let body = with_disabled_subjects(wanted, &subjects);
-            if body == now.body {
-                changes.remove(id);
-            } else {
-                changes.insert(id.clone(), Some(body));
-            }
-            managers.remove(id);
+            subjects.extend(earlier);
+            let mut seen = HashSet::new();
+            subjects.retain(|subject| seen.insert(subject.clone()));
+            *wanted = with_disabled_subjects(wanted, &subjects);
             is_altered = true;
-        }
+            let Some(now) = self.newest().get(id) else { return true };
+            managers.remove(id);
+            now.body != *wanted
+        });
         is_altered
     }
 }

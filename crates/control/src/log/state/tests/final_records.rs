@@ -222,3 +222,15 @@ fn keys_follow_their_workspace_to_another_organization() {
         assert!(cluster.stored_key("b").is_some());
     }
 }
+
+#[test]
+fn a_rollback_keeps_disabled_subjects_under_the_former_name_of_their_issuer() {
+    let mut cluster = Cluster::company(FeatureLevel::V8);
+    cluster.run(issuer(r#"{"issuer":"x"}"#));
+    let before = cluster.state.revision();
+    let renamed = [(Kind::Issuer, "okta", r#"{"disabled_subjects":["bob"],"issuer":"x"}"#)];
+    cluster.done(&change(&renamed, &[(Kind::Issuer, "company")], true));
+    let mut wanted = cluster.state.history().back_to(before).unwrap();
+    assert!(cluster.state.keep_disabled_subjects(&mut wanted, &mut ManagerChanges::new()));
+    assert_eq!(wanted[&Id::new(Kind::Issuer, "company")].as_deref(), Some(renamed[0].2.as_bytes()));
+}
