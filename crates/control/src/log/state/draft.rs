@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidegate_proto::Kind;
+use tidegate_proto::v1::command::Body;
 use tidegate_proto::v1::{AuditChange, AuditEntry, Command, FieldManager, Rejected, RejectionCode, Resource, Revision, RevisionChange};
+use tidegate_proto::{FeatureLevel, Kind};
 
 use super::changes::{Changed, Digests};
 use super::managers::to_wire;
@@ -163,7 +164,11 @@ impl<'a> Draft<'a> {
         let mut ids: Vec<Id> = changes.iter().map(|(id, _, _)| id.clone()).chain(revisited).chain(unaudited.into_keys()).collect();
         ids.sort();
         ids.dedup();
-        if !changes.is_empty() || !only_managers.is_empty() {
+        // People come and go all day, and must not make an operator's plan stale. Replay: 0.6.0 counts them.
+        let is_only_about_people = state.feature_level >= FeatureLevel::V8
+            && matches!(command.body, Some(Body::RecordSignIn(_) | Body::RecordToken(_) | Body::RecordRefreshes(_)))
+            && changes.iter().all(|(id, ..)| id.kind() == Some(Kind::Person));
+        if !is_only_about_people && (!changes.is_empty() || !only_managers.is_empty()) {
             state.revision = index;
             for (id, before, after) in changes.iter().filter(|(id, _, _)| id.kind() == Some(Kind::Endpoint)) {
                 state.prices.note(id.name(), index, now_ms, body_of(before.as_ref()), body_of(after.as_ref()));

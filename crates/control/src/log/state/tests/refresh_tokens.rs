@@ -76,3 +76,14 @@ fn a_restored_cluster_uses_no_token_of_its_backup() {
     cluster.state.succeed("old".into(), Vec::new(), 2);
     assert_eq!(cluster.state.refresh_tokens().count(), 0);
 }
+
+#[test]
+fn a_new_holder_of_a_token_reaches_edges_and_makes_no_plan_stale() {
+    let mut cluster = signed_in();
+    let revision = cluster.state.revision();
+    let token =
+        tidegate_proto::v1::RecordToken { person: "https://idp.test#bob".into(), token_id: "jwt:a:bob".into(), ..Default::default() };
+    cluster.done(&command(command::Body::RecordToken(token)));
+    assert_eq!(cluster.state.revision(), revision);
+    assert_eq!(cluster.state.changed_ids_since(revision).unwrap().len(), 1);
+}
