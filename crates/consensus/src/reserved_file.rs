@@ -156,13 +156,20 @@ impl StorageBackend for ReservedFile {
 }
 
 /// Gives the first `bytes` of a file real blocks, without changing its length.
+///
+/// # Errors
+/// When the disk has no room, or its file system cannot do this.
 #[cfg(target_os = "linux")]
-fn allocate(file: &File, bytes: u64) -> io::Result<()> {
+pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes)?)
 }
 
+/// Other systems reserve nothing.
+///
+/// # Errors
+/// Always.
 #[cfg(not(target_os = "linux"))]
-fn allocate(_: &File, _: u64) -> io::Result<()> {
+pub fn allocate(_: &File, _: u64) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

@@ -145,11 +145,7 @@ impl Admin {
         self.standing()?.may_migrate.store(true, Ordering::Relaxed);
         self.wait_until_migrated().await?;
 
-        // This node's own directory may have the name of one that was lost. Its records are given back at each start.
-        let own = std::path::absolute(&self.standing()?.directory).ok();
-        let mut directories = directories.await.unwrap_or_default();
-        directories.retain(|directory| Some(directory) != own.as_ref());
-        let recovered = self.recover_records(&directories).await?;
+        let recovered = self.recover_records(directories.await.unwrap_or_default()).await?;
         Ok(Restored {
             cluster_id,
             node_id: consensus.status().node_id,

@@ -1,5 +1,6 @@
 //! Takes back the final records that edges and data directories of a replaced cluster still have.
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 
 use prost::Message;
@@ -17,17 +18,36 @@ use crate::cluster::record_file;
 use crate::log::state::State;
 
 impl Admin {
-    /// Takes back the records in those of these data directories that are on this machine.
-    pub async fn recover_records(&self, directories: &[PathBuf]) -> Result<RecoveredRecords> {
+    /// Takes back the records in those of these data directories that are on this machine, and in those that were restored from them.
+    pub async fn recover_records(&self, mut directories: Vec<PathBuf>) -> Result<RecoveredRecords> {
+        // It may have the name of one that was lost. Its records are given back at each start.
+        let own = std::path::absolute(&self.standing()?.directory).unwrap_or_default();
+        let mut seen = HashSet::from([own.clone()]);
         let mut recovered = RecoveredRecords::default();
-        for directory in directories {
-            let path = directory.clone();
-            let Ok(Ok(records)) = tidegate_runtime::spawn_blocking(move || record_file::read(&path)).await else { continue };
+        while let Some(directory) = directories.pop() {
+            if !seen.insert(directory.clone()) {
+                continue;
+            }
             let state = self.parts.published.load();
-            if records.iter().any(|record| state.has_signed(record)) {
+            let path = directory.clone();
+            let own = own.clone();
+            let read = move || {
+                let records = record_file::read(&path).ok()?;
+                // An empty file may be of this cluster too.
+                let is_ours = records.iter().any(|record| state.has_signed(record));
+                let successors = record_file::successors(&path);
+                if (is_ours || records.is_empty()) && !successors.contains(&own) {
+                    // The directory may be read-only.
+                    let _ = record_file::add_successor(&path, &own);
+                }
+                Some((records, is_ours, successors))
+            };
+            let Ok(Some((records, is_ours, successors))) = tidegate_runtime::spawn_blocking(read).await else { continue };
+            if is_ours {
                 recovered.directories.push(directory.display().to_string());
             }
             recovered.records += self.take_back(records).await?;
+            directories.extend(successors);
         }
         Ok(recovered)
     }

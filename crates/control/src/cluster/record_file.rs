@@ -2,15 +2,17 @@
 //!
 //! The log has them too, but this file can be read without a cluster, and it stays when the node moves to a successor.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write};
-use std::path::Path;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use prost::Message;
 use tidegate_durable::Readers;
 use tidegate_proto::v1::FinalRecord;
+use tidegate_runtime::file_errors::is_full;
 
 use crate::log::state::FINAL_RECORDS_KEPT;
 
@@ -21,32 +23,58 @@ pub(crate) fn read(directory: &Path) -> io::Result<Vec<FinalRecord>> {
 
 /// After a failure, call [`merge`] before this again.
 pub(crate) fn append(directory: &Path, records: &[FinalRecord]) -> io::Result<()> {
-    let mut file = OpenOptions::new().append(true).open(directory.join(NAME))?;
+    let mut file = OpenOptions::new().append(true).create(true).mode(0o600).open(directory.join(NAME))?;
     file.write_all(&encode(records))?;
-    file.sync_data()
+    file.sync_data()?;
+    // Revocations go on when the disk is full. If it is full already, what is left of the last reserve stays.
+    let _ = tidegate_consensus::allocate(&file, file.metadata()?.len() + RESERVE);
+    Ok(())
 }
 
-/// Writes the file anew, with the newest record of each fact that it or `records` has.
+/// Leaves the file with the newest record of each fact that it or `records` has.
 pub(crate) fn merge(directory: &Path, records: Vec<FinalRecord>) -> io::Result<()> {
-    let path = directory.join(NAME);
-    let stored = match fs::read(&path) {
-        Ok(content) => Some(Bytes::from(content)),
-        Err(error) if error.kind() == ErrorKind::NotFound => None,
-        Err(error) => return Err(error),
+    let stored = match read(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        stored => stored?,
     };
-    let mut all = decode(stored.clone().unwrap_or_default());
-    all.extend(records);
-    let content = encode(&newest(all));
-    if stored.is_some_and(|stored| stored == content) { Ok(()) } else { tidegate_durable::replace(&path, &content, Readers::Owner) }
+    let merged = newest(stored.iter().cloned().chain(records).collect());
+    let path = directory.join(NAME);
+    match tidegate_durable::replace(&path, &encode(&merged), Readers::Owner) {
+        Ok(()) => append(directory, &[]),
+        // Only the old file has a reserve.
+        Err(error) if is_full(&error) => {
+            let whole_length = encode(&stored).len() as u64;
+            let file = OpenOptions::new().write(true).open(&path)?;
+            if file.metadata()?.len() > whole_length {
+                file.set_len(whole_length)?;
+            }
+            let known: HashSet<&Bytes> = stored.iter().map(|record| &record.signature).collect();
+            append(directory, &merged.into_iter().filter(|record| !known.contains(&record.signature)).collect::<Vec<_>>())
+        }
+        Err(error) => Err(error),
+    }
 }
 
-/// The newest record of each fact, oldest first, and no more than the state keeps.
+/// The newest record of each fact and target, oldest first, and no more than the state keeps.
 pub(crate) fn newest(mut records: Vec<FinalRecord>) -> Vec<FinalRecord> {
-    records.sort_by_key(|record| record.time_ms);
-    let by_fact: HashMap<_, _> = records.into_iter().map(|record| ((record.fact, record.target.clone()), record)).collect();
-    let mut records: Vec<FinalRecord> = by_fact.into_values().collect();
-    records.sort_by(|one, other| (one.time_ms, one.fact, &one.target).cmp(&(other.time_ms, other.fact, &other.target)));
-    records.split_off(records.len().saturating_sub(FINAL_RECORDS_KEPT))
+    records.sort_by(|one, other| (other.time_ms, other.fact, &other.target).cmp(&(one.time_ms, one.fact, &one.target)));
+    let mut targets = HashMap::<i32, HashSet<String>>::new();
+    records.retain(|record| {
+        let seen = targets.entry(record.fact).or_default();
+        seen.len() < FINAL_RECORDS_KEPT && seen.insert(record.target.clone())
+    });
+    records.reverse();
+    records
+}
+
+/// The data directories of the clusters that were restored with this one's records. A second restore of the same backup needs theirs too.
+pub(crate) fn successors(directory: &Path) -> Vec<PathBuf> {
+    fs::read_to_string(directory.join(SUCCESSORS)).unwrap_or_default().lines().map(PathBuf::from).collect()
+}
+
+pub(crate) fn add_successor(directory: &Path, successor: &Path) -> io::Result<()> {
+    let mut file = OpenOptions::new().append(true).create(true).open(directory.join(SUCCESSORS))?;
+    writeln!(file, "{}", successor.display())
 }
 
 fn decode(mut content: Bytes) -> Vec<FinalRecord> {
@@ -58,6 +86,9 @@ fn encode(records: &[FinalRecord]) -> Vec<u8> {
 }
 
 const NAME: &str = "final-records";
+const SUCCESSORS: &str = "restored-to";
+/// Bytes, for more revocations than the reserve of the log takes.
+const RESERVE: u64 = 2 << 20;
 
 #[cfg(test)]
 mod tests {

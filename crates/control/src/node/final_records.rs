@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use prost::Message;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{FinalRecord, Resource};
+use tidegate_proto::v1::{FinalFact, FinalRecord, Resource};
 use tidegate_runtime::{Shutdown, spawn_blocking};
 
 use crate::admin::Admin;
@@ -61,7 +61,10 @@ impl Copier {
         if let Some(changed) = self.copied.take().and_then(|copied| state.changed_ids_since(copied)) {
             let changed = changed.iter().filter(|id| id.kind() == Some(Kind::FinalRecord));
             let records: Vec<_> = changed.filter_map(|id| decode(state.newest().get(id)?)).collect();
-            if !records.is_empty() {
+            // Earlier records have the claims of a person who is erased.
+            if records.iter().any(|record| record.fact() == FinalFact::PersonErased) {
+                spawn_blocking(move || record_file::merge(&directory, records)).await.map_err(io::Error::other)??;
+            } else if !records.is_empty() {
                 spawn_blocking(move || record_file::append(&directory, &records)).await.map_err(io::Error::other)??;
             }
         } else {
@@ -78,7 +81,9 @@ async fn give_back(directory: &Path, admin: &Admin, published: &Published) {
     if published.watch().wait_for(|state| !state.cluster().predecessors.is_empty()).await.is_err() {
         return;
     }
-    while let Err(error) = admin.recover_records(&[directory.to_owned()]).await {
+    let path = directory.to_owned();
+    let Ok(Ok(records)) = spawn_blocking(move || record_file::read(&path)).await else { return };
+    while let Err(error) = admin.take_back(records.clone()).await {
         tracing::debug!(error = error.message, "the final records of this node are not given back yet");
         tokio::time::sleep(RETRY).await;
     }

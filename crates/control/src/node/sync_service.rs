@@ -263,7 +263,8 @@ fn check_version(hello: &Hello, presence: &Presence) -> Result<(), Status> {
 fn introduced(hello: &Hello, peer: Option<&Peer>, presence: &Presence) -> Result<Introduction, Status> {
     if !hello.cluster_id.is_empty() && hello.cluster_id != presence.cluster_id {
         return Err(Status::failed_precondition(format!(
-            "this control node belongs to cluster `{}`, the edge follows `{}`; to let it follow this one, remove its state directory",
+            "this control node belongs to cluster `{}`, the edge follows `{}`; if both were restored from one mesh, run \
+             `tidegate control rejoin --discard-other-recovery`; otherwise remove its state directory",
             presence.cluster_id, hello.cluster_id
         )));
     }

@@ -2533,6 +2533,10 @@ pub enum FinalFact {
     Payment = 11,
     /// A `UsageErasure`.
     EndUserErased = 12,
+    PersonClaims = 13,
+    DirectoryGroups = 14,
+    /// The target is a SCIM ID. No value.
+    DirectoryUserDeleted = 15,
 }
 impl FinalFact {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2554,6 +2558,9 @@ impl FinalFact {
             Self::DisabledSubjects => "FINAL_FACT_DISABLED_SUBJECTS",
             Self::Payment => "FINAL_FACT_PAYMENT",
             Self::EndUserErased => "FINAL_FACT_END_USER_ERASED",
+            Self::PersonClaims => "FINAL_FACT_PERSON_CLAIMS",
+            Self::DirectoryGroups => "FINAL_FACT_DIRECTORY_GROUPS",
+            Self::DirectoryUserDeleted => "FINAL_FACT_DIRECTORY_USER_DELETED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2572,6 +2579,9 @@ impl FinalFact {
             "FINAL_FACT_DISABLED_SUBJECTS" => Some(Self::DisabledSubjects),
             "FINAL_FACT_PAYMENT" => Some(Self::Payment),
             "FINAL_FACT_END_USER_ERASED" => Some(Self::EndUserErased),
+            "FINAL_FACT_PERSON_CLAIMS" => Some(Self::PersonClaims),
+            "FINAL_FACT_DIRECTORY_GROUPS" => Some(Self::DirectoryGroups),
+            "FINAL_FACT_DIRECTORY_USER_DELETED" => Some(Self::DirectoryUserDeleted),
             _ => None,
         }
     }

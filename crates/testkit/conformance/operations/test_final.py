@@ -3,6 +3,7 @@
 import hashlib
 import json
 import shutil
+import subprocess
 
 import httpx
 import pytest
@@ -61,6 +62,41 @@ def test_a_server_recovers_decisions_from_its_old_data_directory(server, lost):
     restore(server)
     lost.check()
     assert "may work again" not in server.log()
+
+
+def test_a_second_restore_of_one_backup_keeps_the_decisions_since_the_first(server, lost):
+    restore(server)
+    server.run("keys", "revoke", lost.new_secret.split("_")[2])
+    server.environment["TIDEGATE_DATA_DIR"] = str(server.folder / "restored-again")
+    restore(server)
+    assert status_of(lost.new_secret) == 401
+    assert status_of(lost.accepted[1]) == 200
+
+
+def test_a_revocation_on_a_full_disk_survives_a_restore_onto_another(server):
+    disk = server.folder / "data"
+    disk.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m,mode=700", "none", disk], check=True)
+    try:
+        server.start("--config", server.write("server.yaml", server.resources("alpha")))
+        before_restart, after_restart, kept = (server.new_key() for _ in range(3))
+        server.run("control", "backup", "--output=night.backup")
+        for key in (before_restart, after_restart):
+            with (disk / "filler").open("ab", buffering=0) as filler, pytest.raises(OSError, match="No space"):
+                fill(filler)
+            if key == after_restart:
+                server.start()
+            server.run("keys", "revoke", key.split("_")[2])
+        server.environment["TIDEGATE_DATA_DIR"] = str(server.folder / "restored")
+        server.start("--restore=night.backup", "--sealing-key=data/secrets/sealing-key")
+        assert [status_of(key) for key in (before_restart, after_restart, kept)] == [401, 401, 200]
+    finally:
+        subprocess.run(["umount", "--lazy", disk], check=True)
+
+
+def fill(file):
+    for _ in range(500):
+        file.write(bytes(1 << 20))
 
 
 def test_a_server_says_what_may_have_come_back_and_takes_the_file_later(server, lost):

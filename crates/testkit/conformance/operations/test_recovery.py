@@ -171,13 +171,16 @@ def test_a_second_restore_finds_nodes_and_edges_that_its_backup_does_not_know(me
         mesh.run("eu", f"control restore early.backup --cluster-id={cluster}")
 
     mesh.run("eu", f"apply --yes -f {server.write('mesh.yaml', {'organisations': {'acme': {}}})}")
+    leaked = json.loads(mesh.run("eu", "keys create --name=leaked --json"))["id"]
     mesh.run("eu", "control backup --output=early.backup")
     mesh.kill("us", "ap")
     restore("second")
     mesh.start_edge()
+    mesh.run("eu", f"keys revoke {leaked}")
     key = mesh.run("eu", "keys create --name=lost")
     until(lambda: status_of(key) == 200)
     restore("third")
+    until(lambda: leaked not in mesh.run("eu", "keys list"))
     assert mesh.wait_for("eu", "edges that follow cluster `second`") == 1
     mesh.run("eu", "control rejoin --yes --discard-other-recovery")
     until(lambda: status_of(key) == 401)

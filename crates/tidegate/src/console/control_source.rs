@@ -110,10 +110,6 @@ impl ControlSource {
     }
 }
 
-fn stored_claims(state: &State, id: &PersonId) -> Claims {
-    state.person(id.as_str()).and_then(|person| Claims::parse(&person.claims)).unwrap_or_default()
-}
-
 fn key_info(resource: &Resource, organisations: &HashMap<String, String>) -> Option<KeyInfo> {
     let key = Key::decode(resource.body.clone()).ok()?;
     let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
@@ -273,7 +269,7 @@ impl Source for ControlSource {
         let state = self.published.load();
         let Some(key) = state.get(Kind::Key, id).and_then(|resource| Key::decode(resource.body.clone()).ok()) else { return false };
         let person = state.person(&key.person);
-        let listing = PersonId::parse(&key.person).and_then(|id| state.listing(&id, &stored_claims(&state, &id)));
+        let listing = PersonId::parse(&key.person).and_then(|id| state.listing_of(&id));
         key_policy(&key.policy).is_ok_and(|policy| self.compiled().owners.admission.admits_stored(&key, policy, person, listing, client))
     }
 
@@ -312,7 +308,7 @@ impl Source for ControlSource {
 
     fn listing(&self, id: &PersonId, claims: Option<&Claims>) -> Option<Listing> {
         let state = self.published.load();
-        let entry = state.listing(id, &claims.cloned().unwrap_or_else(|| stored_claims(&state, id)))?;
+        let entry = claims.map_or_else(|| state.listing_of(id), |claims| state.listing(id, claims))?;
         let compiled = self.compiled();
         let groups = IssuerConfig::directory_groups(&compiled.owners.issuers, id.issuer(), Some(&entry));
         Some(Listing { is_active: entry.active, deactivated_ms: entry.deactivated_ms, groups: groups.map(|groups| groups.names.to_vec()) })

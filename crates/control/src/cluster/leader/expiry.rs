@@ -18,8 +18,8 @@ pub(super) struct Schedule {
     applied: Option<u64>,
     /// Unix seconds. Keys of which nothing expires are left out.
     keys: BTreeMap<Id, u64>,
-    /// The time of each final record.
-    records: BTreeMap<Id, u64>,
+    /// The fact and the time of each final record.
+    records: BTreeMap<Id, (i32, u64)>,
 }
 
 impl Schedule {
@@ -30,12 +30,12 @@ impl Schedule {
             let mut read = 0;
             let keys = state.newest().of_kind(Kind::Key).inspect(|_| read += 1);
             self.keys = keys.filter_map(|(id, key)| Some((id.clone(), next_expiry(key)?))).collect();
-            self.records = state.newest().of_kind(Kind::FinalRecord).map(|(id, record)| (id.clone(), time_of(record))).collect();
+            self.records = state.newest().of_kind(Kind::FinalRecord).map(|(id, record)| (id.clone(), fact_and_time(record))).collect();
             return read;
         };
         for id in changed.iter().filter(|id| id.kind() == Some(Kind::FinalRecord)) {
             match state.newest().get(id) {
-                Some(record) => self.records.insert(id.clone(), time_of(record)),
+                Some(record) => self.records.insert(id.clone(), fact_and_time(record)),
                 None => self.records.remove(id),
             };
         }
@@ -61,19 +61,24 @@ impl Schedule {
         (expire != Expire::default()).then_some(command::Body::Expire(expire))
     }
 
-    /// The names of the records to remove, once there are a command's worth more than `kept`.
+    /// The names of the records to remove, once a fact has a command's worth more than `kept`.
     fn oldest_records(&self, kept: usize) -> Vec<String> {
         if self.records.len() < kept + AT_ONCE {
             return Vec::new();
         }
-        let mut records: Vec<_> = self.records.iter().collect();
-        records.sort_by_key(|(_, time_ms)| **time_ms);
-        records.into_iter().take(AT_ONCE).map(|(id, _)| id.name().to_owned()).collect()
+        let mut by_fact = BTreeMap::<i32, Vec<(u64, &Id)>>::new();
+        for (id, (fact, time_ms)) in &self.records {
+            by_fact.entry(*fact).or_default().push((*time_ms, id));
+        }
+        let mut records = by_fact.into_values().find(|records| records.len() >= kept + AT_ONCE).unwrap_or_default();
+        records.sort();
+        records.into_iter().take(AT_ONCE).map(|(_, id)| id.name().to_owned()).collect()
     }
 }
 
-fn time_of(record: &Resource) -> u64 {
-    FinalRecord::decode(record.body.clone()).unwrap_or_default().time_ms
+fn fact_and_time(record: &Resource) -> (i32, u64) {
+    let record = FinalRecord::decode(record.body.clone()).unwrap_or_default();
+    (record.fact, record.time_ms)
 }
 
 /// When a key is to be forgotten, or a secret of it removed.
@@ -136,7 +141,8 @@ mod tests {
     #[test]
     fn only_the_oldest_records_beyond_those_to_keep_are_removed() {
         let count = AT_ONCE as u64 + 10;
-        let records = (0..count).map(|number| (Id::new(Kind::FinalRecord, &number.to_string()), count - number)).collect();
+        let records = (0..count).map(|number| (Id::new(Kind::FinalRecord, &number.to_string()), (1, count - number)));
+        let records = records.chain([(Id::new(Kind::FinalRecord, "of another fact"), (2, 0))]).collect();
         let schedule = Schedule { records, ..Schedule::default() };
         assert!(schedule.oldest_records(11).is_empty());
         let oldest = schedule.oldest_records(10);

@@ -33,7 +33,6 @@ impl State {
         record.former_members = members;
         record.inherited_revision = self.revision;
         self.members.clear();
-        self.forget_refresh_tokens();
     }
 }
 

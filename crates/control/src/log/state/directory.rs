@@ -49,6 +49,10 @@ impl State {
         let issuer = issuer.trim_end_matches('/');
         self.directories.0.get(issuer).cloned().unwrap_or_else(|| Directory { issuer: issuer.into(), ..Directory::default() })
     }
+
+    pub(super) fn has_directory_user(&self, id: &str) -> bool {
+        self.directories.find_user(id).is_some()
+    }
 }
 
 impl Directory {
@@ -170,6 +174,10 @@ impl Directories {
         directories
     }
 
+    fn find_user(&self, id: &str) -> Option<(Directory, Arc<DirectoryUser>)> {
+        self.0.values().find_map(|directory| directory.user(id).map(|user| (directory.clone(), Arc::clone(user))))
+    }
+
     fn insert(&mut self, directory: Directory) {
         self.0.insert(Arc::clone(&directory.issuer), directory);
     }
@@ -196,18 +204,29 @@ pub(super) fn edit(draft: &mut Draft<'_>, asked: &EditDirectory) -> Result<(), R
     Ok(())
 }
 
-/// Drops the document of the user whom an entry belongs to, if they are inactive. Their entries stay, as after a deletion.
-pub(super) fn erase(draft: &mut Draft<'_>, entry_name: &str) {
-    let Some(entry) = entries::read(&draft.state, entry_name) else { return };
-    let found =
-        draft.state.directories.0.values().find_map(|directory| Some((directory.clone(), Arc::clone(directory.user(&entry.user)?))));
-    let Some((directory, user)) = found else { return };
+/// Drops the document of a user, if they are inactive. Their entries stay, as after a deletion.
+pub(super) fn drop_if_inactive(draft: &mut Draft<'_>, user_id: &str) {
+    let Some((directory, user)) = draft.state.directories.find_user(user_id) else { return };
     if draft.state.is_active_in_directory(&user) {
         return;
     }
     let mut editor = Editor { draft, directory };
     editor.drop_user(&user);
     editor.draft.state.directories.insert(editor.directory);
+}
+
+/// Gives a user the groups that have returned to their entry after a restore. Otherwise their next change would publish the old ones.
+pub(super) fn follow_groups_of_entry(draft: &mut Draft<'_>, entry_name: &str) {
+    let Some(entry) = entries::read(&draft.state, entry_name) else { return };
+    let Some((mut directory, user)) = draft.state.directories.find_user(&entry.user) else { return };
+    let mut groups: Vec<String> = Vec::new();
+    for name in &entry.groups {
+        groups.extend(directory.group_names.get(&name.to_lowercase()).map(str::to_owned));
+    }
+    groups.sort();
+    groups.dedup();
+    directory.insert_user(DirectoryUser { groups, has_groups: entry.has_groups, ..DirectoryUser::clone(&user) });
+    draft.state.directories.insert(directory);
 }
 
 /// The attributes of a stored user or group.

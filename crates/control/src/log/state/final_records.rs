@@ -1,4 +1,4 @@
-//! Decisions that no restore or import may undo: revocations, disabling, rotations, erasures and payments.
+//! Decisions that no restore or import may undo: revocations, disabling, rotations, changes of groups, erasures and payments.
 //!
 //! Each command leaves a signed record of the facts that it has changed. Records are resources, so every edge has them, and each control node
 //! copies them to a file. A restored cluster takes them back from there, and of two records of one fact the later stands.
@@ -14,9 +14,9 @@ use tidegate_proto::{FeatureLevel, Kind};
 use self::facts::Facts;
 use super::draft::Draft;
 use super::resources::Reach;
-use super::{Id, State, credits, issuers, people};
+use super::{Id, State, credits, directory, issuers, people};
 
-/// The oldest records above this number are removed. Each takes about 300 bytes on every edge.
+/// The oldest records of a fact above this number are removed, so that frequent facts push out no revocation. Each takes about 300 bytes on every edge.
 pub const FINAL_RECORDS_KEPT: usize = 100_000;
 
 /// The name of a record's resource.
@@ -75,10 +75,20 @@ pub(super) fn record(draft: &mut Draft<'_>, body: &command::Body) {
         match (id.kind(), before, draft.body(&id).cloned()) {
             (Some(Kind::Key), Some(_), None) => record_revoked(draft, id.name()),
             (Some(Kind::Key), Some(before), Some(_)) => record_changed(draft, id.name(), &Key::read(before)),
-            (Some(Kind::Person), before, Some(_)) => record_changed(draft, id.name(), &Person::read(before.unwrap_or_default())),
-            (Some(Kind::DirectoryEntry), Some(before), Some(_)) => record_changed(draft, id.name(), &DirectoryEntry::read(before)),
-            (Some(Kind::DirectoryEntry), None, Some(after)) if !DirectoryEntry::read(after.clone()).active => {
-                record_present::<DirectoryEntry>(draft, FinalFact::DirectoryActive, id.name());
+            (Some(Kind::Person), before, Some(after)) => {
+                let mut before = Person::read(before.unwrap_or_default());
+                // A first sign-in takes nothing away.
+                if before.claims.is_empty() {
+                    before.copy(FinalFact::PersonClaims, &Person::read(after));
+                }
+                record_changed(draft, id.name(), &before);
+            }
+            (Some(Kind::DirectoryEntry), before, Some(after)) => {
+                record_changed(draft, id.name(), &DirectoryEntry::read(before.unwrap_or_default()));
+                let entry = DirectoryEntry::read(after);
+                if !entry.active && !draft.state.has_directory_user(&entry.user) {
+                    put(draft, FinalFact::DirectoryUserDeleted, &entry.user, Vec::new());
+                }
             }
             (Some(Kind::Issuer), before, Some(after)) => {
                 let subjects = issuers::disabled_subjects(&after);
@@ -141,7 +151,13 @@ pub(super) fn take_back(draft: &mut Draft<'_>, records: &[FinalRecord]) {
             FinalFact::PersonDisabled => apply(draft, record, Some(Person::default())),
             FinalFact::PersonErased if Person::read(record.value.clone()).erased => people::erase_again(draft, target),
             FinalFact::PersonErased | FinalFact::PersonSuspended | FinalFact::PersonGrants => apply::<Person>(draft, record, None),
-            FinalFact::DirectoryActive => apply(draft, record, Some(DirectoryEntry::default())),
+            FinalFact::PersonClaims if draft.state.person(target).is_some_and(|person| person.erased) => {}
+            FinalFact::PersonClaims => apply::<Person>(draft, record, None),
+            FinalFact::DirectoryActive | FinalFact::DirectoryGroups => {
+                apply(draft, record, Some(DirectoryEntry::default()));
+                directory::follow_groups_of_entry(draft, target);
+            }
+            FinalFact::DirectoryUserDeleted => directory::drop_if_inactive(draft, target),
             FinalFact::DisabledSubjects => {
                 issuers::set_disabled_subjects(draft, target, &serde_json::from_slice::<Vec<String>>(&record.value).unwrap_or_default());
             }

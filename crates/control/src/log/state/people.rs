@@ -36,6 +36,13 @@ impl State {
         DirectoryEntry::decode(entry.body.clone()).ok()
     }
 
+    /// The same for a stored person. Of somebody who has only used tokens, the address is known.
+    pub fn listing_of(&self, id: &PersonId) -> Option<DirectoryEntry> {
+        let Person { claims, sub, name, .. } = self.person(id.as_str()).unwrap_or_default();
+        let of_tokens = || Claims::parse(json!({ "sub": sub, "email": name }).to_string().as_bytes());
+        self.listing(id, &Claims::parse(&claims).or_else(of_tokens).unwrap_or_default())
+    }
+
     /// Everyone who is stored for an identity provider, with their claims. Somebody who has only used tokens has at most `sub`.
     pub(crate) fn people_at<'a>(&'a self, issuer: &'a str) -> impl Iterator<Item = (PersonId, Claims)> {
         self.newest().of_kind(Kind::Person).filter_map(move |(id, resource)| {
@@ -179,9 +186,8 @@ pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Re
         return Err(reject(RejectionCode::Conflict, "their next sign-in would store the name again: disable the person first"));
     }
     for (id, person) in people {
-        let names = PersonId::parse(id).map(|id| id.directory_names(&Claims::parse(&person.claims).unwrap_or_default()));
-        if let Some(name) = names.iter().flatten().find(|name| draft.state.get(Kind::DirectoryEntry, name).is_some()) {
-            super::directory::erase(draft, name);
+        if let Some(listing) = PersonId::parse(id).and_then(|id| draft.state.listing_of(&id)) {
+            super::directory::drop_if_inactive(draft, &listing.user);
         }
         let claims = Claims::parse(&person.claims).map(|claims| claims.withheld().to_stored().into()).unwrap_or_default();
         put(draft, id, &Person { name: String::new(), claims, erased: true, ..person })?;

@@ -19,11 +19,6 @@ impl State {
     pub fn refresh_tokens(&self) -> impl Iterator<Item = &RefreshToken> {
         self.refresh_tokens.values()
     }
-
-    /// For a restore. The provider has replaced these tokens since the backup, and would refuse them as if everybody had left.
-    pub(super) fn forget_refresh_tokens(&mut self) {
-        self.refresh_tokens.clear();
-    }
 }
 
 /// Stores the token of a sign-in. An earlier token goes also if `sealed` is empty: the sign-in may have ended it.

@@ -60,7 +60,15 @@ impl Connection {
 
 /// Introduces the edge. A cluster that replaces the edge's own first gets its final records, so that its snapshot revives no key.
 pub(super) async fn open(connection: Connection, hello: Hello, held: InternalResources) -> Result<Stream, OpenError> {
-    let stream = introduce(connection.clone(), hello.clone()).await?;
+    let stream = match introduce(connection.clone(), hello.clone()).await {
+        Err(rejected @ OpenError::Rejected { .. }) => {
+            // Its cluster may be another restore of the same backup. Each attempt repeats this, so it gets only the newest records.
+            let records = final_records(&held);
+            let _ = give_back(&connection, records.rchunks(RECORDS_AT_ONCE).next().unwrap_or_default()).await;
+            return Err(rejected);
+        }
+        stream => stream?,
+    };
     let is_replaced = match stream.first.as_ref().and_then(|first| first.body.as_ref()) {
         Some(control_message::Body::Welcome(welcome)) => replaces(welcome, &hello.cluster_id, hello.cluster_uid),
         _ => false,

@@ -13,7 +13,10 @@ pub(in crate::commands) enum Installation {
 
 /// One sentence for each line.
 pub(in crate::commands) fn lines(restored: &Restored, installation: Installation) -> Vec<String> {
-    let mut lines = vec![format!("The backup has the state of {}.", UnixMillis(restored.backup_time_ms))];
+    let mut lines = vec![format!(
+        "The backup has the configuration and the API keys of {}: repeat later changes of those.",
+        UnixMillis(restored.backup_time_ms)
+    )];
     let recovered = &restored.recovered;
     let has_directory = !recovered.directories.is_empty();
     if has_directory || recovered.records > 0 {

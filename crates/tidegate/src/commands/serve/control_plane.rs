@@ -84,7 +84,7 @@ impl Restore {
             );
         }
 
-        let more = node.admin().recover_records(&self.old_directories).await.map_err(failed)?;
+        let more = node.admin().recover_records(self.old_directories.clone()).await.map_err(failed)?;
         restored.recovered.records += more.records;
         restored.recovered.directories.extend(more.directories);
         restored.recovered.directories.sort();

@@ -127,6 +127,17 @@ impl Editor<'_, '_> {
         }
     }
 
+    /// It reads all entries of the directory, so it finds none in a cluster that was never restored.
+    pub(super) fn active_entries_of(&self, user_id: &str) -> Vec<String> {
+        let state = &self.draft.state;
+        if state.cluster().predecessors.is_empty() {
+            return Vec::new();
+        }
+        let prefix = format!("{}#", self.directory.issuer);
+        let names = state.newest().of_kind(Kind::DirectoryEntry).map(|(id, _)| id.name()).filter(|name| name.starts_with(&prefix));
+        names.filter(|name| read(state, name).is_some_and(|entry| entry.active && entry.user == user_id)).map(str::to_owned).collect()
+    }
+
     fn own_entry(&self, user: &DirectoryUser, name: &str) -> Option<DirectoryEntry> {
         read(&self.draft.state, name).filter(|entry| entry.user == user.id)
     }

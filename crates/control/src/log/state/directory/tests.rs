@@ -275,11 +275,10 @@ fn what_a_restore_has_written_into_entries_stands() {
 #[test]
 fn erasing_drops_the_document_only_of_an_inactive_user() {
     let mut cluster = with_ann();
-    let name = DirectoryName::Email.of(ISSUER, "ann@corp.test");
-    cluster.with_draft(|draft| erase(draft, &name));
+    cluster.with_draft(|draft| drop_if_inactive(draft, "u1"));
     assert!(cluster.state.directory(ISSUER).user("u1").is_some());
     cluster.set("u1", json!({ "active": false }));
-    cluster.with_draft(|draft| erase(draft, &name));
+    cluster.with_draft(|draft| drop_if_inactive(draft, "u1"));
     assert!(cluster.state.directory(ISSUER).user("u1").is_none());
     assert_eq!(cluster.all_entries(), vec![entry("u1", false, 2_000, 0); 3]);
 }

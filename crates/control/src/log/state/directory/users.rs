@@ -20,6 +20,7 @@ impl Editor<'_, '_> {
                 (user, Status { active: true, deactivated_ms: 0 })
             }
             Some(_) => return Err(reject(RejectionCode::Exists, "A user has this ID already.")),
+            None if asked.active == Some(false) => return self.deactivate_lost_user(&asked.id),
             None => return Err(not_found(ResourceType::User)),
         };
 
@@ -61,9 +62,20 @@ impl Editor<'_, '_> {
     }
 
     pub(super) fn delete_user(&mut self, id: &str) -> Result<(), Rejected> {
-        let user = self.directory.user(id).cloned().ok_or_else(|| not_found(ResourceType::User))?;
+        let Some(user) = self.directory.user(id).cloned() else { return self.deactivate_lost_user(id) };
         self.drop_user(&user);
         self.draft.note(format!("delete_user {}", user_name(&attributes_of(&user.attributes))));
+        Ok(())
+    }
+
+    /// A user who is newer than a restored backup has entries and no document. They must stop all the same.
+    fn deactivate_lost_user(&mut self, id: &str) -> Result<(), Rejected> {
+        let names = self.active_entries_of(id);
+        if names.is_empty() {
+            return Err(not_found(ResourceType::User));
+        }
+        self.drop_user(&DirectoryUser { id: id.to_owned(), entry_names: names, ..DirectoryUser::default() });
+        self.draft.note(format!("deactivate_user {id}"));
         Ok(())
     }
 

@@ -44,7 +44,8 @@ impl Facts for Key {
 
 impl Facts for Person {
     const KIND: Kind = Kind::Person;
-    const ALL: &[FinalFact] = &[FinalFact::PersonDisabled, FinalFact::PersonErased, FinalFact::PersonSuspended, FinalFact::PersonGrants];
+    const ALL: &[FinalFact] =
+        &[FinalFact::PersonDisabled, FinalFact::PersonErased, FinalFact::PersonSuspended, FinalFact::PersonGrants, FinalFact::PersonClaims];
 
     fn copy(&mut self, fact: FinalFact, other: &Self) {
         match fact {
@@ -55,6 +56,11 @@ impl Facts for Person {
             FinalFact::PersonErased => self.erased = other.erased,
             FinalFact::PersonSuspended => self.suspended_at = other.suspended_at,
             FinalFact::PersonGrants => self.grants.clone_from(&other.grants),
+            FinalFact::PersonClaims => {
+                self.claims = other.claims.clone();
+                self.workspaces.clone_from(&other.workspaces);
+                self.roles.clone_from(&other.roles);
+            }
             _ => {}
         }
     }
@@ -62,12 +68,21 @@ impl Facts for Person {
 
 impl Facts for DirectoryEntry {
     const KIND: Kind = Kind::DirectoryEntry;
-    const ALL: &[FinalFact] = &[FinalFact::DirectoryActive];
+    const ALL: &[FinalFact] = &[FinalFact::DirectoryActive, FinalFact::DirectoryGroups];
 
-    fn copy(&mut self, _: FinalFact, other: &Self) {
-        self.user.clone_from(&other.user);
-        self.active = other.active;
-        self.deactivated_ms = other.deactivated_ms;
-        self.replaced_at = other.replaced_at;
+    fn copy(&mut self, fact: FinalFact, other: &Self) {
+        match fact {
+            FinalFact::DirectoryActive => {
+                self.user.clone_from(&other.user);
+                self.active = other.active;
+                self.deactivated_ms = other.deactivated_ms;
+                self.replaced_at = other.replaced_at;
+            }
+            FinalFact::DirectoryGroups => {
+                self.has_groups = other.has_groups;
+                self.groups.clone_from(&other.groups);
+            }
+            _ => {}
+        }
     }
 }

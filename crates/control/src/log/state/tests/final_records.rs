@@ -2,7 +2,9 @@
 
 use prost::Message;
 use tidegate_proto::FeatureLevel;
-use tidegate_proto::v1::{EditKey, ErasePerson, FinalRecord, RecordSignIn, ReturnRecords, RotateKey, SetPersonDisabled, TopUp};
+use tidegate_proto::v1::{
+    EditKey, ErasePerson, FinalRecord, Person, RecordSignIn, RecordToken, ReturnRecords, RotateKey, SetPersonDisabled, TopUp,
+};
 
 use super::*;
 
@@ -56,7 +58,10 @@ impl Cluster {
     fn access(&self) -> Vec<(Id, Bytes)> {
         let all =
             self.state.newest().iter().filter(|(id, _)| matches!(id.kind(), Some(Kind::Key | Kind::Person | Kind::TopUps | Kind::Issuer)));
-        all.map(|(id, resource)| (id.clone(), resource.body.clone())).collect()
+        // When and by which token they were last confirmed gives no access.
+        let person = |body| Person { confirmed_at: 0, token_ids: Vec::new(), ..Person::decode(body).unwrap() }.encode_to_vec().into();
+        let body = |id: &Id, body: Bytes| if id.kind() == Some(Kind::Person) { person(body) } else { body };
+        all.map(|(id, resource)| (id.clone(), body(id, resource.body.clone()))).collect()
     }
 }
 
@@ -93,6 +98,8 @@ fn issuer(body: &str) -> command::Body {
 fn a_restore_ends_with_the_access_that_the_lost_cluster_had() {
     let erase = command::Body::ErasePerson(ErasePerson { people: vec![ANN.into()], keys: Vec::new() });
     let shorten = command::Body::EditKey(EditKey { public_id: "a".into(), expires_at: Some(50), ..EditKey::default() });
+    let claims = r#"{"sub":"ann","groups":["interns"]}"#.into();
+    let moved = command::Body::RecordToken(RecordToken { person: ANN.into(), issued_at: 9, claims, ..RecordToken::default() });
     let histories = [
         vec![revoke("a")],
         vec![set_key_disabled("a", true), rotate("a"), shorten],
@@ -102,6 +109,7 @@ fn a_restore_ends_with_the_access_that_the_lost_cluster_had() {
         vec![change(&[], &[(Kind::Workspace, "eng")], true).body.unwrap()],
         vec![issuer(r#"{"disabled_subjects":["bob"],"issuer":"x"}"#)],
         vec![pay("invoice", 7)],
+        vec![moved],
     ];
     for history in histories {
         let mut original = Cluster::company(FeatureLevel::V8);

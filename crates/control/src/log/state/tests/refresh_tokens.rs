@@ -71,13 +71,6 @@ fn a_refusal_suspends_until_the_next_sign_in_unless_that_came_first() {
 }
 
 #[test]
-fn a_restored_cluster_uses_no_token_of_its_backup() {
-    let mut cluster = signed_in();
-    cluster.state.succeed("old".into(), Vec::new(), 2);
-    assert_eq!(cluster.state.refresh_tokens().count(), 0);
-}
-
-#[test]
 fn a_new_holder_of_a_token_reaches_edges_and_makes_no_plan_stale() {
     let mut cluster = signed_in();
     let revision = cluster.state.revision();
