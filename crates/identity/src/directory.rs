@@ -26,8 +26,20 @@ impl DirectoryName {
             Self::UserName => "name",
             Self::Email => "email",
         };
-        format!("{}#{attribute}:{}", issuer.trim_end_matches('/'), value.to_lowercase())
+        format!("{}#{attribute}:{}", directory_of(issuer), value.to_lowercase())
     }
+}
+
+/// What names the directory of the identity provider with this URL. Okta and Entra have several URLs for the same users.
+#[must_use]
+pub fn directory_of(issuer: &str) -> String {
+    let issuer = issuer.trim_end_matches('/');
+    if let Some(tenant) = issuer.strip_prefix("https://sts.windows.net/") {
+        return format!("https://login.microsoftonline.com/{tenant}/v2.0");
+    }
+    // Each authorization server of an Okta organization is at `/oauth2/ID`.
+    let organization = issuer.rsplit_once("/oauth2/").filter(|(_, server)| *server == "default" || server.starts_with("aus"));
+    organization.map_or(issuer, |(organization, _)| organization).to_owned()
 }
 
 impl Claims {
@@ -67,6 +79,20 @@ fn names(issuer: &str, subject: Option<&str>, claims: &Claims) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_urls_of_one_tenant_name_one_directory() {
+        for (one, other, is_same) in [
+            ("https://acme.okta.com", "https://acme.okta.com/oauth2/default", true),
+            ("https://acme.okta.com/", "https://acme.okta.com/oauth2/aus1x2y", true),
+            ("https://sts.windows.net/t1/", "https://login.microsoftonline.com/t1/v2.0", true),
+            ("https://sts.windows.net/t1/", "https://login.microsoftonline.com/t2/v2.0", false),
+            ("https://idp.test/oauth2/acme", "https://idp.test/oauth2/shop", false),
+            ("https://idp.test/realms/a", "https://idp.test/realms/b", false),
+        ] {
+            assert_eq!(directory_of(one) == directory_of(other), is_same, "{one} {other}");
+        }
+    }
 
     #[test]
     fn an_id_goes_before_a_name_and_an_unverified_address_names_nobody() {

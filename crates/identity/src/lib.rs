@@ -15,7 +15,7 @@ mod token;
 
 pub use claims::{Claims, Undecided};
 pub use client::{Authorization, Client, Pkce, SecretIn};
-pub use directory::DirectoryName;
+pub use directory::{DirectoryName, directory_of};
 pub use discovery::{Metadata, is_confidential};
 pub use jsonwebtoken::Algorithm;
 pub use person::PersonId;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tidegate_identity::{Claims, PersonId, Undecided, is_confidential};
+use tidegate_identity::{Claims, PersonId, Undecided, directory_of, is_confidential};
 use tidegate_proto::v1::DirectoryEntry;
 
 use super::WorkspaceConfig;
@@ -76,7 +76,7 @@ impl IssuerConfig {
         listing: Option<&'a DirectoryEntry>,
     ) -> Option<DirectoryGroups<'a>> {
         let listing = listing.filter(|listing| listing.has_groups)?;
-        let scim = all.into_iter().filter(|entry| PersonId::is_same_issuer(&entry.issuer, issuer)).find_map(|entry| entry.scim.as_ref())?;
+        let scim = all.into_iter().filter(|entry| entry.shares_directory_with(issuer)).find_map(|entry| entry.scim.as_ref())?;
         (scim.authority == Authority::Directory).then(|| DirectoryGroups { claim: &scim.groups_claim, names: &listing.groups })
     }
 
@@ -101,6 +101,10 @@ impl IssuerConfig {
         let entries = all.iter().filter(|entry| if has_own { is_own(entry) } else { entry.keys != KeySource::Kubernetes });
         let mut mappings = entries.flat_map(|entry| &entry.mappings);
         mappings.any(|mapping| mapping.restricts() && mapping.workspace.as_deref().is_none_or(|name| Some(name) == workspace))
+    }
+
+    fn shares_directory_with(&self, issuer: &str) -> bool {
+        directory_of(&self.issuer) == directory_of(issuer)
     }
 
     /// Whether `disabled_subjects` has this subject.
@@ -232,6 +236,12 @@ impl Validator<'_> {
         let known: Vec<String> = workspaces.0.iter().map(|(name, _)| name.clone()).collect();
         let each = issuers.0.iter().map(|(name, raw)| {
             self.slug_of(name, "an issuer", place);
+            let digest = |entry: &IssuerConfig| entry.scim.as_ref().map(|scim| scim.token_digest);
+            let shares_token = |other: &IssuerConfig| digest(raw).is_some() && digest(other) == digest(raw);
+            if let Some((other, _)) = issuers.0.iter().find(|(_, other)| shares_token(other) && !other.shares_directory_with(&raw.issuer)) {
+                let message = format!("`{other}` has the same SCIM token, and another directory");
+                self.error(place.get(name).get("scim"), message, "give each a token of its own, and connect the directory once for each");
+            }
             for (index, workspace) in raw.mappings.iter().enumerate().filter_map(|(index, one)| Some((index, one.workspace.as_ref()?))) {
                 self.reference(workspace, &known, "workspace", "workspaces", place.get(name).get("mappings").item(index).get("workspace"));
             }
@@ -248,6 +258,11 @@ impl Validator<'_> {
         if !is_listed && of_people.any(ClaimMapping::restricts) {
             let message = "`issuers` has no entry for this URL, so personal keys are rejected wherever a mapping has restrictions";
             self.warning(place, message, "add an entry with this `issuer` and the same mappings");
+        }
+        let mut with_scim = entries().filter(|entry| entry.scim.is_some()).peekable();
+        if with_scim.peek().is_some() && !with_scim.any(|entry| entry.shares_directory_with(issuer)) {
+            let message = "no SCIM directory is for this URL, so none stops personal keys and sessions";
+            self.warning(place, message, "add `scim` to an entry of `issuers` with this `issuer`");
         }
     }
 

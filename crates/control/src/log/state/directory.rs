@@ -13,7 +13,7 @@ mod users;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use tidegate_identity::DirectoryName;
+use tidegate_identity::{DirectoryName, directory_of};
 use tidegate_proto::v1::{
     DirectoriesSection, DirectoryAction, DirectoryCounters, DirectoryGroup, DirectoryUser, EditDirectory, Rejected, RejectionCode,
     StoredDirectory,
@@ -46,8 +46,8 @@ pub(crate) struct Directory {
 impl State {
     /// Empty if the issuer's directory has never called.
     pub(crate) fn directory(&self, issuer: &str) -> Directory {
-        let issuer = issuer.trim_end_matches('/');
-        self.directories.0.get(issuer).cloned().unwrap_or_else(|| Directory { issuer: issuer.into(), ..Directory::default() })
+        let issuer = directory_of(issuer);
+        self.directories.0.get(&*issuer).cloned().unwrap_or_else(|| Directory { issuer: issuer.into(), ..Directory::default() })
     }
 
     pub(super) fn has_directory_user(&self, id: &str) -> bool {
