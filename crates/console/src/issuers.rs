@@ -33,7 +33,7 @@ impl<'a> Issuers<'a> {
     }
 
     pub(crate) fn disable(&self, person: &PersonId) -> bool {
-        self.entries.iter().flat_map(|entry| &entry.disabled_subjects).any(|subject| subject == person.subject())
+        self.entries.iter().flat_map(|entry| &entry.disabled_subjects).any(|subject| PersonId::is_same_subject(subject, person.subject()))
     }
 
     fn deciding(&self, claims: &Claims) -> Option<&'a IssuerInfo> {

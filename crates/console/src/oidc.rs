@@ -167,11 +167,14 @@ impl Oidc {
     ) -> std::result::Result<Claims, String> {
         const OTHER_PERSON: &str = "it describes another person";
         let userinfo = provider.metadata.userinfo_endpoint.as_ref().zip(tokens.access_token.as_ref());
-        // A refresh need not return an ID token. The stored claims then stand for what the userinfo endpoint leaves out.
+        // A refresh need not return an ID token.
         let Some(id_token) = &tokens.id_token else {
             let Some((endpoint, access_token)) = userinfo else { return Ok(known) };
-            let mut claims = self.userinfo(endpoint, access_token).await?;
-            return if claims.add_userinfo(known) { Ok(claims) } else { Err(OTHER_PERSON.to_owned()) };
+            let userinfo = self.userinfo(endpoint, access_token).await?;
+            if userinfo.get("sub") != known.get("sub") {
+                return Err(OTHER_PERSON.to_owned());
+            }
+            return known.updated_by(&userinfo, wanted.iter().copied()).ok_or_else(|| "it lacks a claim of the sign-in".to_owned());
         };
         let mut claims = self.verify(id_token, provider, now_ms).await.map_err(|error| error.message)?;
         self.client(provider).check_refreshed_id_token(&claims, now_ms / 1_000).map_err(|error| error.message())?;

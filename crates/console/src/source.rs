@@ -209,7 +209,7 @@ pub struct PersonInfo {
     pub name: String,
     /// Whether they have no access.
     pub disabled: bool,
-    /// When they were last disabled, in Unix milliseconds. Sessions from before stay ended.
+    /// When they were last disabled or suspended, in Unix milliseconds. Sessions from before stay ended.
     pub disabled_ms: u64,
     /// The `sub` of their last sign-in, if they have a key that is not revoked.
     pub key_holder: Option<String>,

@@ -47,6 +47,8 @@ pub struct PersonView {
     pub id: String,
     #[serde(flatten)]
     pub spec: PersonSpec,
+    /// Whether their SCIM directory has deactivated or deleted them.
+    pub deactivated: bool,
     /// The ids of their personal keys that are not revoked.
     pub keys: Vec<String>,
     /// The ids of those that are. What they have spent stays with the person.

@@ -52,7 +52,15 @@ fn usage_ids(person: &PersonView, catalog: &Catalog) -> Vec<String> {
 }
 
 fn state(person: &PersonView) -> Markup {
-    if person.spec.disabled { ui::state("off", "Disabled") } else { ui::state("ok", "Active") }
+    if person.spec.disabled {
+        ui::state("off", "Disabled")
+    } else if person.deactivated {
+        ui::state("off", "Deactivated")
+    } else if person.spec.suspended_at.is_some() {
+        ui::state("warn", "Suspended")
+    } else {
+        ui::state("ok", "Active")
+    }
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {

@@ -66,7 +66,16 @@ impl TeamKeys {
 
 fn person_view(id: &str, mut person: Person, state: &State, team_keys: &TeamKeys) -> PersonView {
     let (keys, revoked_keys) = std::mem::take(&mut person.keys).into_iter().partition(|key| state.get(Kind::Key, key).is_some());
-    PersonView { id: id.to_owned(), team_keys: team_keys.created_by(id, &person), spec: person.into(), keys, revoked_keys, claims: None }
+    let deactivated = PersonId::parse(id).and_then(|id| state.listing_of(&id)).is_some_and(|listing| !listing.active);
+    PersonView {
+        id: id.to_owned(),
+        deactivated,
+        team_keys: team_keys.created_by(id, &person),
+        spec: person.into(),
+        keys,
+        revoked_keys,
+        claims: None,
+    }
 }
 
 pub(super) async fn list(admin: Admin, consistency: Consistency, Query(query): Query<PeopleQuery>) -> Result<Json<PeopleList>> {
@@ -127,9 +136,14 @@ pub(super) async fn enable(
     let state = admin.read(context.consistency).await?;
     let id = admin.find_person(&state, &path.id).await?;
     let ids = ids_of(&state, &id);
-    let is_listed = |subject: &String| ids.iter().any(|id| id.subject() == subject);
+    let is_listed = |subject: &String| ids.iter().any(|id| PersonId::is_same_subject(id.subject(), subject));
     if issuers(&state).any(|(_, issuer)| id.is_at(&issuer.issuer) && issuer.disabled_subjects.iter().any(is_listed)) {
         let message = format!("`{id}` is in `disabled_subjects` of their issuer: remove them there, and apply the file");
+        return Err(AdminError::new(StatusCode::CONFLICT, "conflict", message));
+    }
+    let is_disabled_here = ids.iter().filter_map(|id| state.person(id.as_str())).any(|person| person.disabled);
+    if !is_disabled_here && state.listing_of(&id).is_some_and(|listing| !listing.active) {
+        let message = format!("their SCIM directory has deactivated `{id}`: activate them there");
         return Err(AdminError::new(StatusCode::CONFLICT, "conflict", message));
     }
     let other_keys = keys_of(&state, &ids).map(|key| key.public_id).collect();

@@ -158,8 +158,12 @@ impl Issuers {
             [subject].into_iter().chain(others.filter(|other| *other != subject)).map(|one| PersonId::new(iss, one)).collect();
         let directory_names = claims.directory_names(iss, subject_claim);
         let listing = people.listing(&directory_names).cloned();
-        let is_listed = self.entries_of(iss).any(|entry| ids.iter().any(|id| entry.disables(id.subject())));
-        if is_listed || listing.as_ref().is_some_and(|listing| !listing.active) {
+        let subjects = || ids.iter().map(PersonId::subject).chain(claims.subject("email").ok());
+        let is_listed = self.entries_of(iss).any(|entry| subjects().any(|subject| entry.disables(subject)));
+        // A leaver's last token does not become that of whoever gets their address.
+        let is_of_leaver =
+            |listing: &DirectoryEntry| listing.deactivated_ms != 0 && claims.issued_at().is_some_and(|at| at < listing.replaced_at);
+        if is_listed || listing.as_deref().is_some_and(|listing| !listing.active || is_of_leaver(listing)) {
             return Err(AuthFailure::PersonDisabled);
         }
 

@@ -33,7 +33,7 @@ pub struct IssuerConfig {
     /// Whether the claim `email` counts only with `email_verified` or Entra's `xms_edov`. A mapping that tests `email` needs this setting, unless
     /// it tests one of those claims too.
     pub email_verification: Option<EmailVerification>,
-    /// People who have no access, by the value of `subject_claim`: no tokens, console sessions or personal keys. In a mesh, prefer
+    /// People who have no access, by the value of `subject_claim`, `sub` or `email`: no tokens, console sessions or personal keys. In a mesh, prefer
     /// `tidegate people disable`, which also finds their other IDs.
     #[serde(default)]
     pub disabled_subjects: Vec<String>,
@@ -110,7 +110,7 @@ impl IssuerConfig {
     /// Whether `disabled_subjects` has this subject.
     #[must_use]
     pub fn disables(&self, subject: &str) -> bool {
-        self.disabled_subjects.iter().any(|disabled| disabled == subject)
+        self.disabled_subjects.iter().any(|disabled| PersonId::is_same_subject(disabled, subject))
     }
 }
 

@@ -67,11 +67,14 @@ def company(server, world):
 
 def test_a_leavers_key_stops_and_only_a_later_token_or_sign_in_brings_it_back(company, world):
     key = company.key_of("ann")
+    session = Console().sign_in("ann", "engineers")
     last_token = company.token("engineers")
     del world.people["ann"]
     company.wait_for_refresh()
     until(lambda: company.status(key) == 403)
     assert "Sign in to the console again" in company.server.chat(key, LARGE).text
+    assert session.client.get("/keys").status_code != 200
+    assert "suspended" in company.server.run("people", "list")
 
     assert company.status(last_token) == 200
     until(lambda: "jwt:company:ann" in company.server.run("usage", "--by", "key"))
@@ -131,6 +134,25 @@ def test_somebody_who_has_only_used_tokens_stays_disabled_under_a_new_address(se
     server.run("people", "disable", "ann@example.org")
     assert company.status(company.token("engineers", email="ann.new@example.org")) == 401
     assert company.status(company.token("engineers", email="bob@example.org", sub="bob")) == 200
+
+
+def test_a_listed_address_is_disabled_in_any_letter_case_and_under_any_subject_claim(server, world):
+    company = Company(server, world, disabled_subjects=["Ann@example.org"])
+    until(lambda: company.status(company.token("engineers", email="bob@example.org", sub="bob")) == 200)
+    assert company.status(company.token("engineers")) == 401
+
+
+def test_a_restore_keeps_a_change_of_team_and_goes_on_asking_the_issuer(company, server, world):
+    ann, bob = company.key_of("ann"), company.key_of("bob")
+    server.run("control", "backup", "--output=night.backup")
+    Console().sign_in("ann", "interns")
+    until(lambda: company.status(ann) == 403)
+    server.environment["TIDEGATE_DATA_DIR"] = str(server.folder / "restored")
+    company.start("--restore=night.backup", "--sealing-key=data/secrets/sealing-key")
+    assert [company.status(ann), company.status(ann, SMALL), company.status(bob)] == [403, 200, 200]
+    del world.people["bob"]
+    company.wait_for_refresh()
+    until(lambda: company.status(bob) == 403)
 
 
 def test_a_mapping_on_an_address_must_say_whether_it_is_verified(company, server):

@@ -192,8 +192,16 @@ fn list(search: &str, limit: Option<usize>, plane: &ControlPlane, output: &mut O
         output.line(&response);
         return Ok(());
     }
-    let rows = people.into_iter().map(|PersonView { id, spec, keys, .. }| {
-        let state = if spec.disabled { "disabled" } else { "enabled" };
+    let rows = people.into_iter().map(|PersonView { id, spec, keys, deactivated, .. }| {
+        let state = if spec.disabled {
+            "disabled"
+        } else if deactivated {
+            "deactivated"
+        } else if spec.suspended_at.is_some() {
+            "suspended"
+        } else {
+            "enabled"
+        };
         vec![id, or_dash(spec.name), state.to_owned(), joined(&spec.workspaces), joined(&keys)]
     });
     output.text(table(&["ID", "NAME", "STATE", "MEMBER OF", "KEYS"], rows));

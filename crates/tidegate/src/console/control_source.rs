@@ -291,11 +291,11 @@ impl Source for ControlSource {
 
     fn person(&self, id: &PersonId) -> Option<PersonInfo> {
         let state = self.published.load();
-        let Person { name, disabled, disabled_ms, claims, keys, workspaces, .. } =
+        let Person { name, disabled, disabled_ms, claims, keys, workspaces, suspended_at, .. } =
             state.person(id.as_str()).or_else(|| state.disabled_as(id))?;
         let claims = keys.iter().any(|key| state.get(Kind::Key, key).is_some()).then(|| Claims::parse(&claims)).flatten();
         let key_holder = claims.and_then(|claims| claims.get("sub").as_str().map(str::to_owned));
-        Some(PersonInfo { name, disabled, disabled_ms, key_holder, workspaces })
+        Some(PersonInfo { name, disabled, disabled_ms: disabled_ms.max(suspended_at * 1_000), key_holder, workspaces })
     }
 
     fn ids_of_sub(&self, issuer: &str, sub: &str) -> Vec<PersonId> {

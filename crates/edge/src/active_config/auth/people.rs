@@ -165,7 +165,9 @@ impl Person {
         // `subject_claim` may have changed since the sign-in.
         let subject_by = |claim: &str| claims.as_ref().and_then(|claims| claims.subject(claim).ok()).unwrap_or(self.id.subject());
         let is_listed = |entry: &IssuerConfig| {
-            [self.id.subject(), subject_by("sub"), subject_by(&entry.subject_claim)].into_iter().any(|subject| entry.disables(subject))
+            [self.id.subject(), subject_by("sub"), subject_by("email"), subject_by(&entry.subject_claim)]
+                .into_iter()
+                .any(|subject| entry.disables(subject))
         };
         let counted_as = |entry: &IssuerConfig| PersonId::new(&entry.issuer, subject_by(&entry.subject_claim)).usage_key(&entry.name);
         if self.record.disabled || entries().any(is_listed) || listing.is_some_and(|listing| !listing.active) {

@@ -38,5 +38,6 @@ fn confirmed_claims(issuer: &IssuerConfig, person: &Person, token: &Claims, issu
     if updated != stored {
         return Some(updated.to_stored());
     }
-    record.is_confirmation_due(issued_at).then(|| record.claims.to_vec())
+    let is_replaced = person.listing.as_ref().is_some_and(|listing| listing.replaced_at > record.confirmed_at);
+    (is_replaced || record.is_confirmation_due(issued_at)).then(|| record.claims.to_vec())
 }
