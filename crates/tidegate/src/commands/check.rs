@@ -34,8 +34,9 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
     } else {
         crate::config_file::load(&args.file, &Environment::of_process(), secrets)
     };
+    let mut faults = Vec::new();
     if let Some(config) = &config {
-        let mut faults = tidegate_edge::auth::find_faults(&config.mesh, &EdgeFacts::default()).faults;
+        faults = tidegate_edge::auth::find_faults(&config.mesh, &EdgeFacts::default()).faults;
         // The variables that add providers may be set only where the edge runs.
         faults.retain(|fault| fault.effect != FaultEffect::LacksProvider || secrets == Secrets::Required);
         fault::add_to_report(&faults, &mut report);
@@ -45,7 +46,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
     let is_good = !report.has_errors();
     let config = if is_good { config } else { None };
     let probes = config.as_ref().filter(|_| args.probe).map(|config| probe::all(&config.mesh)).transpose()?.unwrap_or_default();
-    let upgrade_notes = config.as_ref().map(|config| upgrade::notes(config, is_for_server)).unwrap_or_default();
+    let upgrade_notes = config.as_ref().map(|config| upgrade::notes(config, &faults, is_for_server)).unwrap_or_default();
     if args.json {
         let result = CheckResult { probes: &probes, upgrade_notes, good: is_good, ..CheckResult::of(config.as_ref(), &report) };
         output.line(serde_json::to_string_pretty(&result)?);

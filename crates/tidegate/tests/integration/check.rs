@@ -49,6 +49,8 @@ fn it_names_only_the_changes_of_this_release_that_apply() {
         (preferring(json!({ "data_collection": "allow" })), None),
         (preferring(json!({ "order": ["b"] })), None),
         (preferring(json!({ "ignore": ["a"] })), None),
+        (preferring(json!({ "order": ["b"], "allow_fallbacks": false })), Some("now binds in `defaults`")),
+        (json!({ "organisations": { "acme": { "limits": [{ "spend_per_day": 1, "model": "one" }] } } }), Some("a restriction now binds")),
         (guarded("both"), Some("scan attached text files")),
         (guarded("responses"), None),
         (json!({ "role_bindings": { "sre": { "role": "viewer", "groups": ["sre"] } } }), Some("a personal key stops")),

@@ -7,6 +7,7 @@ use tidegate_config::Config;
 use tidegate_edge::config::{EdgeConfig, MeshConfig};
 use tidegate_routing::{Intent, ModelIndex, Plan, Timestamp};
 use tidegate_runtime::ops::OpsAddress;
+use tidegate_spec::fault::{Fault, FaultEffect};
 
 use super::SHOWN;
 use crate::config_file::ControlNode;
@@ -15,7 +16,7 @@ use crate::config_file::ControlNode;
 pub(super) const PREVIOUS: &str = "0.6.0";
 
 /// One sentence for each change that applies. `tidegate serve` has always protected its reports.
-pub(super) fn notes(config: &Config, is_for_server: bool) -> Vec<String> {
+pub(super) fn notes(config: &Config, faults: &[Fault], is_for_server: bool) -> Vec<String> {
     let Config { edge, mesh, .. } = config;
     let mut notes = Vec::new();
     if !is_for_server && protects_reports(edge) {
@@ -28,6 +29,13 @@ pub(super) fn notes(config: &Config, is_for_server: bool) -> Vec<String> {
 
     if !mesh.defaults.publish_models && !mesh.defaults.anonymous {
         notes.push("the lists of models and providers need an API key, unless `defaults.publish_models` is set".to_owned());
+    }
+    for fault in faults.iter().filter(|fault| fault.effect == FaultEffect::NeedsLevel8) {
+        notes.push(format!("a restriction now binds: {}", fault.problem.message));
+    }
+    let mut preferences = mesh.keys.iter().map(|key| &key.preferences).chain([&mesh.defaults.preferences]);
+    if preferences.any(|preferences| !preferences.order.is_empty() && preferences.allow_fallbacks == Some(false)) {
+        notes.push("`order` with `allow_fallbacks: false` now binds in `defaults` and on API keys".to_owned());
     }
     let reordered = reordered_models(mesh);
     if !reordered.is_empty() {
