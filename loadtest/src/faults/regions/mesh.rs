@@ -145,6 +145,8 @@ fn mesh_config(network: &Network) -> Value {
 
 /// The cluster may still be electing its leader, on a machine that runs dozens of gateways.
 const ADMIN_TIMEOUT_SECONDS: &str = "60";
+/// Where commands find the admin tokens of control nodes.
+const DATA_HOME: &str = "XDG_DATA_HOME";
 
 #[cfg(test)]
 mod tests {
@@ -157,5 +159,3 @@ mod tests {
         assert_eq!(providers["second"]["preferred_in"], json!(REGIONS));
     }
 }
-/// Where commands find the admin tokens of control nodes.
-const DATA_HOME: &str = "XDG_DATA_HOME";
