@@ -32,6 +32,7 @@ const CONVERTED: &[(&str, &[&str])] = &[
     ("raft_address", &["advertise"]),
     ("route", &["methods"]),
     ("sentinel_auth", &["sentinel_username", "sentinel_password"]),
+    ("tested_claims", &["email_verification"]),
     ("timeout", &["kek_timeout"]),
     ("when", &["image_model", "image_quality"]),
 ];
