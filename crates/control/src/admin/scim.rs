@@ -138,9 +138,13 @@ impl Call<'_> {
             removed_members: members.removed.into_iter().collect(),
             ..self.edit(action, resource_type, id)
         };
+        let is_deactivation = action != DirectoryAction::Create && edit.active == Some(false);
         let revision = self.submit(edit).await?;
 
         let reader = self.reader(self.admin.parts.published.load());
+        if is_deactivation && resource_type == ResourceType::User && reader.directory.user(id).is_none() {
+            return Err(Error::with_status(404, "This user is deactivated, but a restore has lost their attributes. Create them again."));
+        }
         // Adding one member must not cost a list of all. RFC 7644 allows 204 unless the client has named attributes.
         if action == DirectoryAction::Patch && !query.names_attributes() && reader.is_large_group(id) {
             return Ok(ManageReply { status: 204, revision, ..ManageReply::default() });
