@@ -109,6 +109,9 @@ impl Admin {
     /// If it may be `stale`, it needs no quorum.
     pub(super) async fn backup(&self, stale: bool) -> Result<WriteBackup> {
         let consensus = &self.standing()?.consensus;
+        if !stale {
+            self.wait_until_introduced(consensus.status().node_id).await;
+        }
         let snapshot = match (stale, self.fence()) {
             (true, _) => consensus.backup_without_quorum(Box::new(Applied(Machine::new()))).await,
             (false, Some(why)) => Err(BackupError::Stopped(why)),
@@ -119,6 +122,16 @@ impl Admin {
             Some(usage) => Ok(usage.backup(snapshot, stale).await?),
             None => Ok(Box::new(move |out| out.write_all(&snapshot))),
         }
+    }
+
+    /// A restore finds later revocations by the data directories in the backup, and a node writes its own shortly after its start.
+    async fn wait_until_introduced(&self, node_id: u64) {
+        let mut states = self.parts.published.watch();
+        let introduced = states.wait_for(|state| {
+            state.feature_level() < FeatureLevel::V8 || state.members_meta().get(&node_id).is_some_and(|own| !own.data_directory.is_empty())
+        });
+        // A backup without the directory is better than none.
+        let _ = timeout(INTRODUCTION, introduced).await;
     }
 
     pub(super) async fn restore_file(&self, context: &WriteContext, cluster_id: String, path: PathBuf) -> Result<Restored> {
@@ -202,3 +215,4 @@ fn failed(error: BackupError) -> AdminError {
 const CHUNK_BYTES: usize = 256 << 10;
 /// Longer than a client needs to send one part to its bucket.
 const STALL: Duration = Duration::from_secs(300);
+const INTRODUCTION: Duration = Duration::from_secs(6);
