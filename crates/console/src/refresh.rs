@@ -26,14 +26,14 @@ pub(crate) async fn run(app: &App, shutdown: &tidegate_runtime::Shutdown) {
 
 /// The token for the cluster to store; empty without one.
 pub(crate) fn seal(app: &App, oidc: &Oidc, person: &PersonId, token: Option<&str>) -> Vec<u8> {
-    let sealed = |token| app.sealer.seal(Purpose::RefreshToken, &(&oidc.config.client_id, person.as_str(), token), u64::MAX);
+    let sealed = |token| app.refresh_sealer.seal(Purpose::RefreshToken, &(&oidc.config.client_id, person.as_str(), token), u64::MAX);
     token.map(sealed).unwrap_or_default().into_bytes()
 }
 
-/// `None` if the session key, the provider or the client has changed. The provider would refuse the token of another client.
+/// `None` if the key, the provider or the client has changed. The provider would refuse the token of another client.
 fn open(app: &App, oidc: &Oidc, stored: &StoredSignIn) -> Option<String> {
     let (client_id, person, token): (String, String, String) =
-        app.sealer.open(Purpose::RefreshToken, str::from_utf8(&stored.refresh_token).ok()?, 0)?;
+        app.refresh_sealer.open(Purpose::RefreshToken, str::from_utf8(&stored.refresh_token).ok()?, 0)?;
     (client_id == oidc.config.client_id && person == stored.person.as_str() && stored.person.is_at(oidc.issuer())).then_some(token)
 }
 

@@ -70,6 +70,9 @@ pub struct ConsoleConfig {
     /// The secret itself. It also seals sign-in links.
     #[serde(skip)]
     pub session_key: SecretString,
+    /// Seals refresh tokens instead of the session key. `tidegate serve` has one, because a restore makes its session key anew.
+    #[serde(skip)]
+    pub refresh_token_key: Option<SecretString>,
     /// As the whole process has it.
     #[serde(skip)]
     pub clients: ClientAddresses,
@@ -94,6 +97,7 @@ impl ConsoleConfig {
             author_countries: BTreeMap::new(),
             demo: false,
             session_key,
+            refresh_token_key: None,
             clients: ClientAddresses::default(),
         }
     }

@@ -19,7 +19,7 @@ use tidegate_edge::config::{ControlEndpoint, ControlLinkConfig, MeshConfig};
 use tidegate_edge::control_link::{ControlServices, nothing};
 use tidegate_edge::{Edge, FileDifference, Services};
 use tidegate_proto::Kind;
-use tidegate_runtime::sealing::KekSource;
+use tidegate_runtime::sealing::{KekSource, KekStore};
 use tidegate_runtime::signals::{StopSignals, reload_signals};
 use tidegate_runtime::telemetry::{SpanBridge, Telemetry};
 use tidegate_runtime::tls::Reloader;
@@ -90,7 +90,7 @@ impl Server {
         let registry = Registry::new();
         let background = Tasks::new();
         let api = setup.config.edge.listeners.first().context("the API has no listener")?;
-        let console = ConsolePlan::new(setup.config.process.console.take().context("the console has no settings")?, api);
+        let mut console = ConsolePlan::new(setup.config.process.console.take().context("the console has no settings")?, api);
         if !options.is_dev {
             console.require_confidential()?;
         }
@@ -135,12 +135,10 @@ impl Server {
         if !options.is_dev {
             config.edge.admin_tokens.clone_from(&tokens);
         }
-        let files = ControlFiles {
-            identity: None,
-            kek: Some(KekSource::File(directory.secret_path(Secret::SealingKey))),
-            allowed: None,
-            skips_undecryptable: true,
-        };
+        let sealing_key = KekSource::File(directory.secret_path(Secret::SealingKey));
+        let keyring = KekStore::open(sealing_key.clone()).context("read the sealing key")?;
+        console.config.refresh_token_key = keyring.derive_secret("tidegate 2027 refresh tokens of a server");
+        let files = ControlFiles { identity: None, kek: Some(sealing_key), allowed: None, skips_undecryptable: true };
         let pepper = config.mesh.keys_pepper;
         let link = follow::services(&files, &mut config.edge, pepper.clone(), &services, &background)?;
         services.control = Some(ControlServices { dial, ..link.services });
