@@ -5,9 +5,9 @@ import urllib.parse
 
 import httpx
 import pytest
+from movable_clock import DAY, HOUR, MovableClock
 
 from conftest import CONSOLE, Console, until
-from movable_clock import DAY, HOUR, MovableClock
 
 SMALL, LARGE = "acme/small", "acme/large"
 
@@ -159,7 +159,9 @@ def test_a_mapping_on_an_address_must_say_whether_it_is_verified(company, server
     issuer = company.settings["issuers"]["company"] | {"audiences": ["other"], "mappings": [{"claims": {"email": "*@example.org"}}]}
 
     def apply(**settings):
-        return server.attempt("apply", "--yes", "--manager=other", "-f", server.write("more.yaml", {"issuers": {"other": issuer | settings}}))
+        return server.attempt(
+            "apply", "--yes", "--manager=other", "-f", server.write("more.yaml", {"issuers": {"other": issuer | settings}})
+        )
 
     assert "email_verification" in apply().stderr
     for verification, unstated in (("required", 403), ("waived", 200)):
@@ -168,7 +170,8 @@ def test_a_mapping_on_an_address_must_say_whether_it_is_verified(company, server
         assert company.status(company.token(aud="other")) == unstated
 
 
-def test_a_sign_in_asks_for_a_refresh_token_unless_the_client_may_not(company):
+@pytest.mark.usefixtures("company")
+def test_a_sign_in_asks_for_a_refresh_token_unless_the_client_may_not():
     def asked(response):
         return dict(urllib.parse.parse_qsl(httpx.URL(response.headers["location"]).query.decode()))
 

@@ -37,7 +37,9 @@ class World(loopback.Server):
 
     def token(self, claims: dict[str, Any]) -> str:
         now = int(time.time()) + self.ahead
-        return jwt.encode({"iss": f"{self.url}/login", "aud": "tidegate", "iat": now, "exp": now + 3_600} | claims, self.signing_key, "ES256")
+        return jwt.encode(
+            {"iss": f"{self.url}/login", "aud": "tidegate", "iat": now, "exp": now + 3_600} | claims, self.signing_key, "ES256"
+        )
 
 
 class Handler(loopback.Handler):
@@ -47,7 +49,10 @@ class Handler(loopback.Handler):
         issuer = f"{self.server.url}/login"
         if self.path.endswith("/openid-configuration"):
             addresses = {"authorization_endpoint": "/authorize", "token_endpoint": "/token", "jwks_uri": "/keys"}
-            self.respond({"issuer": issuer, "scopes_supported": ["openid", "offline_access"]} | {name: issuer + path for name, path in addresses.items()})
+            self.respond(
+                {"issuer": issuer, "scopes_supported": ["openid", "offline_access"]}
+                | {name: issuer + path for name, path in addresses.items()}
+            )
         elif self.path == "/login/keys":
             self.respond({"keys": [jwt.algorithms.ECAlgorithm.to_jwk(self.server.signing_key.public_key(), as_dict=True)]})
         elif isinstance(fault := self.server.faults.get(self.path.split("/")[1]), int):
