@@ -191,7 +191,7 @@ async fn try_rollback(admin: &Admin, context: &WriteContext, request: &RollbackR
     let mut managers = state.history().managers_at(request.to);
     managers.retain(|id, _| !stay.contains_key(id));
     let keeps_credits = state.keep_credits(&mut wanted, &mut managers);
-    let keeps_disabled = state.keep_disabled_subjects(&mut wanted, &mut managers);
+    let keeps_decisions = state.keep_issuer_decisions(&mut wanted, &mut managers);
     let mut plan = plan_view(&state, &wanted, &managers, &stay, request.dry_run);
     let mut completed = false;
     if let Err(problems) = admin.validate(&state, &edges, &wanted, &Secrets::new(), !request.staged).await {
@@ -220,7 +220,7 @@ async fn try_rollback(admin: &Admin, context: &WriteContext, request: &RollbackR
         expect_revision(&state, request.expected_revision)?;
     }
     let expected_revision = request.expected_revision.or(Some(state.revision()));
-    let rollback = match stay.is_empty() && !keeps_credits && !keeps_disabled && !completed && bindings.is_empty() {
+    let rollback = match stay.is_empty() && !keeps_credits && !keeps_decisions && !completed && bindings.is_empty() {
         true => command::Body::Rollback(Rollback { to: request.to, expected_revision, staged: request.staged }),
         // A `Rollback` undoes exactly what has changed since. Here something is left out or added, so the changes are named.
         false => command::Body::Change(Change {

@@ -2537,6 +2537,8 @@ pub enum FinalFact {
     DirectoryGroups = 14,
     /// The target is a SCIM ID. No value.
     DirectoryUserDeleted = 15,
+    /// The issuer's `scim.token_digest`, as text.
+    ScimToken = 16,
 }
 impl FinalFact {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2561,6 +2563,7 @@ impl FinalFact {
             Self::PersonClaims => "FINAL_FACT_PERSON_CLAIMS",
             Self::DirectoryGroups => "FINAL_FACT_DIRECTORY_GROUPS",
             Self::DirectoryUserDeleted => "FINAL_FACT_DIRECTORY_USER_DELETED",
+            Self::ScimToken => "FINAL_FACT_SCIM_TOKEN",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2582,6 +2585,7 @@ impl FinalFact {
             "FINAL_FACT_PERSON_CLAIMS" => Some(Self::PersonClaims),
             "FINAL_FACT_DIRECTORY_GROUPS" => Some(Self::DirectoryGroups),
             "FINAL_FACT_DIRECTORY_USER_DELETED" => Some(Self::DirectoryUserDeleted),
+            "FINAL_FACT_SCIM_TOKEN" => Some(Self::ScimToken),
             _ => None,
         }
     }

@@ -92,8 +92,12 @@ pub(super) fn record(draft: &mut Draft<'_>, body: &command::Body) {
             }
             (Some(Kind::Issuer), before, Some(after)) => {
                 let subjects = issuers::disabled_subjects(&after);
-                if subjects != issuers::disabled_subjects(&before.unwrap_or_default()) {
+                let before = before.unwrap_or_default();
+                if subjects != issuers::disabled_subjects(&before) {
                     put(draft, FinalFact::DisabledSubjects, id.name(), serde_json::to_vec(&subjects).unwrap_or_default());
+                }
+                if let Some(digest) = issuers::scim_token(&after).filter(|digest| issuers::scim_token(&before).as_ref() != Some(digest)) {
+                    put(draft, FinalFact::ScimToken, id.name(), digest.into_bytes());
                 }
             }
             _ => {}
@@ -161,6 +165,7 @@ pub(super) fn take_back(draft: &mut Draft<'_>, records: &[FinalRecord]) {
             FinalFact::DisabledSubjects => {
                 issuers::set_disabled_subjects(draft, target, &serde_json::from_slice::<Vec<String>>(&record.value).unwrap_or_default());
             }
+            FinalFact::ScimToken => issuers::set_scim_token(draft, target, &String::from_utf8_lossy(&record.value)),
             FinalFact::Payment => {
                 if !credits::take_back(draft, CreditEntry::decode(record.value.clone()).unwrap_or_default()) {
                     continue;

@@ -1,4 +1,4 @@
-//! The `disabled_subjects` of issuers. They are configuration, but going back to an earlier one must enable nobody.
+//! The `disabled_subjects` and SCIM tokens of issuers. They are configuration, but going back to an earlier one must let nobody in.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -14,24 +14,20 @@ use super::resources::Reach;
 use super::{Id, State};
 
 impl State {
-    /// Makes changes that go back to an earlier configuration keep everybody disabled. Returns whether that altered them.
-    pub fn keep_disabled_subjects(&self, changes: &mut BTreeMap<Id, Option<Bytes>>, managers: &mut ManagerChanges) -> bool {
+    /// Makes changes that go back to an earlier configuration keep everybody disabled, and the present SCIM tokens. Returns whether that altered them.
+    pub fn keep_issuer_decisions(&self, changes: &mut BTreeMap<Id, Option<Bytes>>, managers: &mut ManagerChanges) -> bool {
         let mut is_altered = false;
         changes.retain(|id, wanted| {
             let Some(wanted) = wanted.as_mut().filter(|_| id.kind() == Some(Kind::Issuer)) else { return true };
-            let earlier = disabled_subjects(wanted);
             // An entry may have had another name.
             let is_same =
                 |(other, now): &(&Id, &Arc<Resource>)| *other == id || fields(&now.body).get("issuer") == fields(wanted).get("issuer");
-            let mut subjects: Vec<_> =
-                self.newest().of_kind(Kind::Issuer).filter(is_same).flat_map(|(_, now)| disabled_subjects(&now.body)).collect();
-            if subjects.iter().all(|subject| earlier.contains(subject)) {
+            let present: Vec<&Bytes> = self.newest().of_kind(Kind::Issuer).filter(is_same).map(|(_, now)| &now.body).collect();
+            let kept = with_decisions_of(wanted, &present);
+            if kept == *wanted {
                 return true;
             }
-            subjects.extend(earlier);
-            let mut seen = HashSet::new();
-            subjects.retain(|subject| seen.insert(subject.clone()));
-            *wanted = with_disabled_subjects(wanted, &subjects);
+            *wanted = kept;
             is_altered = true;
             let Some(now) = self.newest().get(id) else { return true };
             managers.remove(id);
@@ -39,6 +35,39 @@ impl State {
         });
         is_altered
     }
+}
+
+fn with_decisions_of(earlier: &Bytes, present: &[&Bytes]) -> Bytes {
+    let token = present.iter().find_map(|body| scim_token(body));
+    let body = token.and_then(|token| with_scim_token(earlier, &token)).unwrap_or_else(|| earlier.clone());
+    let earlier_subjects = disabled_subjects(earlier);
+    let mut subjects: Vec<_> = present.iter().flat_map(|body| disabled_subjects(body)).collect();
+    if subjects.iter().all(|subject| earlier_subjects.contains(subject)) {
+        return body;
+    }
+    subjects.extend(earlier_subjects);
+    let mut seen = HashSet::new();
+    subjects.retain(|subject| seen.insert(subject.clone()));
+    with_disabled_subjects(&body, &subjects)
+}
+
+pub(super) fn set_scim_token(draft: &mut Draft<'_>, issuer: &str, digest: &str) {
+    let id = Id::new(Kind::Issuer, issuer);
+    if let Some(body) = draft.body(&id).and_then(|body| with_scim_token(body, digest)) {
+        draft.put(&id, Some(body), Reach::All);
+    }
+}
+
+pub(super) fn scim_token(body: &[u8]) -> Option<String> {
+    fields(body).get("scim")?.get("token_digest")?.as_str().map(str::to_owned)
+}
+
+/// `None` if the entry has no `scim`, or this digest already.
+fn with_scim_token(body: &[u8], digest: &str) -> Option<Bytes> {
+    let mut fields = fields(body);
+    let stored = fields.get_mut("scim")?.get_mut("token_digest").filter(|stored| stored.as_str() != Some(digest))?;
+    *stored = digest.into();
+    Some(Value::Object(fields).to_string().into())
 }
 
 pub(super) fn set_disabled_subjects(draft: &mut Draft<'_>, issuer: &str, subjects: &[String]) {

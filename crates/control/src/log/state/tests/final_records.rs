@@ -214,8 +214,29 @@ fn a_rollback_keeps_disabled_subjects_and_undoes_the_rest() {
     let before = cluster.state.revision();
     cluster.run(issuer(r#"{"disabled_subjects":["bob"],"issuer":"new"}"#));
     let mut wanted = cluster.state.history().back_to(before).unwrap();
-    assert!(cluster.state.keep_disabled_subjects(&mut wanted, &mut ManagerChanges::new()));
+    assert!(cluster.state.keep_issuer_decisions(&mut wanted, &mut ManagerChanges::new()));
     assert_eq!(wanted[&Id::new(Kind::Issuer, "company")].as_deref(), Some(&br#"{"disabled_subjects":["bob"],"issuer":"old"}"#[..]));
+}
+
+#[test]
+fn a_replaced_scim_token_returns_by_neither_a_rollback_nor_a_restore() {
+    let id = Id::new(Kind::Issuer, "company");
+    let kept = &br#"{"issuer":"old","scim":{"token_digest":"second"}}"#[..];
+    let mut cluster = Cluster::company(FeatureLevel::V8);
+    cluster.run(issuer(r#"{"issuer":"old","scim":{"token_digest":"first"}}"#));
+    let before = cluster.state.revision();
+    let mut restored = cluster.restored();
+    cluster.run(issuer(r#"{"issuer":"new","scim":{"token_digest":"second"}}"#));
+
+    let mut wanted = cluster.state.history().back_to(before).unwrap();
+    assert!(cluster.state.keep_issuer_decisions(&mut wanted, &mut ManagerChanges::new()));
+    assert_eq!(wanted[&id].as_deref(), Some(kept));
+    restored.return_records(&cluster.records());
+    assert_eq!(restored.state.newest().get(&id).unwrap().body, kept);
+
+    cluster.run(issuer(r#"{"issuer":"new"}"#));
+    let mut wanted = cluster.state.history().back_to(before).unwrap();
+    assert!(!cluster.state.keep_issuer_decisions(&mut wanted, &mut ManagerChanges::new()), "a removal of `scim` can be undone");
 }
 
 #[test]
@@ -239,6 +260,6 @@ fn a_rollback_keeps_disabled_subjects_under_the_former_name_of_their_issuer() {
     let renamed = [(Kind::Issuer, "okta", r#"{"disabled_subjects":["bob"],"issuer":"x"}"#)];
     cluster.done(&change(&renamed, &[(Kind::Issuer, "company")], true));
     let mut wanted = cluster.state.history().back_to(before).unwrap();
-    assert!(cluster.state.keep_disabled_subjects(&mut wanted, &mut ManagerChanges::new()));
+    assert!(cluster.state.keep_issuer_decisions(&mut wanted, &mut ManagerChanges::new()));
     assert_eq!(wanted[&Id::new(Kind::Issuer, "company")].as_deref(), Some(renamed[0].2.as_bytes()));
 }
