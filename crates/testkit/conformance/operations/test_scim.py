@@ -334,18 +334,21 @@ def test_a_restore_brings_no_leaver_back(directory, server):
 def test_a_restore_keeps_later_changes_of_groups_and_deletions(directory, server):
     directory.start()
     ann, bob = (directory.create("/Users", userName=f"{name}@example.org") for name in ("ann", "bob"))
+    _, _, dis_key = directory.sign_in("di")
     engineers = directory.create("/Groups", displayName="engineers", members=[{"value": ann}])
     server.run("control", "backup", "--output=night.backup")
     directory.patch(f"/Groups/{engineers}", {"op": "remove", "path": f'members[value eq "{ann}"]'})
     directory.send("DELETE", f"/Users/{bob}", status=204)
-    cy, _ = (directory.create("/Users", userName=f"{name}@example.org") for name in ("cy", "di"))
+    cy, _, ed = (directory.create("/Users", userName=f"{name}@example.org") for name in ("cy", "di", "ed"))
+    directory.create("/Groups", displayName="interns", members=[{"value": ann}])
+    directory.patch(f"/Groups/{engineers}", {"op": "add", "path": "members", "value": [{"value": ed}]})
     server.stop()
 
     server.environment["TIDEGATE_DATA_DIR"] = str(server.folder / "restored")
     server.start("--config", "server.yaml", "--restore=night.backup", "--sealing-key=data/secrets/sealing-key")
-    tokens = [directory.sign(name, email=f"{name}@example.org", groups=["engineers"]) for name in ("ann", "bob", "cy", "di")]
+    tokens = [directory.sign(name, email=f"{name}@example.org", groups=["engineers"]) for name in ("ann", "bob", "cy", "di", "ed")]
     until(lambda: directory.models(tokens[3]))
-    assert [directory.models(token) for token in tokens] == [[], [], ["alpha"], ["alpha"]]
+    assert [directory.models(token) for token in tokens] == [[], [], ["alpha"], ["alpha"], []]
     assert directory.members(engineers) == set()
     directory.send("GET", f"/Users/{bob}", status=404)
 
@@ -353,7 +356,7 @@ def test_a_restore_keeps_later_changes_of_groups_and_deletions(directory, server
     directory.patch(f"/Users/{cy}", {"op": "replace", "value": {"active": False}}, status=404)
     directory.create("/Users", userName="di@example.org")
     until(lambda: not directory.models(tokens[2]))
-    assert directory.models(tokens[3]) == ["alpha"]
+    assert directory.models(tokens[3]) == directory.models(dis_key) == ["alpha"]
 
 
 def test_erasing_a_leaver_drops_their_attributes(directory, server):

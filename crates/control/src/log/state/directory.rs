@@ -13,15 +13,17 @@ mod users;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use prost::Message;
 use tidegate_identity::{DirectoryName, directory_of};
+use tidegate_proto::Kind;
 use tidegate_proto::v1::{
-    DirectoriesSection, DirectoryAction, DirectoryCounters, DirectoryGroup, DirectoryUser, EditDirectory, Rejected, RejectionCode,
-    StoredDirectory,
+    DirectoriesSection, DirectoryAction, DirectoryCounters, DirectoryEntry, DirectoryGroup, DirectoryUser, EditDirectory, Rejected,
+    RejectionCode, StoredDirectory,
 };
 use tidegate_scim::{Attributes, ErrorType, Lookup, Operations, ResourceType};
 
-use super::State;
 use super::draft::{Draft, reject};
+use super::{Id, State};
 use relation::Relation;
 
 /// All directories, by the URL of their issuer, so that renaming an entry of `issuers` loses nothing.
@@ -215,18 +217,27 @@ pub(super) fn drop_if_inactive(draft: &mut Draft<'_>, user_id: &str) {
     editor.draft.state.directories.insert(editor.directory);
 }
 
-/// Gives a user the groups that have returned to their entry after a restore. Otherwise their next change would publish the old ones.
+/// Makes a user and their entry agree on the groups that have returned after a restore.
+///
+/// A membership is dropped if the backup lacks its user or its group, because the directory could never end it.
 pub(super) fn follow_groups_of_entry(draft: &mut Draft<'_>, entry_name: &str) {
-    let Some(entry) = entries::read(&draft.state, entry_name) else { return };
-    let Some((mut directory, user)) = draft.state.directories.find_user(&entry.user) else { return };
-    let mut groups: Vec<String> = Vec::new();
-    for name in &entry.groups {
-        groups.extend(directory.group_names.get(&name.to_lowercase()).map(str::to_owned));
+    // The record that names its user may come later.
+    let Some(entry) = entries::read(&draft.state, entry_name).filter(|entry| !entry.user.is_empty()) else { return };
+    let mut known_names = Vec::new();
+    if let Some((mut directory, user)) = draft.state.directories.find_user(&entry.user) {
+        let mut groups: Vec<String> = Vec::new();
+        for name in &entry.groups {
+            groups.extend(directory.group_names.get(&name.to_lowercase()).map(str::to_owned));
+        }
+        groups.sort();
+        groups.dedup();
+        let user = DirectoryUser { groups, has_groups: entry.has_groups, ..DirectoryUser::clone(&user) };
+        known_names = directory.group_names_of(&user);
+        directory.insert_user(user);
+        draft.state.directories.insert(directory);
     }
-    groups.sort();
-    groups.dedup();
-    directory.insert_user(DirectoryUser { groups, has_groups: entry.has_groups, ..DirectoryUser::clone(&user) });
-    draft.state.directories.insert(directory);
+    let entry = DirectoryEntry { groups: known_names, ..entry };
+    draft.put_unaudited(&Id::new(Kind::DirectoryEntry, entry_name), Some(entry.encode_to_vec().into()));
 }
 
 /// The attributes of a stored user or group.

@@ -117,11 +117,13 @@ impl Editor<'_, '_> {
 
     /// The entry of an identifier that becomes a user's.
     fn entry_of(&self, user: &DirectoryUser, status: Status, replaced: Option<&DirectoryEntry>) -> DirectoryEntry {
+        // A deletion leaves entries inactive. So this is a user whom a restore has lost, and whom the directory sends again.
+        let is_same_user = |entry: &DirectoryEntry| entry.active && self.directory.user(&entry.user).is_none();
         DirectoryEntry {
             user: user.id.clone(),
             active: status.active,
             deactivated_ms: replaced.map_or(0, |entry| entry.deactivated_ms).max(status.deactivated_ms),
-            replaced_at: replaced.map_or(0, |_| self.draft.now_seconds()),
+            replaced_at: replaced.map_or(0, |entry| if is_same_user(entry) { entry.replaced_at } else { self.draft.now_seconds() }),
             has_groups: user.has_groups,
             groups: self.directory.group_names_of(user),
         }
