@@ -8,7 +8,7 @@ use std::time::Duration;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use tidegate_admin::{Role as AdminRole, Token};
-use tidegate_identity::PersonId;
+use tidegate_identity::{Claims, PersonId};
 use tidegate_pattern::matches_pattern;
 use tidegate_runtime::Clock;
 use tokio::sync::Semaphore;
@@ -154,10 +154,21 @@ impl App {
                     return None;
                 }
                 let listed_groups = listing.and_then(|listing| Some(self.bound_patterns_of(&listing.groups?)));
-                let grants = self.grants(subject, listed_groups.as_ref().unwrap_or(groups));
+                let groups = listed_groups.unwrap_or_else(|| self.still_matching(groups, person.as_ref()));
+                let grants = self.grants(subject, &groups);
                 Some(Viewer { name: name.clone(), actor: format!("{name} {id}"), id, grants, person })
             }
         }
+    }
+
+    /// The patterns of a session, without those that a later refresh, token or sign-in has ruled out.
+    fn still_matching(&self, patterns: &[String], person: Option<&PersonId>) -> Vec<String> {
+        let mut patterns = patterns.to_vec();
+        let claims = person.and_then(|id| Claims::parse(&self.source.person(id)?.claims));
+        if let Some((claims, oidc)) = claims.zip(self.oidc.as_ref()) {
+            patterns.retain(|pattern| claims.matches(&oidc.config.groups_claim, pattern) != Ok(false));
+        }
+        patterns
     }
 
     /// The patterns in the bindings' `groups` that match any of these groups.

@@ -215,6 +215,8 @@ pub struct PersonInfo {
     pub key_holder: Option<String>,
     /// Where their last sign-in gave them a role. Their personal keys work there.
     pub workspaces: Vec<String>,
+    /// As the identity provider has last confirmed them, in JSON.
+    pub claims: Bytes,
 }
 
 /// What a sign-in says about a person.

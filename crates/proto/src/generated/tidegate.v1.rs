@@ -2362,7 +2362,7 @@ pub struct FinalRecord {
 pub struct RefreshToken {
     #[prost(string, tag = "1")]
     pub person: ::prost::alloc::string::String,
-    /// Sealed with the console's session key.
+    /// Sealed by the console.
     #[prost(bytes = "bytes", tag = "2")]
     pub sealed: ::prost::bytes::Bytes,
     /// When it is to be used next, by the leader's clock.
@@ -2371,6 +2371,9 @@ pub struct RefreshToken {
     /// Drawn by the node that uses it now; 0 if none does.
     #[prost(fixed64, tag = "4")]
     pub holder: u64,
+    /// When they signed in, by the leader's clock.
+    #[prost(uint64, tag = "5")]
+    pub signed_in_ms: u64,
 }
 /// Section of a snapshot of the state. Left out while it is empty.
 #[derive(Clone, PartialEq, ::prost::Message)]

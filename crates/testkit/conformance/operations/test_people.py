@@ -142,6 +142,14 @@ def test_a_listed_address_is_disabled_in_any_letter_case_and_under_any_subject_c
     assert company.status(company.token("engineers")) == 401
 
 
+def test_a_session_ends_with_its_group_or_its_person_also_without_a_key(company, world):
+    sessions = [Console().sign_in(name, "engineers") for name in ("ann", "bob", "cy")]
+    Console().sign_in("ann", "sales")
+    del world.people["bob"]
+    company.wait_for_refresh()
+    until(lambda: [session.client.get("/keys").status_code == 200 for session in sessions] == [False, False, True])
+
+
 def test_a_restore_keeps_a_change_of_team_and_goes_on_asking_the_issuer(company, server, world):
     ann, bob = company.key_of("ann"), company.key_of("bob")
     server.run("control", "backup", "--output=night.backup")

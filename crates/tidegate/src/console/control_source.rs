@@ -293,9 +293,9 @@ impl Source for ControlSource {
         let state = self.published.load();
         let Person { name, disabled, disabled_ms, claims, keys, workspaces, suspended_at, .. } =
             state.person(id.as_str()).or_else(|| state.disabled_as(id))?;
-        let claims = keys.iter().any(|key| state.get(Kind::Key, key).is_some()).then(|| Claims::parse(&claims)).flatten();
-        let key_holder = claims.and_then(|claims| claims.get("sub").as_str().map(str::to_owned));
-        Some(PersonInfo { name, disabled, disabled_ms: disabled_ms.max(suspended_at * 1_000), key_holder, workspaces })
+        let holders_claims = keys.iter().any(|key| state.get(Kind::Key, key).is_some()).then(|| Claims::parse(&claims)).flatten();
+        let key_holder = holders_claims.and_then(|claims| claims.get("sub").as_str().map(str::to_owned));
+        Some(PersonInfo { name, disabled, disabled_ms: disabled_ms.max(suspended_at * 1_000), key_holder, workspaces, claims })
     }
 
     fn ids_of_sub(&self, issuer: &str, sub: &str) -> Vec<PersonId> {

@@ -27,14 +27,14 @@ pub(super) fn replace(draft: &mut Draft<'_>, person: &str, sealed: Bytes) {
         draft.state.refresh_tokens.remove(person);
         return;
     }
-    let token = RefreshToken { person: person.to_owned(), sealed, due_ms: next_use(draft, person), holder: 0 };
+    let token = RefreshToken { person: person.to_owned(), sealed, due_ms: draft.now_ms + OFTEN_MS, holder: 0, signed_in_ms: draft.now_ms };
     draft.state.refresh_tokens.insert(person.to_owned(), token);
 }
 
 /// For a person who gets a key.
 pub(super) fn use_soon(draft: &mut Draft<'_>, person: &str) {
     if let Some(token) = draft.state.refresh_tokens.get_mut(person) {
-        token.due_ms = token.due_ms.min(draft.now_ms + WITH_KEYS_MS);
+        token.due_ms = token.due_ms.min(draft.now_ms + OFTEN_MS);
     }
 }
 
@@ -77,12 +77,13 @@ fn refreshed(known: Person, result: &RefreshResult, now: u64) -> Option<Person> 
 fn next_use(draft: &Draft<'_>, person: &str) -> u64 {
     let keys = draft.state.person(person).map(|person| person.keys).unwrap_or_default();
     let has_key = keys.iter().any(|key| draft.state.get(Kind::Key, key).is_some());
-    draft.now_ms + if has_key { WITH_KEYS_MS } else { WITHOUT_KEYS_MS }
+    let may_have_session = draft.state.refresh_tokens.get(person).is_some_and(|token| draft.now_ms < token.signed_in_ms + DAY_MS);
+    // Daily is often enough that the provider does not end the token for lack of use.
+    draft.now_ms + if has_key || may_have_session { OFTEN_MS } else { DAY_MS }
 }
 
 /// A leaver is found within an hour, also if one attempt fails.
-const WITH_KEYS_MS: u64 = 20 * 60_000;
-/// Often enough that the provider does not end the token for lack of use.
-const WITHOUT_KEYS_MS: u64 = 24 * 3_600_000;
+const OFTEN_MS: u64 = 20 * 60_000;
+const DAY_MS: u64 = 24 * 3_600_000;
 /// Entra's tokens have about 2 KB.
 const SEALED_BYTES: usize = 16 << 10;

@@ -54,6 +54,17 @@ fn one_node_gets_a_due_token_and_its_renewal_stays_out_of_the_audit_log() {
 }
 
 #[test]
+fn somebody_without_a_key_is_refreshed_often_only_on_the_day_of_their_sign_in() {
+    let mut cluster = Cluster::default();
+    cluster.state.assume_feature_level(FeatureLevel::V8);
+    cluster.done(&at(MINUTE, command::Body::RecordSignIn(sign_in("first"))));
+    for (minute, next) in [(21, 41), (1_440, 1_460), (1_460, 2_900)] {
+        cluster.done(&at(minute * MINUTE, take(1)));
+        assert_eq!(cluster.state.refresh_tokens().next().unwrap().due_ms, next * MINUTE);
+    }
+}
+
+#[test]
 fn a_refusal_suspends_until_the_next_sign_in_unless_that_came_first() {
     let refused = RefreshResult { is_refused: true, ..RefreshResult::default() };
     let is_suspended = |cluster: &Cluster| cluster.state.person(ANN).unwrap().suspended_at != 0;
