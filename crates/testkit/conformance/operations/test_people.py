@@ -66,8 +66,8 @@ def company(server, world):
 
 
 def test_a_leavers_key_stops_and_only_a_later_token_or_sign_in_brings_it_back(company, world):
-    key = company.key_of("ann")
     session = Console().sign_in("ann", "engineers")
+    key = company.server.new_key("--workspace", "eng", "--person", "ann@example.org")
     last_token = company.token("engineers")
     del world.people["ann"]
     company.wait_for_refresh()
