@@ -85,13 +85,15 @@ def test_a_leavers_key_stops_and_only_a_later_token_or_sign_in_brings_it_back(co
 
 def test_an_outage_of_the_issuer_locks_nobody_out_and_each_refresh_token_is_used_once(company, world):
     key = company.key_of("ann")
-    for fault in (503, 429, 400, None, None):
+    for fault in (503, 429, 400):
         world.faults["login"] = fault
         company.wait_for_refresh()
         assert company.status(key) == 200, fault
-    world.people["ann"]["groups"] = ["interns"]
-    company.wait_for_refresh()
-    until(lambda: company.status(key) == 403)
+    world.faults["login"] = None
+    for group, status in (("interns", 403), ("engineers", 200), ("interns", 403)):
+        world.people["ann"]["groups"] = [group]
+        company.wait_for_refresh()
+        until(lambda status=status: company.status(key) == status)
     assert company.status(key, SMALL) == 200
     assert not any(token.encode() in file.read_bytes() for token in world.refresh_tokens for file in files_of(company.server))
 
