@@ -156,7 +156,9 @@ impl Replica {
         &self.keys.table
     }
 
-    pub(super) fn internal(&self) -> &InternalResources {
+    /// Directory entries and final records.
+    #[must_use]
+    pub fn internal(&self) -> &InternalResources {
         &self.keys.internal
     }
 

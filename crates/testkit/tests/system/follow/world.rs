@@ -291,7 +291,7 @@ impl World {
         let (held, count, missing) = self
             .look(edge, move |edge| {
                 let replica = edge.replica();
-                let held: BTreeMap<_, _> = replica.mesh().iter().map(as_pair).collect();
+                let held: BTreeMap<_, _> = replica.mesh().iter().chain(replica.internal().values()).map(as_pair).collect();
                 let missing: Vec<String> = keys.iter().filter(|key| !replica.serves(key)).cloned().collect();
                 (held, (replica.key_count(), keys.len()), missing)
             })
