@@ -167,7 +167,9 @@ impl ManagedKey<'_> {
             self.changes.push("disabled, as it is no longer declared".to_owned());
         }
         let is_behind = self.record.cluster.as_ref().is_some_and(|recorded| !cluster.has(self.record.revision, recorded));
-        let was_disabled = !is_enabled || (is_behind && self.record.disabled);
+        // After a restore, it may be the earlier suspension that has disabled it.
+        let was_disabled = self.record.suspension.as_ref().map_or(!is_enabled, |earlier| earlier.was_disabled);
+        let was_disabled = was_disabled || (is_behind && self.record.disabled);
         self.record.suspension = self.read()?.map(|key| Suspension { cluster: cluster.clone(), revision: key.revision, was_disabled });
         Ok(())
     }
