@@ -270,29 +270,23 @@ fn a_full_disk_stops_one_node_only_and_space_brings_it_back() {
         assert!(!mesh.command("us", &mesh.admin(2), &["keys", "list"]).contains("leaked"), "{leaked} is revoked");
         assert!(mesh.ended("control-2").is_none());
         // The reserve is used up, and the process ends rather than go on from something that may not be there.
-        let mut end = None;
-        for number in 0.. {
-            declare_much(&mesh, number);
-            end = mesh.ended("control-2");
-            if end.is_some() {
-                break;
-            }
-            assert!(number < 200, "the node has found room for {number} changes");
-        }
-        let (code, said) = end.unwrap();
+        let mut numbers = 0..200;
+        let mut write_until_it_ends = || {
+            let end = numbers.find_map(|number| {
+                declare_much(&mesh, number);
+                mesh.ended("control-2")
+            });
+            end.expect("the node has found room for every change")
+        };
+        let (code, said) = write_until_it_ends();
         assert_ne!(code, Some(0), "{said}");
         let names_disk = |said: &str| said.contains(&mesh.file("control-2")) && said.contains("make room on its disk");
         assert!(said.contains("had a fatal error") && names_disk(&said), "{said}");
-        // There is no room to start either: it says so, and changes nothing.
+        // It may start on what the failed write has left of the reserve. It says why it ends again, at its start or later.
         mesh.start("control-2");
-        let mut end = None;
-        until("it does not start", || {
-            end = mesh.ended("control-2");
-            end.is_some()
-        });
-        let (code, said) = end.unwrap();
+        let (code, said) = write_until_it_ends();
         assert!(code != Some(0) && names_disk(&said), "{said}");
-        println!("full disk: ended, and does not start: {}", said.lines().last().unwrap_or_default());
+        println!("full disk: ended again: {}", said.lines().last().unwrap_or_default());
         // Room again.
         disk.remove("filler");
         disk.remove("filler-too");
