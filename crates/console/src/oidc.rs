@@ -132,7 +132,8 @@ impl Oidc {
         }
         // A token that ends with the browser's session would be refused each night, as if the person had left.
         let is_short_lived = tokens.refresh_expires_in.as_u64().is_some_and(|seconds| (1..=SHORTEST_REFRESH_LIFE).contains(&seconds));
-        Ok(SignedIn { claims, refresh_token: tokens.refresh_token.filter(|_| !is_short_lived) })
+        let refresh_token = if is_short_lived { None } else { tokens.refresh_token };
+        Ok(SignedIn { claims, refresh_token })
     }
 
     /// Whether the identity provider responds, or has within the last hour.

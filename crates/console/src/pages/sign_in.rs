@@ -152,7 +152,7 @@ async fn use_code(visit: &Visit, actor: &mut String) -> Result<Response> {
         is_stored,
     };
     let is_active = visit.app.source.listing(&listed_as, Some(claims)).is_none_or(|listing| listing.is_active);
-    let viewer = visit.app.viewer(&identity(false), visit.now_ms).filter(|_| is_active);
+    let viewer = if is_active { visit.app.viewer(&identity(false), visit.now_ms) } else { None };
     let viewer = viewer.ok_or_else(|| forbidden(format!("{name} is disabled here. Ask an administrator.")))?;
     let mut is_stored = false;
     if visit.app.source.stores_people() {

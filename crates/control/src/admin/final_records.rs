@@ -64,7 +64,9 @@ impl Admin {
         self.return_all(&others).await?;
 
         // A record that is stored is not taken again, so its totals go first.
-        if let Some(usage) = self.parts.usage.as_ref().filter(|_| !erasures.is_empty()) {
+        if !erasures.is_empty()
+            && let Some(usage) = &self.parts.usage
+        {
             usage.erase(erasures.iter().filter_map(|record| UsageErasure::decode(record.value.clone()).ok()).collect()).await?;
         }
         self.return_all(&erasures).await?;

@@ -80,7 +80,7 @@ impl Planner<'_> {
         // Without the writer's fields, a resource that nobody else has declared could be incomplete.
         let can_stand_alone = self.others(id).any(holds) || id.kind().is_some_and(Kind::is_singleton);
         self.prune_unless_edited(id);
-        if let Some(stored) = self.managed(id).filter(|_| can_stand_alone) {
+        if can_stand_alone && let Some(stored) = self.managed(id) {
             if id.kind() == Some(Kind::Preset) {
                 self.plan.managers.insert(id.clone(), self.others(id).cloned().collect());
             } else {

@@ -18,7 +18,7 @@ impl State {
     pub fn keep_issuer_decisions(&self, changes: &mut BTreeMap<Id, Option<Bytes>>, managers: &mut ManagerChanges) -> bool {
         let mut is_altered = false;
         changes.retain(|id, wanted| {
-            let Some(wanted) = wanted.as_mut().filter(|_| id.kind() == Some(Kind::Issuer)) else { return true };
+            let (Some(Kind::Issuer), Some(wanted)) = (id.kind(), wanted) else { return true };
             // An entry may have had another name.
             let is_same =
                 |(other, now): &(&Id, &Arc<Resource>)| *other == id || fields(&now.body).get("issuer") == fields(wanted).get("issuer");

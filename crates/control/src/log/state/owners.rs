@@ -116,7 +116,8 @@ pub(super) fn update_keys(draft: &mut Draft<'_>) {
     }
     let mut changed = BTreeSet::new();
     for (id, before) in draft.earlier_bodies() {
-        if let Some(before) = before.filter(|_| is_owner(&id))
+        if is_owner(&id)
+            && let Some(before) = before
             && draft.body(&id).is_none_or(|after| organisation_in(after) != organisation_in(&before))
         {
             changed.insert(id);
