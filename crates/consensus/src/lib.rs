@@ -72,7 +72,7 @@ pub use member::{Announcement, Instance, Member, MemberStatus, Role, Status, Uui
 pub use node::PeerCheck;
 pub use placement::PlacementRule;
 pub use region_links::{LinkState, RegionLink};
-pub use reserved_file::{ReservedFile, allocate};
+pub use reserved_file::ReservedFile;
 pub use service::{RaftService, Served};
 pub use snapshot::snapshot_section;
 pub use space::{Priority, Room};

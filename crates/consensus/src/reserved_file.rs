@@ -13,6 +13,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
+use tidegate_durable::allocate;
 
 use crate::space::{FullDisk, LEAST, Space};
 
@@ -153,24 +154,6 @@ impl StorageBackend for ReservedFile {
     fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
         self.backend.query_lock_range(start, end)
     }
-}
-
-/// Gives the first `bytes` of a file real blocks, without changing its length.
-///
-/// # Errors
-/// When the disk has no room, or its file system cannot do this.
-#[cfg(target_os = "linux")]
-pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
-    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes)?)
-}
-
-/// Other systems reserve nothing.
-///
-/// # Errors
-/// Always.
-#[cfg(not(target_os = "linux"))]
-pub fn allocate(_: &File, _: u64) -> io::Result<()> {
-    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Most bytes that are reserved. A larger file has free pages of its own to reuse.

@@ -27,6 +27,30 @@ pub fn replace(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> 
     replacement.commit().map(drop)
 }
 
+/// Gives the first `bytes` of a file real blocks, without changing its length.
+///
+/// # Errors
+/// When the disk has no room, or its file system cannot do this.
+#[cfg(target_os = "linux")]
+pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
+    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes)?)
+}
+
+/// Other systems reserve nothing.
+///
+/// # Errors
+/// Always.
+#[cfg(not(target_os = "linux"))]
+pub fn allocate(_: &File, _: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// The bytes that may still be written to the file system of a directory.
+pub fn free_bytes(directory: &Path) -> io::Result<u64> {
+    let stat = rustix::fs::statvfs(directory)?;
+    Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+}
+
 /// The next content of a file, for content that is written in parts. Dropping it leaves the file as it was.
 #[derive(Debug)]
 pub struct Replacement {

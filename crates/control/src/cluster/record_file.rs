@@ -27,7 +27,7 @@ pub(crate) fn append(directory: &Path, records: &[FinalRecord]) -> io::Result<()
     file.write_all(&encode(records))?;
     file.sync_data()?;
     // Revocations go on when the disk is full. If it is full already, what is left of the last reserve stays.
-    let _ = tidegate_consensus::allocate(&file, file.metadata()?.len() + RESERVE);
+    let _ = tidegate_durable::allocate(&file, file.metadata()?.len() + RESERVE);
     Ok(())
 }
 
