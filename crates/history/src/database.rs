@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rusqlite::config::DbConfig;
-use rusqlite::{Connection, ErrorCode};
+use rusqlite::{Connection, ErrorCode, OpenFlags};
 
 /// Where a database is, and its idle readers.
 pub struct Database {
@@ -47,7 +47,7 @@ impl Database {
 
     /// A database that ends with the connection of its writer. Here, readers and the writer wait for each other.
     pub fn in_memory() -> Result<(Self, Connection)> {
-        let location = format!("file:/{:032x}?vfs=memdb", fastrand::u128(..)).into();
+        let location = format!("{IN_MEMORY}/{:032x}?vfs=memdb", fastrand::u128(..)).into();
         let database = Self { location, readers: Mutex::default() };
         let writer = database.connect()?;
         writer.pragma_update(None, "auto_vacuum", "INCREMENTAL")?;
@@ -81,8 +81,18 @@ impl Database {
         Ok(!is_busy?)
     }
 
+    /// Closes all connections. The database's own file has everything then.
+    pub fn close(self, writer: Connection) -> Result<()> {
+        drop(self.readers);
+        writer.query_row("PRAGMA journal_mode = DELETE", [], |_| Ok(()))?;
+        Ok(writer.close().map_err(|(_, error)| error)?)
+    }
+
     fn connect(&self) -> Result<Connection> {
-        let connection = Connection::open(&self.location)?;
+        // A reader must not create a file that was deleted.
+        let mut flags = OpenFlags::default();
+        flags.set(OpenFlags::SQLITE_OPEN_CREATE, self.location.starts_with(IN_MEMORY));
+        let connection = Connection::open_with_flags(&self.location, flags)?;
         connection.busy_timeout(BUSY_TIMEOUT)?;
         connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
         // The write-ahead log and its index stay, so that a start needs no room on the disk.
@@ -94,7 +104,11 @@ impl Database {
 
     /// Gives the write-ahead log blocks of its own, so that an erasure can be written when something else has filled the disk.
     fn reserve(&self) {
-        if let Ok(log) = File::options().write(true).open(beside(&self.location, WAL)) {
+        let free = self.location.parent().and_then(|directory| tidegate_durable::free_bytes(directory).ok());
+        // It never takes the last of a disk.
+        if free.is_some_and(|free| free > 4 * WAL_BYTES)
+            && let Ok(log) = File::options().write(true).open(beside(&self.location, WAL))
+        {
             // Without room or support for this, there is no reserve.
             let _ = tidegate_durable::allocate(&log, WAL_BYTES);
         }
@@ -148,6 +162,7 @@ impl From<Error> for io::Error {
     }
 }
 
+const IN_MEMORY: &str = "file:";
 const WAL: &str = "-wal";
 const WAL_INDEX: &str = "-shm";
 /// Twice the size at which SQLite moves the write-ahead log into the database.

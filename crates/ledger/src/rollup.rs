@@ -55,6 +55,12 @@ pub struct Facets {
     pub tags: Arc<str>,
     /// An [`ItemName`]. Only the separate totals of line items have one.
     pub item: Arc<str>,
+    /// The provider's credential that served.
+    pub credential: Arc<str>,
+    /// The name of the model that the client asked for, if it differs from `model`.
+    pub requested: Arc<str>,
+    /// The month of the statement, as `2026-11`, if it differs from the month in UTC. Only an edge knows a request's exact time.
+    pub month: Arc<str>,
 }
 
 /// One name that totals can be grouped by.
@@ -82,6 +88,12 @@ pub enum Facet {
     Tags,
     /// Unit and rate of a line item.
     Item,
+    /// Credential that served.
+    Credential,
+    /// Name of the model that was asked for.
+    Requested,
+    /// Month of the statement.
+    Month,
 }
 
 /// How long totals are kept.
@@ -159,6 +171,9 @@ impl Facets {
             user: Arc::default(),
             tags: if one.tags.is_empty() { Arc::default() } else { one.tags.into() },
             item: Arc::default(),
+            credential: Arc::default(),
+            requested: Arc::default(),
+            month: Arc::default(),
         }
     }
 
@@ -193,6 +208,9 @@ impl Facets {
             Facet::User => &self.user,
             Facet::Tags => &self.tags,
             Facet::Item => &self.item,
+            Facet::Credential => &self.credential,
+            Facet::Requested => &self.requested,
+            Facet::Month => &self.month,
         }
     }
 
@@ -210,6 +228,9 @@ impl Facets {
             Facet::User => &mut self.user,
             Facet::Tags => &mut self.tags,
             Facet::Item => &mut self.item,
+            Facet::Credential => &mut self.credential,
+            Facet::Requested => &mut self.requested,
+            Facet::Month => &mut self.month,
         }
     }
 
@@ -224,6 +245,9 @@ impl Facets {
 }
 
 impl Facet {
+    /// The number of variants.
+    pub const COUNT: usize = Facet::Month as usize + 1;
+
     /// Every name that reports can be grouped by.
     pub const ALL: [Facet; 10] = [
         Facet::Model,
@@ -252,6 +276,9 @@ impl Facet {
             Facet::User => "user",
             Facet::Tags => "tags",
             Facet::Item => "item",
+            Facet::Credential => "credential",
+            Facet::Requested => "requested",
+            Facet::Month => "month",
         }
     }
 
@@ -307,6 +334,11 @@ impl Filter {
 
     fn wants_facets(&self, facets: &Facets) -> bool {
         self.names().all(|(facet, wanted)| **facets.get(facet) == *wanted)
+    }
+
+    /// The value that one name must have.
+    pub fn name(&self, facet: Facet) -> Option<&str> {
+        self.names().find(|(own, _)| *own == facet).map(|(_, name)| name)
     }
 
     /// The names that must match.

@@ -83,7 +83,13 @@ impl UsageQuestion {
     pub fn new(period: RollupPeriod, filter: &Filter, by: &[Facet]) -> Self {
         let Filter { key, organisation, workspace, region, user, from, until } = filter.clone();
         let by = by.iter().map(|facet| facet.as_str().to_owned()).collect();
-        Self { period: period.into(), from, until, key, organisation, workspace, region, by, user }
+        Self { period: period.into(), from, until, key, organisation, workspace, region, by, user, is_summed: false }
+    }
+
+    /// The same question for an asker who adds up the periods.
+    #[must_use]
+    pub fn summed(self) -> Self {
+        Self { is_summed: true, ..self }
     }
 
     /// Which rows are wanted.

@@ -3045,6 +3045,13 @@ pub struct RollupRow {
     /// The part of `charged` whose usage is an estimate.
     #[prost(message, optional, tag = "35")]
     pub estimated: ::core::option::Option<Amount>,
+    /// As in `tidegate_ledger::Facets`.
+    #[prost(string, tag = "36")]
+    pub credential: ::prost::alloc::string::String,
+    #[prost(string, tag = "37")]
+    pub requested: ::prost::alloc::string::String,
+    #[prost(string, tag = "38")]
+    pub month: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -3232,6 +3239,9 @@ pub struct UsageQuestion {
     /// Only for days, and only where edges report end users.
     #[prost(string, optional, tag = "9")]
     pub user: ::core::option::Option<::prost::alloc::string::String>,
+    /// The periods may be added up, which lets the node use its monthly totals.
+    #[prost(bool, tag = "10")]
+    pub is_summed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AlertClaim {
@@ -3334,11 +3344,18 @@ pub struct UsageStoreHead {
     pub first_hour: u32,
     #[prost(uint32, tag = "7")]
     pub first_day: u32,
-    /// Of all keys and values, and of the log alone.
+    /// Only in format 1: the size of all keys and values.
     #[prost(uint64, tag = "8")]
     pub bytes: u64,
+    /// The size of the log.
     #[prost(uint64, tag = "9")]
     pub log_bytes: u64,
+    /// Monthly totals lack the usage before this day, which was deleted before there were any. 0 if they are whole.
+    #[prost(uint32, tag = "10")]
+    pub first_day_of_months: u32,
+    /// Random. A file of format 1 has that of the database which it follows. 0.6.0 drops this field, which shows that it has written the file.
+    #[prost(fixed64, tag = "11")]
+    pub database_id: u64,
 }
 /// One frame of an edge's outbox.
 #[derive(Clone, PartialEq, ::prost::Message)]

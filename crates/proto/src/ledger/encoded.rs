@@ -17,7 +17,7 @@ pub struct BorrowedRow<'a> {
     /// Its counts.
     pub totals: UsageTotals,
     /// By the discriminant of their facet.
-    names: [&'a [u8]; Facet::ALL.len() + 1],
+    names: [&'a [u8]; Facet::COUNT],
 }
 
 /// The lists of `UsageRows` that grow with traffic.
@@ -74,6 +74,9 @@ impl<'a> BorrowedRow<'a> {
                 29 => Facet::User,
                 32 => Facet::Tags,
                 33 => Facet::Item,
+                36 => Facet::Credential,
+                37 => Facet::Requested,
+                38 => Facet::Month,
                 _ => return,
             };
             names[facet as usize] = bytes;
@@ -287,7 +290,7 @@ mod tests {
             assert_eq!(by_bytes, by_values);
         }
 
-        let all = [&Facet::ALL[..], &[Facet::Item]].concat();
+        let all = [&Facet::ALL[..], &[Facet::Item, Facet::Credential, Facet::Requested, Facet::Month]].concat();
         let mut facets = Facets::default();
         all.iter().for_each(|facet| *facets.get_mut(*facet) = facet.as_str().into());
         let row = v1::RollupRow::from(&Row { period: Period::Day(3), facets, totals });

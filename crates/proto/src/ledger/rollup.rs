@@ -86,6 +86,9 @@ impl From<&Row> for v1::RollupRow {
             user: facets.user.to_string(),
             tags: facets.tags.to_string(),
             item: facets.item.to_string(),
+            credential: facets.credential.to_string(),
+            requested: facets.requested.to_string(),
+            month: facets.month.to_string(),
             ..Self::from(&row.totals)
         }
     }
@@ -108,6 +111,9 @@ impl From<&v1::RollupRow> for Row {
                 user: shared(&row.user),
                 tags: shared(&row.tags),
                 item: shared(&row.item),
+                credential: shared(&row.credential),
+                requested: shared(&row.requested),
+                month: shared(&row.month),
             },
             totals: row.into(),
         }
